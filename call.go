@@ -2,6 +2,7 @@ package stardust
 
 import (
 	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/request"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -44,8 +45,8 @@ func (v Objects) call(plugin, operation string, document *Document) (*Document, 
 	if run == nil {
 		return nil, withOp("call", notCalled(operation))
 	}
-	if r.end(); r.err != nil {
-		return nil, withOp(op, r.err)
+	if r.End(); r.Err() != nil {
+		return nil, withOp(op, r.Err())
 	}
 	return run()
 }
@@ -79,35 +80,35 @@ func notCalled(operation string) error {
 
 // operation reads an operation's parameters and returns the call to make, or
 // nil when there is no such operation.
-func (v Objects) operation(name string, r *request) func() (*Document, error) {
+func (v Objects) operation(name string, r *request.Request) func() (*Document, error) {
 	switch name {
 	case "get":
-		entity := r.needInteger("entity")
+		entity := r.NeedInteger("entity")
 		return func() (*Document, error) { return v.Get(entity) }
 	case "lookup":
-		parent, child := r.needInteger("parent"), r.needText("name")
+		parent, child := r.NeedInteger("parent"), r.NeedText("name")
 		return func() (*Document, error) { return v.Lookup(parent, child) }
 	case "children":
-		parent := r.needInteger("parent")
+		parent := r.NeedInteger("parent")
 		return func() (*Document, error) { return v.Children(parent) }
 	case "path":
-		entity := r.needInteger("entity")
+		entity := r.NeedInteger("entity")
 		return func() (*Document, error) { return v.Path(entity) }
 	case "files":
-		digest := r.needDigest("digest")
+		digest := r.NeedDigest("digest")
 		return func() (*Document, error) { return v.Files(digest.String()) }
 	case "manifest":
-		digest := r.needDigest("digest")
+		digest := r.NeedDigest("digest")
 		return func() (*Document, error) { return v.Manifest(digest.String()) }
 	case "update":
-		entity, digest, revision := r.needInteger("entity"), r.needDigest("digest"), r.needInteger("expectedRevision")
+		entity, digest, revision := r.NeedInteger("entity"), r.NeedDigest("digest"), r.NeedInteger("expectedRevision")
 		return func() (*Document, error) { return v.Update(entity, digest.String(), revision) }
 	case "move":
-		entity, parent, child := r.needInteger("entity"), r.needInteger("parent"), r.needText("name")
-		revision, replace := r.needInteger("expectedRevision"), r.needBoolean("replace")
+		entity, parent, child := r.NeedInteger("entity"), r.NeedInteger("parent"), r.NeedText("name")
+		revision, replace := r.NeedInteger("expectedRevision"), r.NeedBoolean("replace")
 		return func() (*Document, error) { return v.Move(entity, parent, child, revision, replace) }
 	case "remove":
-		entity, revision := r.needInteger("entity"), r.needInteger("expectedRevision")
+		entity, revision := r.NeedInteger("entity"), r.NeedInteger("expectedRevision")
 		return func() (*Document, error) { return nullDocument(v.Remove(entity, revision)) }
 	}
 	return nil
@@ -122,10 +123,10 @@ func (v Objects) callCreate(document *Document) (*Document, error) {
 	if value.Kind() != dust.Object {
 		return v.Create(document) // an array, or what Create refuses
 	}
-	r := request{value: value}
-	nodes, _ := r.need("nodes")
-	if r.end(); r.err != nil {
-		return nil, withOp(op, r.err)
+	r := request.New("", value)
+	nodes, _ := r.Need("nodes")
+	if r.End(); r.Err() != nil {
+		return nil, withOp(op, r.Err())
 	}
 	return v.Create(newDocument(nodes))
 }
@@ -142,7 +143,7 @@ func (v Objects) stream(plugin, operation string, document *Document) (*PluginSt
 	if err != nil {
 		return nil, err
 	}
-	r := new(request)
+	r := new(request.Request)
 	if document != nil {
 		if r, err = newRequest(document); err != nil {
 			return nil, withOp(op, err)
@@ -153,13 +154,32 @@ func (v Objects) stream(plugin, operation string, document *Document) (*PluginSt
 	case "upload":
 		run = v.Upload
 	case "open":
-		digest := r.needDigest("digest")
+		digest := r.NeedDigest("digest")
 		run = func() (*PluginStream, error) { return v.tree.open(digest) }
 	default:
 		return nil, withOp("stream", invalid("operation: %s is not a stream of objects", tree.Quote(operation)))
 	}
-	if r.end(); r.err != nil {
-		return nil, withOp(op, r.err)
+	if r.End(); r.Err() != nil {
+		return nil, withOp(op, r.Err())
 	}
 	return run()
+}
+
+func newRequest(document *Document) (*request.Request, error) {
+	v, err := document.value()
+	if err != nil {
+		return nil, err
+	}
+	if v.Kind() != dust.Object {
+		return nil, invalid("the request is %v, want an object", v.Kind())
+	}
+	return request.New("", v), nil
+}
+
+// nullDocument is the result of an operation that returns none.
+func nullDocument(err error) (*Document, error) {
+	if err != nil {
+		return nil, err
+	}
+	return newDocument(dust.Value{}), nil
 }

@@ -2,17 +2,12 @@ package stardust
 
 import (
 	"context"
-	"errors"
-	"runtime"
-	"slices"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/chunk"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/engine"
 )
+
+// maxProblems bounds the problems that a report keeps.
+const maxProblems = 1000
 
 // CheckOptions are the options of [DB.Check]. A nil pointer means the zero value.
 type CheckOptions struct {
@@ -62,172 +57,24 @@ type DamagedPayload struct {
 // early: StatusCanceled when ctx ends, StatusIO, StatusOutOfMemory,
 // StatusClosed. The report is valid then too.
 func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, error) {
-	const op = "check"
-	inner, end, err := db.task(ctx)
-	if err != nil {
-		return new(CheckReport), withOp(op, err)
-	}
-	c := checking{db: db}
-	if options != nil {
-		c.options = *options
-	}
-	err = end(c.run(inner))
-	return &c.report, withOp(op, err)
-}
-
-// run checks everything. Damage is no error.
-func (c *checking) run(ctx context.Context) error {
-	// A check reads within a read. One at a time leaves connections for that.
-	select {
-	case c.db.checking <- struct{}{}:
-		defer func() { <-c.db.checking }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	err := c.db.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		counts, err := v.Check(ctx, c.problem)
-		c.report.Payloads, c.report.Nodes = counts.Payloads, counts.Nodes
-		c.report.Versions, c.report.Transactions = counts.Versions, counts.Transactions
-		if err != nil {
-			return err
+	o, r := orZero(options), new(CheckReport)
+	problem := func(err error) {
+		err = asError(err)
+		if r.Damaged++; len(r.Problems) < maxProblems {
+			r.Problems = append(r.Problems, err)
 		}
-		return c.chunks(ctx, v)
+		if o.Problem != nil {
+			o.Problem(err)
+		}
+	}
+	progress := callback(o.Progress, func(p engine.ChunkProgress) CheckProgress { return CheckProgress(p) })
+	return r, db.run(ctx, "check", func(ctx context.Context) error {
+		saw, err := db.engine.Check(ctx, engine.CheckOptions{Progress: progress, Problem: problem})
+		r.CheckProgress, r.Missing = CheckProgress(saw.ChunkProgress), saw.Missing
+		r.Payloads, r.Nodes, r.Versions, r.Transactions = saw.Payloads, saw.Nodes, saw.Versions, saw.Transactions
+		for _, p := range saw.DamagedPayloads {
+			r.DamagedPayloads = append(r.DamagedPayloads, DamagedPayload{p.Digest, p.Size})
+		}
+		return err
 	})
-	if payload.IsDamage(err) {
-		c.problem(err)
-		return nil
-	}
-	return err
-}
-
-// checking is one check under way.
-type checking struct {
-	db      *DB
-	options CheckOptions
-
-	mu     sync.Mutex
-	report CheckReport
-	bad    map[int64]bool // damaged chunks, by row
-}
-
-func (c *checking) problem(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.report.Damaged++
-	if len(c.report.Problems) < maxProblems {
-		c.report.Problems = append(c.report.Problems, asError(err))
-	}
-	if c.options.Problem != nil {
-		c.options.Problem(asError(err))
-	}
-}
-
-// chunks reads every chunk and checks it against its digest.
-func (c *checking) chunks(ctx context.Context, v *catalog.View) error {
-	totals, err := v.ChunkTotals()
-	if err != nil {
-		return err
-	}
-	c.report.Missing = totals.Missing
-	c.report.TotalChunks, c.report.TotalBytes = totals.Chunks-totals.Missing, totals.Bytes-totals.MissingBytes
-	work := make(chan catalog.Chunk)
-	group, inner := errgroup.WithContext(ctx) // which ends with the group
-	for range runtime.GOMAXPROCS(0) {
-		group.Go(func() error { return c.verify(inner, work) })
-	}
-	group.Go(func() error {
-		defer close(work)
-		return v.LocalChunks(0, func(row *catalog.Chunk) bool {
-			select {
-			case work <- *row:
-				return true
-			case <-inner.Done():
-				return false
-			}
-		})
-	})
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	if err := ctx.Err(); err != nil || len(c.bad) == 0 {
-		return err
-	}
-	return c.payloads(ctx, v)
-}
-
-// payloads finds out which payloads have damaged chunks.
-func (c *checking) payloads(ctx context.Context, v *catalog.View) error {
-	var list []catalog.Payload
-	if err := v.Payloads(0, func(p *catalog.Payload) bool {
-		list = append(list, *p)
-		return ctx.Err() == nil
-	}); err != nil {
-		return err
-	}
-	for i := range list {
-		p := &list[i]
-		for at := int64(0); at < p.Size; {
-			segment, err := v.Segment(p, at)
-			if payload.IsDamage(err) {
-				break // it has been reported
-			}
-			if err != nil {
-				return err
-			}
-			if slices.ContainsFunc(segment.Entries, func(e catalog.ChunkRef) bool { return c.bad[e.Chunk] }) {
-				c.report.DamagedPayloads = append(c.report.DamagedPayloads, DamagedPayload{p.Digest, p.Size})
-				break
-			}
-			at = segment.End()
-		}
-	}
-	return ctx.Err()
-}
-
-// damagedChunk reports a chunk.
-func (c *checking) damagedChunk(row int64, err error) {
-	c.problem(err)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.bad == nil {
-		c.bad = make(map[int64]bool)
-	}
-	c.bad[row] = true
-}
-
-func (c *checking) verify(ctx context.Context, work <-chan catalog.Chunk) error {
-	buffer, err := c.db.payloads.Buffer(ctx, chunk.Max, "the check's reading buffer")
-	if err != nil {
-		return err
-	}
-	defer buffer.Release()
-	for row := range work {
-		err := payload.CheckSize(&row)
-		if err == nil {
-			var gone bool
-			if gone, err = c.db.payloads.ReadStored(ctx, &row, buffer.Data[:row.Size]); gone {
-				err = nil // forgotten since the check began
-			}
-		}
-		if errors.Is(err, payload.ErrNotLocal) {
-			err = nil // it left the file since the check began
-		}
-		if payload.IsDamage(err) {
-			c.damagedChunk(row.ID, err)
-		} else if err != nil {
-			return err
-		}
-		c.step(row.Size)
-	}
-	return nil
-}
-
-func (c *checking) step(size int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.report.Chunks++
-	c.report.Bytes += size
-	if c.options.Progress != nil {
-		c.options.Progress(c.report.CheckProgress)
-	}
 }

@@ -3,24 +3,20 @@ package stardust
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"sync"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/engine"
 )
 
 // DB is an open database file. All methods may be called concurrently. Close it
 // when done; calls after that return StatusClosed.
 type DB struct {
-	options  Options
-	file     *file
-	catalog  *catalog.Catalog
-	queue    *commit.Queue // nil when read-only
-	payloads *payload.Store
-
-	checking chan struct{} // holds a token while a check is under way
+	options Options
+	engine  *engine.Engine
 
 	// calls counts the calls and streams under way, so that Close can wait
 	// for them; mu guards closing and streams.
@@ -65,11 +61,40 @@ func (db *DB) Close() error {
 	db.cancel(commit.ErrClosed)
 	db.calls.Wait()
 	db.closeStreams()
-	if db.queue != nil {
-		db.queue.Close()
+	return withOp("close", db.engine.Close())
+}
+
+// HoldWrites makes every write return StatusConflict with CodeWritesHeld until
+// release is called, so that the file and its log can be copied by other means.
+// It returns once the writes before it are durable. Several holds may overlap;
+// calling release again does nothing. Open uploads may go on writing, but not
+// finish.
+//
+// It returns StatusUnavailable on a read-only database, StatusCanceled when ctx
+// ends first, and StatusClosed. A hold that is never released ends with the
+// database.
+func (db *DB) HoldWrites(ctx context.Context) (release func(), err error) {
+	const op = "hold_writes"
+	if err := db.enter(); err != nil {
+		return nil, withOp(op, err)
 	}
-	err := errors.Join(db.catalog.Close(), db.file.close())
-	return withOp("close", err)
+	defer db.calls.Done()
+	if db.engine.Queue == nil {
+		return nil, withOp(op, db.writable())
+	}
+	release, err = db.engine.Queue.Hold(ctx)
+	return release, withOp(op, err)
+}
+
+// Owns reports whether a file is the database itself, or its log or shared
+// memory, by whatever name or link it was opened: compare before storing a file,
+// since a database that stores itself grows without end. [Tree.Import] and
+// PluginStream.ReadFrom do so themselves.
+func (db *DB) Owns(info fs.FileInfo) bool {
+	if db == nil || info == nil {
+		return false
+	}
+	return db.engine.Owns(info)
 }
 
 // enter marks a call as under way; the caller calls db.calls.Done.
@@ -104,6 +129,15 @@ func (db *DB) task(ctx context.Context) (inner context.Context, end func(error) 
 	return inner, end, nil
 }
 
+// run runs a long call as a task, and gives its error the operation's name.
+func (db *DB) run(ctx context.Context, op string, fn func(context.Context) error) error {
+	inner, end, err := db.task(ctx)
+	if err == nil {
+		err = end(fn(inner))
+	}
+	return withOp(op, err)
+}
+
 // closing turns an error into StatusClosed when the end of db.ctx caused it,
 // not the end of the caller's context.
 func (db *DB) closing(ctx context.Context, err error) error {
@@ -119,10 +153,10 @@ func (db *DB) writable() error {
 		return err
 	}
 	defer db.calls.Done()
-	if db.queue == nil {
+	if db.engine.Queue == nil {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "the database is open read-only"}
 	}
-	if db.queue.Held() {
+	if db.engine.Queue.Held() {
 		return commit.ErrHeld
 	}
 	return nil
@@ -136,9 +170,9 @@ func (db *DB) view(ctx context.Context, at int64, several bool, fn func(*catalog
 	}
 	defer db.calls.Done()
 	if several {
-		return db.catalog.Read(ctx, at, fn)
+		return db.engine.Catalog.Read(ctx, at, fn)
 	}
-	return db.catalog.ReadOne(ctx, at, fn)
+	return db.engine.Catalog.ReadOne(ctx, at, fn)
 }
 
 // commit queues a write and waits for it.
@@ -147,5 +181,5 @@ func (db *DB) commit(ctx context.Context, w commit.Write) (int64, error) {
 		return 0, err
 	}
 	defer db.calls.Done()
-	return db.queue.Commit(ctx, w)
+	return db.engine.Queue.Commit(ctx, w)
 }

@@ -1,6 +1,9 @@
 package stardust
 
 import (
+	"bytes"
+	"encoding/json"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/dust"
@@ -40,6 +43,89 @@ func (d *Document) value() (dust.Value, error) {
 func (d *Document) Close() error {
 	if d != nil {
 		d.closed.Store(true)
+	}
+	return nil
+}
+
+// JSON returns the document as JSON without white space. The bytes are the
+// caller's own, as with the methods below.
+func (d *Document) JSON() ([]byte, error) {
+	return d.print("document.json", dust.AppendJSON)
+}
+
+// Indent returns the document as JSON over several lines, two spaces for each
+// level, without a line feed at the end.
+func (d *Document) Indent() ([]byte, error) {
+	return d.print("document.indent", dust.AppendIndented)
+}
+
+// DUST returns the document as DUST on one line.
+func (d *Document) DUST() ([]byte, error) {
+	return d.print("document.dust", dust.AppendDUST)
+}
+
+// Encode returns the document in format, as JSON and DUST do. An unknown
+// format is an error of StatusInvalidArgument.
+func (d *Document) Encode(format Format) ([]byte, error) {
+	switch format {
+	case DUST:
+		return d.print("document.encode", dust.AppendDUST)
+	case JSON:
+		return d.print("document.encode", dust.AppendJSON)
+	}
+	return nil, withOp("document.encode", invalid("%v is unknown; expected stardust.DUST or stardust.JSON", format))
+}
+
+// MarshalJSON implements json.Marshaler. It is JSON.
+func (d *Document) MarshalJSON() ([]byte, error) { return d.JSON() }
+
+// MarshalText implements encoding.TextMarshaler. It is DUST.
+func (d *Document) MarshalText() ([]byte, error) { return d.DUST() }
+
+// String implements fmt.Stringer: the document as DUST on one line, or why
+// there is none, such as "(closed document)".
+func (d *Document) String() string {
+	text, err := d.DUST()
+	if err == nil {
+		return string(text)
+	}
+	if d == nil {
+		return "(nil document)"
+	}
+	return "(closed document)"
+}
+
+func (d *Document) print(op string, appendTo func([]byte, dust.Value) []byte) ([]byte, error) {
+	v, err := d.value()
+	if err != nil {
+		return nil, withOp(op, err)
+	}
+	return appendTo(nil, v), nil
+}
+
+// Decode stores the document in the Go value that v points to, by the rules of
+// encoding/json: structs with json tags, maps, slices, pointers, and types with
+// methods of their own. Members for which a struct has no field are left out.
+//
+// Integers arrive exactly. What lands in an interface is nil, bool, string,
+// []any, map[string]any or, for every number, a json.Number, which keeps its
+// digits.
+//
+// It returns an error of StatusInvalidArgument when v is not a pointer that can
+// be stored to, or its type cannot hold the document: the message names the
+// field. What v holds then is undefined.
+func (d *Document) Decode(v any) error {
+	root, err := d.value()
+	if err != nil {
+		return withOp("document.decode", err)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(dust.AppendJSON(nil, root)))
+	decoder.UseNumber()
+	if err := decoder.Decode(v); err != nil {
+		return &Error{
+			Status: StatusInvalidArgument, Op: "document.decode",
+			Message: fmt.Sprintf("%v does not fit into %T", root.Kind(), v), Err: err,
+		}
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package stardust
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -39,17 +38,6 @@ type Encryption struct {
 	// Otherwise a plain file is refused, so that nobody can put one in the place of
 	// an encrypted one.
 	Optional bool
-}
-
-// Key is one of the keys of an encrypted database, and no secret.
-type Key struct {
-	// Number names the key within the file.
-	Number int `json:"number"`
-	// Kind is passphrase, or age for a recipient of age.
-	Kind string `json:"kind"`
-	// Label is what the key was called when it was added: of a recipient, its first 32
-	// characters.
-	Label string `json:"label"`
 }
 
 // identities parses the identities of age.
@@ -167,88 +155,7 @@ func keyError(path string, err error) *Error {
 }
 
 // Encrypted reports whether the database is encrypted.
-func (db *DB) Encrypted() bool { return db != nil && db.file.container.Keys() != nil }
-
-// Keys returns the keys that open the database, none if it is not encrypted. It returns
-// StatusClosed.
-func (db *DB) Keys() ([]Key, error) {
-	if err := db.enter(); err != nil {
-		return nil, withOp("keys", err)
-	}
-	defer db.calls.Done()
-	s := db.file.container.Sealing()
-	if s == nil {
-		return nil, nil
-	}
-	return Slots(s.Slots).Keys(s.Key), nil
-}
-
-// AddPassphrase adds a passphrase that opens the database. Of the label, which tells
-// people what it is for, 32 bytes are kept. Only the list of keys is rewritten.
-//
-// It returns StatusInvalidArgument for an empty passphrase and with CodeNotEncrypted
-// for a plain database, StatusConflict when there are ten keys or writes are held,
-// StatusUnavailable on a read-only database, StatusIO, and StatusClosed.
-func (db *DB) AddPassphrase(passphrase, label string) (Key, error) {
-	return db.addKey(func(key seal.Key) (seal.Slot, error) {
-		if passphrase == "" {
-			return seal.Slot{}, invalid("the passphrase is empty")
-		}
-		return seal.NewPassphraseSlot(key, passphrase, label, db.options.passphraseCost())
-	})
-}
-
-// AddRecipient adds a recipient of age, "age1…", whose identity opens the database. It
-// returns the errors of AddPassphrase.
-func (db *DB) AddRecipient(recipient string) (Key, error) {
-	return db.addKey(func(key seal.Key) (seal.Slot, error) {
-		slot, err := seal.NewAgeSlot(key, recipient)
-		if err != nil {
-			err = invalid("%v", err)
-		}
-		return slot, err
-	})
-}
-
-func (db *DB) addKey(newSlot func(seal.Key) (seal.Slot, error)) (added Key, err error) {
-	err = db.changeKeys(opAddKey, func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
-		more, err := Slots(slots).Add(func() (seal.Slot, error) { return newSlot(key) })
-		if err == nil {
-			added = describeKey(&more[len(more)-1], key)
-		}
-		return more, err
-	})
-	return added, err
-}
-
-// RemoveKey removes the key with a number. Whoever knew it may have kept the file's own
-// key, or an older copy of the file: only a clone with new keys locks them out.
-//
-// It returns StatusNotFound when there is no such key, StatusConflict when it is the last
-// one, and the errors of AddPassphrase.
-func (db *DB) RemoveKey(number int) error {
-	return db.changeKeys(opRemoveKey, func(_ seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
-		return Slots(slots).Remove(number)
-	})
-}
-
-// changeKeys replaces the list of keys between two commits.
-func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.Slot, error)) error {
-	if err := db.writable(); err != nil {
-		return withOp(op, err)
-	}
-	if !db.Encrypted() {
-		return withOp(op, &Error{
-			Status: StatusInvalidArgument, Code: CodeNotEncrypted,
-			Message: "the database is not encrypted; clone it to an encrypted one",
-		})
-	}
-	_, end, err := db.task(context.Background())
-	if err != nil {
-		return withOp(op, err)
-	}
-	return withOp(op, end(db.file.container.SetSlots(change)))
-}
+func (db *DB) Encrypted() bool { return db != nil && db.engine.Container.Keys() != nil }
 
 // passphraseCost is what new passphrases cost.
 func (o *Options) passphraseCost() seal.Cost {

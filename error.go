@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -132,12 +133,15 @@ func damaged(err error, format string, args ...any) error {
 // asError gives every cause its status. withOp applies it once, as an error
 // leaves for the caller.
 func asError(err error) error {
+	if err == nil {
+		return nil
+	}
 	var e *Error
 	var r *tree.Refusal
 	var f *catalog.ForgottenError
+	var open *engine.OpenError
+	var exists *engine.ExistsError
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &f):
 		return &Error{Status: StatusNotFound, Code: CodeForgotten, Message: f.Error()}
 	case errors.Is(err, payload.ErrForgotten):
@@ -146,6 +150,14 @@ func asError(err error) error {
 		return err
 	case errors.As(err, &r):
 		return refused(r)
+	case errors.As(err, &open):
+		return openError(open.Path, open.Err)
+	case errors.As(err, &exists):
+		return conflict("", "%v", exists)
+	case errors.Is(err, engine.ErrOvertaken):
+		return conflict(CodeForgotten, "%v", err)
+	case errors.Is(err, engine.ErrNothingLeft):
+		return &Error{Status: StatusInvalidArgument, Code: CodeNotDatabase, Message: err.Error()}
 	case errors.Is(err, digest.ErrMalformed), errors.Is(err, payload.ErrArgument):
 		return &Error{Status: StatusInvalidArgument, Message: err.Error()}
 	case errors.Is(err, commit.ErrHeld):

@@ -67,10 +67,7 @@ type ExportOptions struct {
 // valid then too.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
 	const op = "objects.export"
-	var o ExportOptions
-	if options != nil {
-		o = *options
-	}
+	o := orZero(options)
 	rules, err := newRules(o.Exclude)
 	if err == nil {
 		err = v.enabled()
@@ -87,8 +84,8 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	if err == nil && entity != catalog.Root {
 		_, err = pinned.Get(entity) // before anything is made
 	}
-	common := transferOptions(v.db.payloads.Uploads(), o.Workers, o.Progress, o.Problem)
-	common.DryRun, common.Change = o.DryRun, changeCallback(o.Change)
+	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	if err == nil {
 		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
 			Options: common, Replace: o.Replace, Delete: o.Delete, Sparse: o.Sparse,
@@ -98,6 +95,31 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 		report.Revision = pinned.at
 	}
 	return newTransferReport(report), withOp(op, end(err))
+}
+
+// ExportTar writes a file or directory of the tree, with everything beneath it, as
+// a tar archive in the PAX form, with the permissions and times that are kept. A
+// directory's children are at the top of the archive. A nil preserve writes
+// everything else that is kept, too: whoever unpacks the archive decides what of
+// it counts.
+//
+// It returns StatusNotFound for a missing entity, StatusCanceled when ctx ends,
+// StatusEvaluationFailed when a payload is damaged, and the writer's error as it
+// is. After an error the archive is not whole.
+func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserve *Preserve) error {
+	const op = "objects.export"
+	if err := v.enabled(); err != nil {
+		return withOp(op, err)
+	}
+	inner, end, err := v.db.task(ctx)
+	if err != nil {
+		return withOp(op, err)
+	}
+	pinned, err := v.WithContext(inner).pin()
+	if err == nil {
+		err = transfer.WriteTar(inner, exportSource{pinned}, entity, to, preserved(preserve))
+	}
+	return withOp(op, end(err))
 }
 
 // exportSource is what an export reads: the tree at one revision.

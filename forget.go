@@ -2,13 +2,9 @@ package stardust
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/retain"
 )
 
@@ -83,136 +79,41 @@ type RetainedRevision struct {
 // StatusUnavailable on a read-only database, StatusCanceled and StatusClosed.
 func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport, error) {
 	const op = "forget"
-	var o ForgetOptions
-	if options != nil {
-		o = *options
-	}
-	if p := o.policy(); p.Empty() || o.KeepWithin < 0 {
+	o := orZero(options)
+	policy := o.policy()
+	if policy.Empty() || o.KeepWithin < 0 {
 		return nil, withOp(op, invalid("the options keep nothing; KeepLast of 1 keeps the latest revision alone"))
 	}
-	inner, end, err := db.task(ctx)
-	if err != nil {
-		return nil, withOp(op, err)
-	}
-	f := forgetting{db: db, options: o}
-	if o.DryRun {
-		err = db.catalog.Read(inner, catalog.Live, f.look)
-	} else {
-		err = f.run(inner)
-	}
-	if err = end(err); err != nil {
-		return nil, withOp(op, err)
-	}
-	return &f.report, nil
-}
-
-// forgetting is one forget under way.
-type forgetting struct {
-	db      *DB
-	options ForgetOptions
-	report  ForgetReport
-	found   *catalog.Forgetting
-}
-
-func (f *forgetting) run(ctx context.Context) error {
-	if err := f.db.writable(); err != nil {
-		return err
-	}
-	// What is free is known before, so that nothing that goes now is used again
-	// before the next open: copies of the file and other processes may look at it.
-	if err := f.db.file.heap.Learn(); err != nil {
-		return err
-	}
-	_, err := f.db.queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		tx := p.Tx()
-		if err := f.look(&tx.View); err != nil {
-			return err
+	var report *engine.ForgetReport
+	err := db.run(ctx, op, func(ctx context.Context) (err error) {
+		if !o.DryRun {
+			err = db.writable()
 		}
-		if err := f.db.payloads.Depart(&tx.View, f.found.Payloads); err != nil {
-			return err
+		if err == nil {
+			report, err = db.engine.Forget(ctx, policy, o.DryRun)
 		}
-		return tx.Forget(f.found)
-	}})
-	if err != nil {
 		return err
-	}
-	gone := make([]heap.Location, 0, len(f.found.Chunks))
-	for i := range f.found.Chunks {
-		if c := &f.found.Chunks[i]; c.Local() {
-			gone = append(gone, payload.Place(c))
-		}
-	}
-	f.db.file.heap.Retire(gone)
-	return nil
-}
-
-// look finds out what goes, and reports it.
-func (f *forgetting) look(v *catalog.View) error {
-	f.report = ForgetReport{}
-	keep, err := f.choose(v)
-	if err != nil {
-		return err
-	}
-	if f.found, err = v.Forgetting(keep); err != nil {
-		return err
-	}
-	r := &f.report
-	r.Versions, r.Payloads, r.PayloadBytes = f.found.Versions, int64(len(f.found.Payloads)), f.found.PayloadBytes
-	r.Chunks, r.ChunkBytes = int64(len(f.found.Chunks)), f.found.ChunkBytes
-	totals, err := v.ChunkTotals()
-	if err != nil {
-		return err
-	}
-	r.LeftChunks, r.LeftBytes = totals.Chunks-r.Chunks, totals.Stored-r.ChunkBytes
-	return nil
-}
-
-// choose returns the revisions to keep, ascending.
-func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
-	all, err := v.Revisions() // the last one first
-	if err != nil || len(all) == 0 {
-		return nil, err
-	}
-	reasons := f.reasons(all)
-	err = eachTag(v, func(t Tag) bool {
-		i := slices.IndexFunc(all, func(r catalog.Revision) bool { return r.ID <= t.Revision })
-		if i >= 0 {
-			reasons[i] = append(reasons[i], "tag "+t.Name)
-		}
-		return true
 	})
 	if err != nil {
 		return nil, err
 	}
-	for i, r := range slices.Backward(all) {
-		f.report.Revisions = append(f.report.Revisions, RetainedRevision{r.ID, r.Time, reasons[i]})
-		if reasons[i] != nil {
-			keep = append(keep, r.ID)
-		}
-	}
-	f.report.Kept = int64(len(keep))
-	f.report.Forgotten = int64(len(all) - len(keep))
-	return keep, nil
+	return newForgetReport(report), nil
 }
 
-// reasons returns which rules keep each revision. One that has the tree of the one
-// before is not counted: setting a tag must not push a state out.
-func (f *forgetting) reasons(all []catalog.Revision) [][]string {
-	var counted []int
-	var times []time.Time
-	for i := range all {
-		if !all[i].Same {
-			counted, times = append(counted, i), append(times, all[i].Time)
+func newForgetReport(from *engine.ForgetReport) *ForgetReport {
+	gone := from.Gone
+	r := &ForgetReport{
+		Versions: gone.Versions, Payloads: int64(len(gone.Payloads)), PayloadBytes: gone.PayloadBytes,
+		Chunks: int64(len(gone.Chunks)), ChunkBytes: gone.ChunkBytes,
+		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes,
+	}
+	for _, revision := range from.Revisions {
+		r.Revisions = append(r.Revisions, RetainedRevision(revision))
+		if revision.Reasons != nil {
+			r.Kept++
+		} else {
+			r.Forgotten++
 		}
 	}
-	reasons := make([][]string, len(all))
-	policy := f.options.policy()
-	policy.Now = f.db.options.Now()
-	for j, why := range policy.Reasons(times) {
-		reasons[counted[j]] = why
-	}
-	if reasons[0] == nil {
-		reasons[0] = []string{"latest"}
-	}
-	return reasons
+	return r
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 
@@ -96,10 +97,7 @@ type ImportOptions struct {
 // was committed stays.
 func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *ImportOptions) (*TransferReport, error) {
 	const op = "objects.import"
-	var o ImportOptions
-	if options != nil {
-		o = *options
-	}
+	o := orZero(options)
 	rules, err := newRules(o.Exclude)
 	if err == nil {
 		err = checkMessage(o.Message)
@@ -114,9 +112,9 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	if err != nil {
 		return new(TransferReport), withOp(op, err)
 	}
-	target := &importTarget{db: v.db, into: into, dry: o.DryRun, own: v.db.file.ownFiles()}
-	common := transferOptions(v.db.payloads.Uploads(), o.Workers, o.Progress, o.Problem)
-	common.DryRun, common.Change = o.DryRun, changeCallback(o.Change)
+	target := v.db.engine.NewImportTarget(into, o.DryRun)
+	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	report, err := transfer.Import(inner, target, from, into, transfer.ImportOptions{
 		Options: common,
 		Delete:  o.Delete, Exclude: rules, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
@@ -126,13 +124,43 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	return newTransferReport(report), withOp(op, end(err))
 }
 
+// ImportTar copies the files, directories and symbolic links of a tar archive into
+// a directory of the tree, as they come, many in a commit. Hard links become files
+// of the same content, marked as being one; other kinds of entries are skipped and
+// reported, and so are names that the tree can't hold or that lead out of the
+// archive. Of the options only Progress, Problem, Change and Preserve count; without
+// options everything that the archive says is kept.
+//
+// Errors are those of [Tree.Import], and the reader's own and those of an archive
+// that is not whole, as StatusIO. The report is valid then, too, and what came
+// before stays.
+func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options *ImportOptions) (*TransferReport, error) {
+	const op = "objects.import"
+	o := ImportOptions{Preserve: PreserveAll()}
+	if options != nil {
+		o = *options
+	}
+	if err := v.WithContext(ctx).checkTarget(into, false); err != nil {
+		return new(TransferReport), withOp(op, err)
+	}
+	inner, end, err := v.db.task(ctx)
+	if err != nil {
+		return new(TransferReport), withOp(op, err)
+	}
+	target := v.db.engine.NewImportTarget(into, false)
+	common := transferOptions(1, 1, o.Progress, o.Problem)
+	common.Change = callback(o.Change, newTransferChange)
+	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{Options: common, Preserve: transfer.Preserve(o.Preserve)})
+	return newTransferReport(report), withOp(op, end(err))
+}
+
 // indexPath returns the path of the index for a source and a target.
 func (v Tree) indexPath(o *ImportOptions, into int64) string {
 	if o.IndexDir == "" || o.Only != nil || v.db.Encrypted() {
 		return ""
 	}
 	which := sha256.Sum256(fmt.Appendf(nil, "%d %s", into, o.Source))
-	return filepath.Join(o.IndexDir, fmt.Sprintf("%s-%x.index", v.db.file.identity(), which[:8]))
+	return filepath.Join(o.IndexDir, fmt.Sprintf("%s-%x.index", v.db.engine.Identity(), which[:8]))
 }
 
 // newRules reads patterns in the form of gitignore.

@@ -64,7 +64,7 @@ func TestAnImportWhoseWorkersFailEndsOrderly(t *testing.T) {
 	}
 	defer db.Close()
 	for {
-		buffer, err := db.payloads.Buffer(t.Context(), chunk.Max, "this test")
+		buffer, err := db.engine.Payloads.Buffer(t.Context(), chunk.Max, "this test")
 		if err != nil {
 			break
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/engine"
 )
 
 // Info describes a database.
@@ -39,7 +40,7 @@ type Info struct {
 func (db *DB) Info() (Info, error) {
 	var info Info
 	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
-		info = Info{Path: db.file.path(), Format: db.file.container.Format(), Identity: db.file.identity(), Encrypted: db.Encrypted()}
+		info = Info{Path: db.engine.Container.Path(), Format: db.engine.Container.Format(), Identity: db.engine.Identity(), Encrypted: db.Encrypted()}
 		if info.LastRevision, err = v.LastRevision(); err != nil {
 			return err
 		}
@@ -55,10 +56,12 @@ func (db *DB) Info() (Info, error) {
 		}
 		info.Chunks, info.ChunkBytes, info.StoredBytes = totals.Chunks, totals.Bytes, totals.Stored
 		info.MissingChunks, info.MissingBytes = totals.Missing, totals.MissingBytes
-		if info.Compression, err = fileCompression(v); err != nil {
+		compression, err := engine.Compression(v)
+		if err != nil {
 			return err
 		}
-		info.FileSize, err = db.file.size()
+		info.Compression = Compression(compression)
+		info.FileSize, err = db.engine.Size()
 		return err
 	})
 	return info, withOp("info", err)

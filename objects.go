@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/request"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -170,23 +172,23 @@ func parseNode(place string, v dust.Value) (n NewNode, err error) {
 	if v.Kind() != dust.Object {
 		return n, invalid("%s: %v, want an object", place, v.Kind())
 	}
-	r := request{place: place, value: v}
-	n.Name = r.needText("name")
-	if d, ok := r.digest("digest", false); ok {
+	r := request.New(place, v)
+	n.Name = r.NeedText("name")
+	if d, ok := r.Digest("digest", false); ok {
 		n.Digest = &d
 	}
-	parent, hasParent := r.integer("parent")
-	under, hasUnder := r.integer("under")
-	r.end()
+	parent, hasParent := r.Integer("parent")
+	under, hasUnder := r.Integer("under")
+	r.End()
 	switch {
-	case r.err != nil:
+	case r.Err() != nil:
 	case hasParent && hasUnder:
-		r.fail("under: stands beside parent; give one of them")
+		r.Fail("under: stands beside parent; give one of them")
 	case hasUnder && (under < 1 || under > MaxNodes):
-		r.fail("under: %d is not the position of an earlier node; the first is 1", under)
+		r.Fail("under: %d is not the position of an earlier node; the first is 1", under)
 	}
 	n.Parent, n.Under = parent, int(under)
-	return n, r.err
+	return n, r.Err()
 }
 
 // Update points a file at another published payload and returns its record. See
@@ -236,7 +238,7 @@ func (v Objects) digest(op, text string) (Digest, error) {
 	if err := v.tree.enabled(); err != nil {
 		return Digest{}, withOp(op, err)
 	}
-	d, err := parseDigest(text)
+	d, err := digest.Parse(text)
 	return d, withOp(op, err)
 }
 

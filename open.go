@@ -3,10 +3,15 @@ package stardust
 import (
 	"context"
 	"errors"
-	"runtime"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
 
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
@@ -35,76 +40,100 @@ func Open(path string, options *Options) (*DB, error) {
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
-	f, err := openContainer(path, &o)
+	c, err := openContainer(path, &o)
 	if err != nil {
 		return nil, withOp(op, openError(path, err))
 	}
-	db, err := newDB(f, o)
+	e, err := engine.Open(c, engine.Options{
+		ReadOnly: o.ReadOnly, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
+		Logger: o.Logger, Now: o.Now,
+	})
 	if err != nil {
-		return nil, withOp(op, openError(path, errors.Join(err, f.close())))
+		return nil, withOp(op, openError(path, err))
 	}
+	db := &DB{options: o, engine: e, streams: make(map[*PluginStream]struct{})}
+	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
 
-func newDB(f *file, o Options) (*DB, error) {
-	c, err := catalog.Open(f.dsn(), catalog.Options{
-		ReadOnly: o.ReadOnly,
-		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
-		Pragmas:  f.pragmas(),
-		Begin:    f.container.Begin, Made: o.makeSettings,
-		Damage: f.container.Damage,
+func openContainer(path string, o *Options) (*container.Container, error) {
+	credentials, err := o.Encryption.credentials()
+	if err != nil {
+		return nil, err
+	}
+	create := !o.ReadOnly && !o.MustExist
+	var sealing *container.Sealing
+	if _, missing := os.Lstat(path); create && errors.Is(missing, fs.ErrNotExist) {
+		if sealing, err = o.Encryption.sealing(o.passphraseCost()); err != nil {
+			return nil, err
+		}
+	}
+	c, err := container.Open(path, container.Options{
+		ReadOnly: o.ReadOnly, Create: create,
+		Credentials: credentials, Seal: sealing, Watch: o.watch,
+		LockTimeout: o.LockTimeout, Logger: o.Logger,
+		Tentative: true, AcceptMissingLog: o.AcceptMissingLog,
+		Hook: o.hook,
 	})
 	if err != nil {
 		return nil, err
 	}
-	db := &DB{
-		options: o, file: f, catalog: c,
-		payloads: payload.New(c, f.heap, o.MemoryBudget, o.Logger),
-		streams:  make(map[*PluginStream]struct{}),
-		checking: make(chan struct{}, 1),
+	if e := o.Encryption; e != nil && !e.Optional && e.Like == nil && c.Keys() == nil {
+		return nil, errors.Join(errPlain(path), c.Close())
 	}
-	db.ctx, db.cancel = context.WithCancelCause(context.Background())
-	if err := db.start(); err != nil {
-		db.cancel(err)
-		return nil, errors.Join(err, c.Close())
-	}
-	return db, nil
+	return c, nil
 }
 
-// start gives the heap its live records, and a writer its queue. The file is
-// changed only once nothing speaks against it.
-func (db *DB) start() error {
-	var last int64
-	var compression Compression
-	err := db.catalog.Read(db.ctx, catalog.Live, func(v *catalog.View) (err error) {
-		if last, err = v.LastRevision(); err != nil {
-			return err
-		}
-		if compression, err = fileCompression(v); payload.IsDamage(err) {
-			// It is not about what is stored, so nothing is lost with it.
-			db.options.Logger.Warn("new content is stored as it is", "error", err)
-			err = nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := db.file.proof(db.ctx, v); err != nil {
-			return err
-		}
-		return db.file.adopt(v, db.catalog, db.options.ReadOnly)
-	})
-	if err != nil || db.options.ReadOnly {
-		return err
+// openError says why a file was refused, and what to do.
+func openError(path string, err error) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e // says it all
 	}
-	if err := db.file.container.Begin(); err != nil {
-		return err
+	if e := keyError(path, err); e != nil {
+		return e
 	}
-	if err := db.catalog.Upgrade(); err != nil {
-		return err
+	e := &Error{Status: StatusIO, Err: err}
+	switch {
+	case errors.Is(err, container.ErrLocked):
+		e.Status, e.Code = StatusConflict, CodeInUse
+	case errors.Is(err, container.ErrEmpty), errors.Is(err, container.ErrNotDatabase), errors.Is(err, syscall.EISDIR):
+		e.Status, e.Code = StatusInvalidArgument, CodeNotDatabase
+	case errors.Is(err, container.ErrNewer), errors.Is(err, catalog.ErrNewer):
+		e.Status, e.Code = StatusInvalidArgument, CodeNewerFormat
+	case errors.Is(err, container.ErrDamaged), errors.Is(err, container.ErrTruncated), errors.Is(err, container.ErrPage), payload.IsDamage(err):
+		e.Status = StatusEvaluationFailed
+	case errors.Is(err, container.ErrLogMissing), errors.Is(err, container.ErrLogDamaged), errors.Is(err, container.ErrTornCopy):
+		e.Status, e.Code = StatusEvaluationFailed, CodeLogMissing
+		e.Message = "the latest commits are not there; put the log that belongs to the file back beside it, restore a backup, " +
+			"or open it as it was before them with Options.AcceptMissingLog"
+	case errors.Is(err, container.ErrOccupied):
+		e.Status = StatusConflict
+	case errors.Is(err, container.ErrReadOnly):
+		e.Status, e.Code = StatusUnavailable, CodeReadOnly
+		if missing(path) {
+			e.Message, e.Err = fmt.Sprintf("no file can be made in directory %s", filepath.Dir(path)), fs.ErrPermission
+		}
+	case errors.Is(err, container.ErrNotRecovered), errors.Is(err, container.ErrUnsupported):
+		e.Status = StatusUnavailable
+	case errors.Is(err, fs.ErrNotExist):
+		e.Status = StatusNotFound
+		e.Message = fmt.Sprintf("there is no database at %s", path)
+		if dir := filepath.Dir(path); missing(dir) {
+			e.Message = fmt.Sprintf("there is no directory %s", dir)
+		}
+		if missing(path) {
+			e.Err = fs.ErrNotExist // the rest would name the path again; a dangling link is reported
+		}
+	case errors.Is(err, fs.ErrInvalid):
+		e.Status = StatusInvalidArgument
+	default:
+		return asError(err)
 	}
-	if err := db.compress(compression); err != nil {
-		return err
-	}
-	db.queue = commit.Start(db.catalog, db.file.heap.Sync, db.options.Now, last)
-	return nil
+	return e
+}
+
+// missing reports whether there is nothing of that name, not even a dangling link.
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/request"
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
@@ -67,6 +68,29 @@ type Plugins struct {
 // ObjectsPlugin enables the objects plugin. It has no settings.
 type ObjectsPlugin struct{}
 
+// Compression says how new chunks of a database are stored. Those that are there
+// stay as they are, and all can be read whatever it says. Digests, sizes and
+// deduplication are always those of the content itself.
+type Compression string
+
+const (
+	// CompressionNone stores chunks as they are.
+	CompressionNone Compression = "none"
+	// CompressionZstd stores chunks as Zstandard frames of 64 KiB, except those
+	// that hardly get smaller. Software from before it cannot open a file that has
+	// such a chunk.
+	CompressionZstd Compression = "zstd"
+)
+
+// check refuses anything but the constants and the empty string.
+func (c Compression) check() error {
+	switch c {
+	case "", CompressionNone, CompressionZstd:
+		return nil
+	}
+	return invalid("Compression: %q is neither %q nor %q", string(c), CompressionNone, CompressionZstd)
+}
+
 // ParseOptions reads options from a document such as plugins {objects {}}.
 // Besides plugins it takes memoryBudget (bytes), readOnly, mustExist,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
@@ -80,62 +104,59 @@ func ParseOptions(document *Document) (*Options, error) {
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	if plugins, ok := r.object("plugins"); ok {
-		if objects, ok := plugins.object("objects"); ok {
+	if plugins, ok := r.Object("plugins"); ok {
+		if objects, ok := plugins.Object("objects"); ok {
 			options.Plugins.Objects = new(ObjectsPlugin)
-			objects.end()
-			plugins.adopt(objects)
+			objects.End()
+			plugins.Adopt(objects)
 		}
-		plugins.end()
-		r.adopt(plugins)
+		plugins.End()
+		r.Adopt(plugins)
 	}
-	options.MemoryBudget, _ = r.integer("memoryBudget")
+	options.MemoryBudget, _ = r.Integer("memoryBudget")
 	if options.MemoryBudget < 0 {
-		r.fail("memoryBudget: %d bytes; it cannot be negative", options.MemoryBudget)
+		r.Fail("memoryBudget: %d bytes; it cannot be negative", options.MemoryBudget)
 	}
-	options.ReadOnly, _ = r.boolean("readOnly")
-	options.MustExist, _ = r.boolean("mustExist")
-	options.AcceptMissingLog, _ = r.boolean("acceptMissingLog")
-	timeout, _ := r.integer("lockTimeout")
+	options.ReadOnly, _ = r.Boolean("readOnly")
+	options.MustExist, _ = r.Boolean("mustExist")
+	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
+	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {
-		r.fail("lockTimeout: %d milliseconds; it can be 0 to one day", timeout)
+		r.Fail("lockTimeout: %d milliseconds; it can be 0 to one day", timeout)
 	}
-	compression, _ := r.text("compression")
+	compression, _ := r.Text("compression")
 	options.Compression = Compression(compression)
 	if err := options.Compression.check(); err != nil {
-		r.fail("compression: %q is neither none nor zstd", compression)
+		r.Fail("compression: %q is neither none nor zstd", compression)
 	}
 	options.Encryption = parseEncryption(r)
 	options.LockTimeout = time.Duration(timeout) * time.Millisecond
-	r.end()
-	if r.err != nil {
-		return nil, withOp(op, r.err)
+	r.End()
+	if r.Err() != nil {
+		return nil, withOp(op, r.Err())
 	}
 	return options, nil
 }
 
 // parseEncryption reads the member encryption, if there is one.
-func parseEncryption(r *request) *Encryption {
-	inner, ok := r.object("encryption")
+func parseEncryption(r *request.Request) *Encryption {
+	inner, ok := r.Object("encryption")
 	if !ok {
 		return nil
 	}
 	e := new(Encryption)
-	e.Passphrase, _ = inner.text("passphrase")
-	e.Identities = inner.texts("identities")
-	e.Recipients = inner.texts("recipients")
-	e.Optional, _ = inner.boolean("optional")
-	inner.end()
-	r.adopt(inner)
+	e.Passphrase, _ = inner.Text("passphrase")
+	e.Identities = inner.Texts("identities")
+	e.Recipients = inner.Texts("recipients")
+	e.Optional, _ = inner.Boolean("optional")
+	inner.End()
+	r.Adopt(inner)
 	return e
 }
 
 // normal returns the options with the defaults filled in.
 func (o *Options) normal() Options {
-	var n Options
-	if o != nil {
-		n = *o
-	}
+	n := orZero(o)
 	if n.MemoryBudget == 0 {
 		n.MemoryBudget = DefaultMemoryBudget
 	}
@@ -146,4 +167,21 @@ func (o *Options) normal() Options {
 		n.Now = time.Now //nolint:forbidigo // the one place where the clock comes in
 	}
 	return n
+}
+
+// orZero returns what a pointer to options means: nil is the zero value.
+func orZero[T any](options *T) (o T) {
+	if options != nil {
+		o = *options
+	}
+	return o
+}
+
+// callback returns a caller's callback as the engine calls it, with values of the
+// engine's own type. Nil stays nil.
+func callback[From, To any](call func(To), convert func(From) To) func(From) {
+	if call == nil {
+		return nil
+	}
+	return func(v From) { call(convert(v)) }
 }

@@ -100,36 +100,13 @@ func (v Tree) finishAs(op string, stream *PluginStream, file *commit.File) (Reco
 		if err != nil {
 			return err
 		}
-		n, err = v.db.put(stream, d, file)
+		n, err = v.db.engine.Put(stream.ctx, d, file)
 		return err
 	})
 	if err != nil {
 		return Record{}, err
 	}
 	return newRecord(&n), nil
-}
-
-// Attributes is [DB.Attributes] of a file or directory at the tree's revision:
-// a snapshot has those of its time.
-func (v Tree) Attributes(entity int64) (*Document, error) {
-	const op = "objects.attributes"
-	if err := checkEntity("entity", entity); err != nil {
-		return nil, withOp(op, err)
-	}
-	var value dust.Value
-	err := v.read(func(view *catalog.View) error {
-		n, err := tree.Node(view, entity)
-		if err != nil {
-			return err
-		}
-		written, err := tree.Attributes(view, entity)
-		value = attributesValue(&n, written)
-		return err
-	})
-	if err != nil {
-		return nil, withOp(op, err)
-	}
-	return newDocument(value), nil
 }
 
 // newFile returns what a write of the file at a path is to do, if the database can be
@@ -210,20 +187,4 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 		n.Revision = revision
 	}
 	return newRecord(&n), nil
-}
-
-// put publishes a draft and names it in one commit.
-func (db *DB) put(stream *PluginStream, d *payload.Draft, file *commit.File) (n catalog.Node, err error) {
-	file.Digest, file.Size = d.Digest(), d.Size()
-	revision, err := db.commit(stream.ctx, commit.Write{Chunks: true, Plan: func(p *commit.Plan) (err error) {
-		if n, err = p.Put(file); err != nil {
-			return err
-		}
-		return d.Publish(p.Tx())
-	}})
-	settle(d, err)
-	if revision != 0 {
-		n.Revision = revision
-	}
-	return n, err
 }

@@ -41,7 +41,7 @@ func (v Tree) open(digest Digest) (*PluginStream, error) {
 		if err != nil {
 			return err
 		}
-		r, err = v.db.payloads.NewReader(view, p)
+		r, err = v.db.engine.Payloads.NewReader(view, p)
 		return err
 	})
 	if err != nil {

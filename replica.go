@@ -13,8 +13,8 @@ import (
 func (db *DB) Replica() *replica.DB {
 	const op = "replica"
 	return replica.New(replica.Parts{
-		Catalog: db.catalog, Heap: db.file.heap, Payloads: db.payloads, Queue: db.queue,
-		Sealed: db.file.container.Keys() != nil,
+		Catalog: db.engine.Catalog, Heap: db.engine.Heap, Payloads: db.engine.Payloads, Queue: db.engine.Queue,
+		Sealed: db.engine.Container.Keys() != nil,
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)
 			if err != nil {
@@ -28,7 +28,7 @@ func (db *DB) Replica() *replica.DB {
 
 // Sealing is the database's key, and what opens it, for copies that are to have the same;
 // nil when it is not encrypted. It is for the packages of this module.
-func (db *DB) Sealing() *container.Sealing { return db.file.container.Sealing() }
+func (db *DB) Sealing() *container.Sealing { return db.engine.Container.Sealing() }
 
 // NewSealing is the key of something new that is encrypted so, nil for what is plain. It
 // is for the packages of this module.

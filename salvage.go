@@ -1,14 +1,11 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io/fs"
 	"log/slog"
-	"os"
 
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/salvage"
 )
 
@@ -85,68 +82,19 @@ func (r *SalvageReport) Lossless() bool {
 // full, and StatusCanceled when ctx ends first.
 func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*SalvageReport, error) {
 	const op = "salvage"
-	s := salvaging{}
-	if options != nil {
-		s.options = *options
-	}
-	report, err := s.run(ctx, from, to)
-	return report, withOp(op, err)
-}
-
-// salvaging is one salvage under way.
-type salvaging struct {
-	options  SalvageOptions
-	progress SalvageProgress
-}
-
-func (s *salvaging) run(ctx context.Context, from, to string) (*SalvageReport, error) {
-	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		if err == nil {
-			err = conflict("", "%s exists already; a salvage makes a new file", to)
-		}
-		return nil, err
-	}
-	credentials, err := s.options.Encryption.credentials()
+	o := orZero(options)
+	credentials, err := o.Encryption.credentials()
 	if err != nil {
-		return nil, err
+		return nil, withOp(op, err)
 	}
-	wreck, err := container.OpenWreck(from, credentials)
-	if err != nil {
-		return nil, openError(from, err)
-	}
-	defer wreck.Close()
-	found, err := salvage.Read(ctx, wreck, func(done, total int64) {
-		s.progress.Read, s.progress.Size = done, total
-		s.step()
+	found, plan, err := engine.Salvage(ctx, from, to, engine.SalvageOptions{
+		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {
-		return nil, err
-	}
-	if len(found.Log)+len(found.Nodes)+len(found.Payloads)+len(found.Stored) == 0 && found.Doubt != nil {
-		return nil, &Error{
-			Status: StatusInvalidArgument, Code: CodeNotDatabase,
-			Message: from + ": nothing of a Stardust database is left in it",
-		}
-	}
-	old := heap.New(wreck)
-	plan, err := salvage.NewPlan(ctx, found, old)
-	if err != nil {
-		return nil, err
-	}
-	b := &rebuild{salvaging: s, found: found, plan: plan, old: old}
-	for _, p := range plan.Payloads {
-		s.progress.Total += p.Size
-	}
-	if err := writeDraft(ctx, to, s.options.Logger, wreck.Sealing(), b.write); err != nil {
-		return nil, err
+		return nil, withOp(op, err)
 	}
 	return newSalvageReport(found, plan), nil
-}
-
-func (s *salvaging) step() {
-	if s.options.Progress != nil {
-		s.options.Progress(s.progress)
-	}
 }
 
 func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {

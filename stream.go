@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -162,10 +163,10 @@ func (s *PluginStream) Finish() (*Document, error) {
 
 func (s *PluginStream) finish() (published Published, err error) {
 	err = s.write("objects.upload.finish", func(u *payload.Upload) error {
-		if u.Err() == nil && s.db.queue.Held() {
+		if u.Err() == nil && s.db.engine.Queue.Held() {
 			return commit.ErrHeld
 		}
-		p, err := u.Finish(s.request, func(d *payload.Draft) error { return s.db.publish(s.request, d) })
+		p, err := u.Finish(s.request, func(d *payload.Draft) error { return s.db.engine.Publish(s.request, d) })
 		published = Published(p)
 		return err
 	})
@@ -250,7 +251,17 @@ func (s *PluginStream) Size() int64 {
 func (s *PluginStream) Close() error {
 	if s != nil && s.db != nil {
 		s.shut()
-		s.db.forget(s)
+		s.db.dropStream(s)
 	}
 	return nil
+}
+
+// readsItself reports whether a reader is a file of the stream's own database.
+func (s *PluginStream) readsItself(r io.Reader) bool {
+	file, ok := r.(interface{ Stat() (fs.FileInfo, error) })
+	if !ok || s == nil || s.db == nil {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && s.db.Owns(info)
 }

@@ -3,10 +3,8 @@ package stardust
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -14,16 +12,10 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Tags and messages are attributes of the root directory, which no patch reaches.
-const (
-	attributeTag     = "stardust/tag/"
-	attributeMessage = "stardust/message"
-)
-
 // MaxTagLength is the greatest length of a tag's name, in bytes, and
 // MaxMessageLength that of a message.
 const (
-	MaxTagLength     = 255
+	MaxTagLength     = tree.MaxTagLength
 	MaxMessageLength = 64 << 10
 )
 
@@ -32,12 +24,6 @@ type Tag struct {
 	Name     string    `json:"name"`
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time"` // when the tag was set
-}
-
-// tagValue is a tag as it is stored.
-type tagValue struct {
-	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time"`
 }
 
 // SetTag gives a revision a name, and takes it from another revision that has
@@ -49,13 +35,13 @@ type tagValue struct {
 // the last commit or forgotten; StatusConflict when the database holds writes.
 func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 	const op = "set_tag"
-	if err := checkTag(name); err != nil {
+	if err := tree.CheckTag(name); err != nil {
 		return withOp(op, err)
 	}
 	if err := db.writable(); err != nil {
 		return withOp(op, err)
 	}
-	value, err := json.Marshal(tagValue{revision, db.options.Now().UTC()})
+	value, err := json.Marshal(tree.Tag{Revision: revision, Time: db.options.Now().UTC()})
 	if err != nil {
 		return withOp(op, err)
 	}
@@ -65,7 +51,7 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 			err = p.Tx().Readable(revision)
 		}
 		if err == nil {
-			p.Note(attributeTag+name, value)
+			p.Note(tree.TagPrefix+name, value)
 		}
 		return err
 	}})
@@ -80,12 +66,9 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 		return withOp(op, err)
 	}
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		_, found, err := tagOf(&p.Tx().View, name)
-		if err == nil && !found {
-			err = notFound("there is no tag %s", tree.Quote(name))
-		}
+		_, err := tree.FindTag(&p.Tx().View, name)
 		if err == nil {
-			p.Note(attributeTag+name, nil)
+			p.Note(tree.TagPrefix+name, nil)
 		}
 		return err
 	}})
@@ -96,8 +79,8 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 func (db *DB) Tags() ([]Tag, error) {
 	var tags []Tag
 	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
-		return eachTag(v, func(t Tag) bool {
-			tags = append(tags, t)
+		return tree.Tags(v, func(t tree.Tag) bool {
+			tags = append(tags, Tag(t))
 			return true
 		})
 	})
@@ -107,13 +90,9 @@ func (db *DB) Tags() ([]Tag, error) {
 // TagRevision returns the revision that has a name. It returns StatusNotFound when
 // there is no such tag.
 func (db *DB) TagRevision(name string) (int64, error) {
-	var tag Tag
-	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
-		found := false
-		var err error
-		if tag, found, err = tagOf(v, name); err == nil && !found {
-			err = notFound("there is no tag %s", tree.Quote(name))
-		}
+	var tag tree.Tag
+	err := db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
+		tag, err = tree.FindTag(v, name)
 		return err
 	})
 	return tag.Revision, withOp("tags", err)
@@ -135,12 +114,28 @@ func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	return revision, withOp("revision_at", err)
 }
 
+// RevisionTime returns when a revision was committed, by the clock of whoever wrote it,
+// without reading its facts. It returns StatusNotFound when the log has no such
+// transaction.
+func (db *DB) RevisionTime(revision int64) (at time.Time, err error) {
+	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
+		when, found, err := v.Time(revision)
+		if found {
+			at = when
+		} else if err == nil {
+			err = notFound("revision %d: the log has no such transaction", revision)
+		}
+		return err
+	})
+	return at, withOp("revision_time", err)
+}
+
 // Message returns the commit's message, such as ImportOptions.Message; empty if
 // it has none.
 func (t *Transaction) Message() string {
 	for i := range t.Facts {
 		f := &t.Facts[i]
-		if d, ok := f.Value.(*Document); ok && f.Entity == catalog.Root && f.Attribute == attributeMessage {
+		if d, ok := f.Value.(*Document); ok && f.Entity == catalog.Root && f.Attribute == tree.AttributeMessage {
 			text, err := d.JSON()
 			var message string
 			if err == nil && json.Unmarshal(text, &message) == nil {
@@ -155,55 +150,11 @@ func (t *Transaction) Message() string {
 func (t *Transaction) TagNames() []string {
 	var names []string
 	for i := range t.Facts {
-		if name, ok := strings.CutPrefix(t.Facts[i].Attribute, attributeTag); ok && t.Facts[i].Entity == catalog.Root {
+		if name, ok := strings.CutPrefix(t.Facts[i].Attribute, tree.TagPrefix); ok && t.Facts[i].Entity == catalog.Root {
 			names = append(names, name)
 		}
 	}
 	return names
-}
-
-func eachTag(v *catalog.View, fn func(Tag) bool) error {
-	var bad error
-	err := v.Attributes(catalog.Root, func(name string, text []byte) bool {
-		name, ok := strings.CutPrefix(name, attributeTag)
-		if !ok {
-			return true
-		}
-		var value tagValue
-		if bad = json.Unmarshal(text, &value); bad != nil {
-			bad = damaged(bad, "tag %s", tree.Quote(name))
-			return false
-		}
-		return fn(Tag{name, value.Revision, value.Time})
-	})
-	if err == nil {
-		err = bad
-	}
-	return err
-}
-
-func tagOf(v *catalog.View, name string) (tag Tag, found bool, err error) {
-	err = eachTag(v, func(t Tag) bool {
-		if found = t.Name == name; found {
-			tag = t
-		}
-		return !found
-	})
-	return tag, found, err
-}
-
-func checkTag(name string) error {
-	switch {
-	case name == "" || len(name) > MaxTagLength:
-		return invalid("tag: has %d bytes; it can have 1 to %d", len(name), MaxTagLength)
-	case !utf8.ValidString(name):
-		return invalid("tag %s: is not valid UTF-8", tree.Quote(name))
-	case name == "latest" || name[0] == '-' || strings.Trim(name, "0123456789") == "":
-		return invalid("tag %s: would be taken for something else", tree.Quote(name))
-	case slices.ContainsFunc([]rune(name), func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }):
-		return invalid("tag %s: holds white space or control characters", tree.Quote(name))
-	}
-	return nil
 }
 
 func checkMessage(text string) error {

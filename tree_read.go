@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"iter"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -72,12 +73,7 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 	return newRecord(&n), nil
 }
 
-// A listing reads records from the catalog a page at a time: few at first, since
-// many callers look at the first ones only.
-const (
-	firstPage = 32
-	listPage  = 1024
-)
+const opChildren = "objects.children"
 
 // Children yields the records of a directory's children in name order, in
 // bounded memory however many there are. All are of the revision of the first
@@ -93,7 +89,7 @@ func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error]
 	return func(yield func(Record, error) bool) {
 		for page, err := range v.pages(parent, after, nil) {
 			if err != nil {
-				yield(Record{}, err)
+				yield(Record{}, withOp(opChildren, err))
 				return
 			}
 			for i := range page {
@@ -103,6 +99,53 @@ func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error]
 			}
 		}
 	}
+}
+
+// Described is a child of a directory with what is kept of it as a file.
+type Described struct {
+	Record
+	// File is what [Tree.FileAttributes] returns, without Xattrs.
+	File FileAttributes
+}
+
+// DescribedChildren is [Tree.Children] with the attributes of each child, which
+// costs less than asking for them one by one.
+func (v Tree) DescribedChildren(parent int64) iter.Seq2[Described, error] {
+	return func(yield func(Described, error) bool) {
+		var files []FileAttributes
+		describe := func(view *catalog.View, page []catalog.Node) error {
+			files = files[:0]
+			for i := range page {
+				kept, err := keptFile(view, page[i].Entity)
+				if err != nil {
+					return err
+				}
+				kept.Xattrs = nil // which may be large
+				files = append(files, newFileAttributes(&kept))
+			}
+			return nil
+		}
+		for page, err := range v.pages(parent, "", describe) {
+			if err != nil {
+				yield(Described{}, withOp(opChildren, err))
+				return
+			}
+			for i := range page {
+				if !yield(Described{newRecord(&page[i]), files[i]}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// pages yields the children of a directory at one revision; see [tree.Reader.Pages].
+func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []catalog.Node) error) iter.Seq2[[]catalog.Node, error] {
+	pinned, err := v.pin()
+	if err = cmp.Or(err, checkParent("parent", parent)); err != nil {
+		return func(yield func([]catalog.Node, error) bool) { yield(nil, err) }
+	}
+	return tree.Reader(pinned.read).Pages(parent, after, describe)
 }
 
 // pin returns the same operations at a fixed revision.

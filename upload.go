@@ -1,13 +1,9 @@
 package stardust
 
 import (
-	"context"
-	"errors"
 	"io"
 
-	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/dust"
-	"github.com/stardustdb/stardust/internal/payload"
 )
 
 // Upload is one payload being written. Publish it with Finish, or abandon it with
@@ -45,7 +41,7 @@ func (v Tree) upload() (*PluginStream, error) {
 	if err := v.context().Err(); err != nil {
 		return nil, withOp(op, err)
 	}
-	u, err := v.db.payloads.NewUpload(v.context())
+	u, err := v.db.engine.Payloads.NewUpload(v.context())
 	if err != nil {
 		return nil, withOp(op, err)
 	}
@@ -89,30 +85,4 @@ func (p Published) document() *Document {
 		dust.Member{Name: "digest", Value: documentDigest(p.Digest)},
 		dust.Member{Name: "size", Value: dust.NewInt(p.Size)},
 		dust.Member{Name: "deduplicated", Value: dust.NewBool(p.Deduplicated)}))
-}
-
-// publish makes a draft's payload readable, atomically and durably. After an error
-// the draft may be published again.
-func (db *DB) publish(ctx context.Context, d *payload.Draft) error {
-	_, err := db.commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return d.Publish(p.Tx()) }})
-	if err != nil && !notTaken(err) {
-		d.Doubt()
-	}
-	return err
-}
-
-// notTaken reports whether a commit that failed certainly did not happen.
-// Otherwise only the next open can tell.
-func notTaken(err error) bool { return commit.Refused(err) || errors.Is(err, payload.ErrGone) }
-
-// settle ends a draft whose commit returned err.
-func settle(d *payload.Draft, err error) {
-	if err == nil {
-		d.Settle()
-		return
-	}
-	if !notTaken(err) {
-		d.Doubt()
-	}
-	d.Abandon()
 }

@@ -170,9 +170,15 @@ func (v *View) Revisions() (list []Revision, err error) {
 }
 
 // Has reports whether a revision was forgotten. The ranges are in order.
-func (g Gaps) Has(revision int64) bool {
-	i, exact := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.first, r) })
-	return exact || i > 0 && g[i-1].last >= revision
+func (g Gaps) Has(revision int64) bool { return g.KeptFrom(revision) != revision }
+
+// KeptFrom is [View.KeptFrom] of ranges that are in order.
+func (g Gaps) KeptFrom(revision int64) int64 {
+	i, _ := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.last, r) })
+	if i < len(g) && g[i].first <= revision {
+		return g[i].last + 1
+	}
+	return revision
 }
 
 // After reports whether a revision later than an id was forgotten.

@@ -45,6 +45,24 @@ func (v *View) History(entity int64, fn func(*Version) bool) error {
 		}, entity, v.at)
 }
 
+// ChildVersions calls fn with every version that a directory's children have had, of the
+// names from one on, in name order, until fn returns false.
+func (v *View) ChildVersions(parent int64, from string, fn func(*Version) bool) error {
+	const where = `WHERE n.parent = ?1 AND n.name >= ?2 AND n.revision <= ?3`
+	return v.conn.query(`SELECT `+nodeColumns+`, NULL, NULL`+nodeJoin+where+`
+		UNION ALL SELECT `+versionColumns+versionJoin+where+` ORDER BY 4`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			var old Version
+			if err := scanNodeOrVersion(s, &old); err != nil {
+				return false, err
+			}
+			if old.Until > v.at {
+				old.Until, old.Removed = 0, false
+			}
+			return fn(&old), nil
+		}, parent, []byte(from), v.at)
+}
+
 // Transactions calls fn with the transactions whose id is at least from, in
 // order, until fn returns false.
 func (v *View) Transactions(from int64, fn func(*Transaction) bool) error {

@@ -36,6 +36,16 @@ func (v *View) Times(fn func(id int64, at time.Time) bool) error {
 	return v.heads(func(h *recordHead) bool { return fn(h.id, h.at) })
 }
 
+// Time returns when a transaction was committed, and whether there is one of that id.
+func (v *View) Time(id int64) (at time.Time, found bool, err error) {
+	past := View{v.conn, min(id, v.at)}
+	err = past.heads(func(h *recordHead) bool {
+		at, found = h.at, h.id == id
+		return false
+	})
+	return at, found, err
+}
+
 // recordHead is what the beginning of a transaction's record says.
 type recordHead struct {
 	id int64

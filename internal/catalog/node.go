@@ -114,3 +114,12 @@ func scanVersion(s *sqlite3.Stmt, v *Version) error {
 	}
 	return scanNodePayload(s, &v.Node, 6)
 }
+
+// scanNodeOrVersion reads a row of a union of both tables, in which a node has NULL for
+// the columns that it lacks.
+func scanNodeOrVersion(s *sqlite3.Stmt, v *Version) error {
+	if s.ColumnType(11) == sqlite3.NULL {
+		return scanNode(s, &v.Node)
+	}
+	return scanVersion(s, v)
+}

@@ -86,13 +86,7 @@ func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
 		ORDER BY 4`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			var old Version
-			var err error
-			if s.ColumnType(11) == sqlite3.NULL {
-				err = scanNode(s, &old.Node)
-			} else {
-				err = scanVersion(s, &old)
-			}
-			if err != nil {
+			if err := scanNodeOrVersion(s, &old); err != nil {
 				return false, err
 			}
 			return fn(&old.Node), nil

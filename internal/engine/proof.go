@@ -1,4 +1,4 @@
-package stardust
+package engine
 
 import (
 	"context"
@@ -22,8 +22,8 @@ const (
 // proof looks for what can be wrong with a file that was not closed: missing
 // chunks of its last commits, and, where the log is missing, tables of
 // different times.
-func (f *file) proof(ctx context.Context, v *catalog.View) error {
-	if lacking := f.container.Accepted(); lacking != nil {
+func (f *File) proof(ctx context.Context, v *catalog.View) error {
+	if lacking := f.Container.Accepted(); lacking != nil {
 		var first error
 		_, err := v.Check(ctx, func(problem error) {
 			if first == nil {
@@ -35,7 +35,7 @@ func (f *file) proof(ctx context.Context, v *catalog.View) error {
 		}
 		return nil
 	}
-	if !f.container.Recovered() {
+	if !f.Container.Recovered() {
 		return nil
 	}
 	chunks, bytes := 0, int64(0)
@@ -46,7 +46,7 @@ func (f *file) proof(ctx context.Context, v *catalog.View) error {
 		}
 		chunks++
 		bytes += min(c.Size, heap.BlockSize)
-		err := f.heap.Probe(payload.Place(c), c.Digest)
+		err := f.Heap.Probe(payload.Place(c), c.Digest)
 		if err != nil && payload.IsDamage(err) {
 			missing = fmt.Errorf("%w: chunk %v of its last commits is not there: %w", container.ErrTornCopy, c.Digest, err)
 			return false

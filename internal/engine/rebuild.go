@@ -1,9 +1,8 @@
-package stardust
+package engine
 
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"runtime"
 	"slices"
 
@@ -22,56 +21,38 @@ const (
 	rebuildTransactions = 256
 )
 
-// writeDraft makes a new file by filling one beside its path, which gets its name
-// when it is whole.
-func writeDraft(ctx context.Context, path string, log *slog.Logger, like *container.Sealing, fill func(context.Context, *file, *catalog.Catalog) error) error {
-	partial := path + ".partial"
-	if err := container.RemoveDraft(partial); err != nil {
-		return partialError(partial, err)
-	}
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	target, err := openDraft(partial, log, like)
-	if err != nil {
-		return openError(partial, err)
-	}
-	err = fillDraft(ctx, target, fill)
-	if err = errors.Join(err, target.close()); err == nil {
-		err = renameDurably(partial, path)
-	}
-	if err != nil {
-		err = errors.Join(asError(err), container.RemoveDraft(partial))
-	}
-	return err
-}
-
-func fillDraft(ctx context.Context, target *file, fill func(context.Context, *file, *catalog.Catalog) error) error {
-	c, err := catalog.Open(target.dsn(), catalog.Options{Pragmas: target.pragmas(), Made: new(Options).makeSettings})
-	if err != nil {
-		return err
-	}
-	if err := target.heap.Compress(runtime.GOMAXPROCS(0), chunk.Max); err != nil {
-		return errors.Join(err, c.Close())
-	}
-	if err := errors.Join(fill(ctx, target, c), c.Close()); err != nil {
-		return err
-	}
-	return target.container.Finish()
-}
-
 // rebuild writes a plan to a new file.
 type rebuild struct {
-	*salvaging
 	found *salvage.Found
 	plan  *salvage.Plan
 	old   *heap.Heap
 
 	rows   map[digest.Digest]catalog.Chunk // chunks that are in the new file
 	buffer []byte
+
+	progress SalvageProgress
+	report   func(SalvageProgress) // may be nil
 }
 
-func (b *rebuild) write(ctx context.Context, target *file, to *catalog.Catalog) error {
+func (b *rebuild) step() {
+	if b.report != nil {
+		b.report(b.progress)
+	}
+}
+
+// fill makes the tables of a new file, and writes the plan to it.
+func (b *rebuild) fill(ctx context.Context, target *File) error {
+	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), Made: setCompression(defaultCompression)})
+	if err != nil {
+		return err
+	}
+	if err = target.Heap.Compress(runtime.GOMAXPROCS(0), chunk.Max); err == nil {
+		err = b.write(ctx, target, c)
+	}
+	return errors.Join(err, c.Close())
+}
+
+func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) error {
 	b.rows = make(map[digest.Digest]catalog.Chunk)
 	for rest := b.plan.Payloads; len(rest) > 0; {
 		n, bytes := 0, int64(0)
@@ -106,7 +87,7 @@ func (b *rebuild) write(ctx context.Context, target *file, to *catalog.Catalog) 
 }
 
 // payloads copies payloads, then publishes them.
-func (b *rebuild) payloads(ctx context.Context, target *file, to *catalog.Catalog, list []*salvage.Payload) error {
+func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalog, list []*salvage.Payload) error {
 	var fresh []catalog.Chunk
 	for _, p := range list {
 		for _, d := range p.Chunks {
@@ -121,7 +102,7 @@ func (b *rebuild) payloads(ctx context.Context, target *file, to *catalog.Catalo
 			fresh = append(fresh, c)
 		}
 	}
-	if err := target.heap.Sync(); err != nil {
+	if err := target.Heap.Sync(); err != nil {
 		return err
 	}
 	return to.Write(ctx, func(tx *catalog.Tx) error {
@@ -150,7 +131,7 @@ func (b *rebuild) payloads(ctx context.Context, target *file, to *catalog.Catalo
 }
 
 // copy copies a chunk, which is verified once more.
-func (b *rebuild) copy(ctx context.Context, target *file, d digest.Digest) (c catalog.Chunk, err error) {
+func (b *rebuild) copy(ctx context.Context, target *File, d digest.Digest) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
@@ -162,6 +143,6 @@ func (b *rebuild) copy(ctx context.Context, target *file, d digest.Digest) (c ca
 	if err := b.old.Read(loc, d, data); err != nil {
 		return c, err
 	}
-	at, err := target.heap.Append(d, data)
+	at, err := target.Heap.Append(d, data)
 	return catalog.Chunk{Digest: d, Offset: at.Offset, Size: at.Size, Stored: at.Stored}, err
 }

@@ -4,6 +4,7 @@ import (
 	"runtime"
 
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // Progress says how far an import or export has come. Numbers only grow.
@@ -63,17 +64,54 @@ type TransferChange struct {
 	Directory  bool
 }
 
-func changeCallback(call func(TransferChange)) func(transfer.Change) {
-	if call == nil {
-		return nil
-	}
-	return func(c transfer.Change) {
-		call(TransferChange{TransferAction(c.Action), c.Path, c.From, c.Directory})
-	}
+func newTransferChange(c transfer.Change) TransferChange {
+	return TransferChange{TransferAction(c.Action), c.Path, c.From, c.Directory}
 }
 
-// maxProblems bounds the problems that a report keeps.
-const maxProblems = 1000
+// newProblem gives what the tree refused its status. A file's own error stays as it is.
+func newProblem(p transfer.Problem) Problem {
+	if tree.Refused(p.Err) {
+		p.Err = asError(p.Err)
+	}
+	return Problem(p)
+}
+
+// Preserve selects what an import keeps, and an export restores, of files besides
+// their type, permissions and times; see docs/attributes.md. A file system that
+// lacks these, or does not let an export restore them, ends neither: an export
+// reports what it could not restore of a file, which is in its place all the same.
+//
+// An export restores none of it by default, since a database may come from a
+// stranger: owners, links and above all privileges are theirs to claim, and yours
+// to accept.
+type Preserve struct {
+	// Owner is the user and the group, by number and name. An export looks for the
+	// names first and takes the numbers where there are none of them.
+	Owner bool
+	// Xattrs are extended attributes of files and directories, at most 512 KiB of
+	// a file: those whose names begin with "user.", and with Privileges all. They
+	// are known on Linux.
+	Xattrs bool
+	// HardLinks says which files are names of the same one. An export links those
+	// that an import noted as such and that still have the same content.
+	HardLinks bool
+	// Privileges are extended attributes of other kinds, such as capabilities and
+	// access lists, and the setuid, setgid and sticky bits, which imports always
+	// keep. An export restores setuid and setgid only on a file whose owner it
+	// restored, too.
+	Privileges bool
+}
+
+// PreserveAll selects everything.
+func PreserveAll() Preserve { return Preserve(transfer.PreserveAll()) }
+
+// preserved returns a selection; nil is everything.
+func preserved(p *Preserve) transfer.Preserve {
+	if p == nil {
+		return transfer.PreserveAll()
+	}
+	return transfer.Preserve(*p)
+}
 
 // maxWorkers bounds how many files a transfer handles at a time.
 const maxWorkers = 256
@@ -84,14 +122,11 @@ func transferOptions(limit int64, workers int, progress func(Progress), problem 
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)
 	}
-	o := transfer.Options{Workers: int(max(1, min(int64(workers), limit, maxWorkers)))}
-	if progress != nil {
-		o.Progress = func(p transfer.Progress) { progress(Progress(p)) }
+	return transfer.Options{
+		Workers:  int(max(1, min(int64(workers), limit, maxWorkers))),
+		Progress: callback(progress, func(p transfer.Progress) Progress { return Progress(p) }),
+		Problem:  callback(problem, newProblem),
 	}
-	if problem != nil {
-		o.Problem = func(p transfer.Problem) { problem(Problem(p)) }
-	}
-	return o
 }
 
 func newTransferReport(r *transfer.Report) *TransferReport {
@@ -101,7 +136,7 @@ func newTransferReport(r *transfer.Report) *TransferReport {
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
 	}
 	for _, p := range r.Problems {
-		report.Problems = append(report.Problems, Problem(p))
+		report.Problems = append(report.Problems, newProblem(p))
 	}
 	return report
 }

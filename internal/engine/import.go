@@ -1,4 +1,4 @@
-package stardust
+package engine
 
 import (
 	"context"
@@ -11,17 +11,17 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// importTarget is what an import fills.
-type importTarget struct {
-	db   *DB
-	into int64
-	dry  bool // change nothing
-	own  ownFiles
+// ImportTarget is what an import fills.
+type ImportTarget struct {
+	engine *Engine
+	into   int64
+	dry    bool // change nothing
+	own    ownFiles
 
 	// began is the last revision before the import, and made the number of its own
 	// since. Only one goroutine commits.
@@ -31,17 +31,25 @@ type importTarget struct {
 	planned int64
 }
 
-var _ transfer.Target = (*importTarget)(nil)
+var _ transfer.Target = (*ImportTarget)(nil)
 
-func (t *importTarget) CheckName(name string) error {
-	return asError(tree.CheckName(name))
+// NewImportTarget returns the target of one import into a directory. A dry one changes
+// nothing.
+func (e *Engine) NewImportTarget(into int64, dry bool) *ImportTarget {
+	return &ImportTarget{engine: e, into: into, dry: dry, own: e.ownFiles()}
 }
 
-func (t *importTarget) Owns(info fs.FileInfo) bool { return t.own.has(info) }
+// CheckName refuses a name that the tree cannot hold.
+func (t *ImportTarget) CheckName(name string) error {
+	return tree.CheckName(name)
+}
+
+// Owns reports whether a file is the database itself.
+func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.own.has(info) }
 
 // State is first called before the import begins, and so notes where.
-func (t *importTarget) State(revision int64) (s transfer.State, err error) {
-	err = t.db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
+	err = t.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
 		if err != nil {
 			return err
@@ -49,13 +57,13 @@ func (t *importTarget) State(revision int64) (s transfer.State, err error) {
 		if !t.started {
 			t.started, t.began = true, last
 		}
-		s = transfer.State{Identity: t.db.file.identity(), Last: last}
+		s = transfer.State{Identity: t.engine.Identity(), Last: last}
 		if revision >= 0 {
 			s.Last = revision
 		}
-		digest, found, err := v.RecordDigest(s.Last)
+		record, found, err := v.RecordDigest(s.Last)
 		if found {
-			s.Record = hex.EncodeToString(digest[:])
+			s.Record = hex.EncodeToString(record[:])
 		}
 		if err != nil {
 			return err
@@ -73,27 +81,42 @@ func (t *importTarget) State(revision int64) (s transfer.State, err error) {
 }
 
 // Children yields the nodes in a directory.
-func (t *importTarget) Children(ctx context.Context, directory int64) iter.Seq2[transfer.Child, error] {
+func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[transfer.Child, error] {
 	return func(yield func(transfer.Child, error) bool) {
-		for r, err := range t.db.Tree().WithContext(ctx).Children(directory) {
-			if !yield(newChild(&r), err) {
+		var at int64
+		err := t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+			at, err = v.LastRevision()
+			return err
+		})
+		if err != nil {
+			yield(transfer.Child{}, err)
+			return
+		}
+		read := tree.Reader(func(fn func(*catalog.View) error) error { return t.engine.Catalog.Read(ctx, at, fn) })
+		for page, err := range read.Pages(directory, "", nil) {
+			if err != nil {
+				yield(transfer.Child{}, err)
 				return
+			}
+			for i := range page {
+				if !yield(newChild(&page[i]), nil) {
+					return
+				}
 			}
 		}
 	}
 }
 
-func newChild(r *Record) transfer.Child {
-	return transfer.Child{Name: r.Name, Entity: r.Entity, Revision: r.Revision, File: r.Kind == KindFile, Size: r.Size, Digest: r.Digest}
+func newChild(n *catalog.Node) transfer.Child {
+	return transfer.Child{Name: n.Name, Entity: n.Entity, Revision: n.Revision, File: n.File, Size: n.Size, Digest: n.Digest}
 }
 
 // Child returns a node of a directory.
-func (t *importTarget) Child(ctx context.Context, directory int64, name string) (child transfer.Child, found bool, err error) {
-	err = t.db.view(ctx, catalog.Live, false, func(v *catalog.View) error {
+func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) (child transfer.Child, found bool, err error) {
+	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
 		var n catalog.Node
 		if n, found, err = v.Child(directory, name); found {
-			r := newRecord(&n)
-			child = newChild(&r)
+			child = newChild(&n)
 		}
 		return err
 	})
@@ -101,8 +124,8 @@ func (t *importTarget) Child(ctx context.Context, directory int64, name string) 
 }
 
 // Attributes returns what is kept of a node.
-func (t *importTarget) Attributes(ctx context.Context, entity int64) (value []byte, err error) {
-	err = t.db.view(ctx, catalog.Live, false, func(v *catalog.View) (err error) {
+func (t *ImportTarget) Attributes(ctx context.Context, entity int64) (value []byte, err error) {
+	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		value, err = v.Attribute(entity, attributes.NameFile)
 		return err
 	})
@@ -110,11 +133,11 @@ func (t *importTarget) Attributes(ctx context.Context, entity int64) (value []by
 }
 
 // Store stores a file's content. A dry run only looks at it.
-func (t *importTarget) Store(ctx context.Context, from io.Reader) (transfer.Content, error) {
+func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (transfer.Content, error) {
 	if t.dry {
 		return hashContent(from)
 	}
-	u, err := t.db.payloads.NewUpload(ctx)
+	u, err := t.engine.Payloads.NewUpload(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,10 +160,12 @@ func (t *importTarget) Store(ctx context.Context, from io.Reader) (transfer.Cont
 }
 
 // Published returns content that is published already.
-func (t *importTarget) Published(d Digest, size int64) transfer.Content { return &dryContent{d, size} }
+func (t *ImportTarget) Published(d digest.Digest, size int64) transfer.Content {
+	return &dryContent{d, size}
+}
 
 // Commit writes a batch of items.
-func (t *importTarget) Commit(ctx context.Context, items []*transfer.Item, gone func(string) bool, nodes []transfer.Gone) error {
+func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone func(string) bool, nodes []transfer.Gone) error {
 	brought, removals := importNodes(items), newRemovals(nodes)
 	var moves *commit.Moves
 	if gone != nil {
@@ -173,8 +198,8 @@ func (t *importTarget) Commit(ctx context.Context, items []*transfer.Item, gone 
 }
 
 // outcome sets what became of an item.
-func (t *importTarget) outcome(item *transfer.Item, n *commit.Item, revision int64) {
-	item.Err, item.Outcome, item.Blocked, item.MovedFrom = asError(n.Err), outcome(n.Outcome), n.Blocked, n.From
+func (t *ImportTarget) outcome(item *transfer.Item, n *commit.Item, revision int64) {
+	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, outcome(n.Outcome), n.Blocked, n.From
 	item.Entity, item.Revision = n.Entity, n.Revision
 	if n.Outcome != commit.Unchanged {
 		item.Revision = revision
@@ -186,7 +211,7 @@ func (t *importTarget) outcome(item *transfer.Item, n *commit.Item, revision int
 }
 
 // Remove removes nodes.
-func (t *importTarget) Remove(ctx context.Context, nodes []transfer.Gone) error {
+func (t *ImportTarget) Remove(ctx context.Context, nodes []transfer.Gone) error {
 	removals := newRemovals(nodes)
 	_, err := t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error { return p.RemoveAll(removals) }})
 	setRemoved(nodes, removals)
@@ -204,34 +229,34 @@ func newRemovals(nodes []transfer.Gone) []commit.Removal {
 // setRemoved sets what became of nodes.
 func setRemoved(nodes []transfer.Gone, removals []commit.Removal) {
 	for i := range nodes {
-		nodes[i].Removed, nodes[i].Err = removals[i].Removed, asError(removals[i].Err)
+		nodes[i].Removed, nodes[i].Err = removals[i].Removed, removals[i].Err
 	}
 }
 
 // Say writes a message about the import.
-func (t *importTarget) Say(ctx context.Context, message string) error {
+func (t *ImportTarget) Say(ctx context.Context, message string) error {
 	value, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
 	_, err = t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		p.Note(attributeMessage, value)
+		p.Note(tree.AttributeMessage, value)
 		return nil
 	}})
 	return err
 }
 
 // write commits, or, in a dry run, plans what it would commit.
-func (t *importTarget) write(ctx context.Context, w commit.Write) (revision int64, err error) {
+func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int64, err error) {
 	if t.dry {
-		err := t.db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
+		err := t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 			var err error
 			t.planned, err = commit.Preview(v, t.planned, w.Plan)
 			return err
 		})
 		return 0, err
 	}
-	revision, err = t.db.commit(ctx, w)
+	revision, err = t.engine.Queue.Commit(ctx, w)
 	if err == nil && revision != 0 {
 		t.made++
 	}
@@ -254,15 +279,6 @@ func importNodes(items []*transfer.Item) []commit.Item {
 		}
 	}
 	return nodes
-}
-
-// digested is content whose digest is known.
-type digested interface{ Digest() Digest }
-
-// storedContent is content of a file that nothing names yet.
-type storedContent struct {
-	*payload.Draft
-	settled bool // it was published, or given up
 }
 
 // outcome is a commit's outcome as transfers know it.

@@ -1,0 +1,105 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/payload"
+)
+
+// Options say how an [Engine] runs. The root package fills in the defaults.
+type Options struct {
+	ReadOnly     bool
+	MemoryBudget int64  // in bytes
+	Compression  string // of new chunks; empty keeps the file's setting
+	Logger       *slog.Logger
+	Now          func() time.Time
+}
+
+// Engine is an open database.
+type Engine struct {
+	*File
+	Catalog  *catalog.Catalog
+	Payloads *payload.Store
+	Queue    *commit.Queue // nil when read-only
+
+	options  Options
+	checking chan struct{} // holds a token while a check is under way
+}
+
+// Open starts the database in a container that was opened tentatively. It takes the
+// container over, and after an error has closed it without changing a byte.
+func Open(c *container.Container, o Options) (*Engine, error) {
+	f := newFile(c)
+	tables, err := catalog.Open(c.DSN(), catalog.Options{
+		ReadOnly: o.ReadOnly,
+		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
+		Pragmas:  container.Pragmas(),
+		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
+		Damage: c.Damage,
+	})
+	if err != nil {
+		return nil, errors.Join(err, f.close())
+	}
+	e := &Engine{
+		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
+		options: o, checking: make(chan struct{}, 1),
+	}
+	if err := e.start(context.Background()); err != nil {
+		return nil, errors.Join(err, e.Close())
+	}
+	return e, nil
+}
+
+// start gives the heap its live records, and a writer its queue. The file is
+// changed only after every check has passed.
+func (e *Engine) start(ctx context.Context) error {
+	var last int64
+	var compression string
+	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		if last, err = v.LastRevision(); err != nil {
+			return err
+		}
+		if compression, err = Compression(v); payload.IsDamage(err) {
+			// The setting says nothing about what is stored, so nothing is lost with it.
+			e.options.Logger.Warn("new content is stored as it is", "error", err)
+			err = nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := e.proof(ctx, v); err != nil {
+			return err
+		}
+		return e.adopt(v, e.Catalog, e.options.ReadOnly)
+	})
+	if err != nil || e.options.ReadOnly {
+		return err
+	}
+	if err := e.Container.Begin(); err != nil {
+		return err
+	}
+	if err := e.Catalog.Upgrade(); err != nil {
+		return err
+	}
+	if err := e.compress(ctx, compression); err != nil {
+		return err
+	}
+	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
+	return nil
+}
+
+// Close commits what is queued and closes the file.
+func (e *Engine) Close() error {
+	if e.Queue != nil {
+		e.Queue.Close()
+	}
+	return errors.Join(e.Catalog.Close(), e.close())
+}

@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"iter"
+	"os"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/payload"
+)
+
+// File is the one file of a database: the container, and the heap of chunks in it.
+type File struct {
+	Container *container.Container
+	Heap      *heap.Heap
+}
+
+func newFile(c *container.Container) *File { return &File{c, heap.New(c)} }
+
+// close ends the heap's background work, then closes the file.
+func (f *File) close() error {
+	f.Heap.Close()
+	return errors.Join(f.Heap.CutEnd(), f.Container.Close())
+}
+
+// Identity returns what tells this file from all others, in hexadecimal digits.
+func (f *File) Identity() string {
+	identity := f.Container.Identity()
+	return hex.EncodeToString(identity[:])
+}
+
+// Size returns the file's length in bytes.
+func (f *File) Size() (int64, error) {
+	info, err := os.Stat(f.Container.Path())
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// adopt tells the heap which records are live, so that it may use the rest, and
+// refuses a file that is shorter than its records reach.
+//
+// After a clean close the superblock says how long the file must be, and the
+// rows are read only before something is appended, since that takes time in
+// proportion to the chunks.
+func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
+	if f.Container.Settled() {
+		if !readOnly {
+			f.Heap.SetLiveLater(func() error { return c.Read(context.Background(), catalog.Live, f.setLive) })
+		}
+		return nil
+	}
+	end, err := f.lastRecord(v)
+	if err != nil {
+		return err
+	}
+	if err := f.Container.CheckEnd(end); err != nil || readOnly {
+		return err
+	}
+	return f.setLive(v)
+}
+
+func (f *File) setLive(v *catalog.View) error {
+	var bad error
+	live := func(yield func(heap.Location) bool) {
+		bad = v.Chunks(0, func(c *catalog.Chunk) bool {
+			return !c.Local() || yield(payload.Place(c))
+		})
+	}
+	err := f.Heap.SetLive(iter.Seq[heap.Location](live))
+	return errors.Join(bad, err)
+}
+
+// lastRecord returns where the last record that a row names ends.
+func (f *File) lastRecord(v *catalog.View) (int64, error) {
+	last, found, err := v.LastChunk()
+	if err != nil || !found || !last.Local() {
+		return 0, err
+	}
+	return f.Heap.End(payload.Place(&last)), nil
+}

@@ -1,0 +1,140 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// ForgetReport says what a forget did, or would do.
+type ForgetReport struct {
+	// Revisions are all that could be read before, the oldest first.
+	Revisions []RetainedRevision
+	// Gone is what goes with the revisions that are not kept.
+	Gone *catalog.Forgetting
+	// LeftChunks and LeftBytes are what stays stored.
+	LeftChunks, LeftBytes int64
+}
+
+// RetainedRevision is a revision and the rules that keep it, none when it goes.
+type RetainedRevision struct {
+	ID      int64
+	Time    time.Time
+	Reasons []string
+}
+
+// Forget ends, in one commit, the revisions that neither the policy nor a tag keeps. A
+// dry run only reports them.
+func (e *Engine) Forget(ctx context.Context, policy retain.Policy, dry bool) (*ForgetReport, error) {
+	f := forgetting{engine: e, policy: policy}
+	if dry {
+		return &f.report, e.Catalog.Read(ctx, catalog.Live, f.look)
+	}
+	return &f.report, f.run(ctx)
+}
+
+// forgetting is one forget under way.
+type forgetting struct {
+	engine *Engine
+	policy retain.Policy
+	report ForgetReport
+}
+
+func (f *forgetting) run(ctx context.Context) error {
+	// What is free is known before, so that nothing that goes now is used again
+	// before the next open: copies of the file and other processes may look at it.
+	if err := f.engine.Heap.Learn(); err != nil {
+		return err
+	}
+	_, err := f.engine.Queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+		tx := p.Tx()
+		if err := f.look(&tx.View); err != nil {
+			return err
+		}
+		if err := f.engine.Payloads.Depart(&tx.View, f.report.Gone.Payloads); err != nil {
+			return err
+		}
+		return tx.Forget(f.report.Gone)
+	}})
+	if err != nil {
+		return err
+	}
+	gone := make([]heap.Location, 0, len(f.report.Gone.Chunks))
+	for i := range f.report.Gone.Chunks {
+		if c := &f.report.Gone.Chunks[i]; c.Local() {
+			gone = append(gone, payload.Place(c))
+		}
+	}
+	f.engine.Heap.Retire(gone)
+	return nil
+}
+
+// look finds out what goes, and reports it.
+func (f *forgetting) look(v *catalog.View) error {
+	f.report = ForgetReport{}
+	keep, err := f.choose(v)
+	if err != nil {
+		return err
+	}
+	r := &f.report
+	if r.Gone, err = v.Forgetting(keep); err != nil {
+		return err
+	}
+	totals, err := v.ChunkTotals()
+	r.LeftChunks, r.LeftBytes = totals.Chunks-int64(len(r.Gone.Chunks)), totals.Stored-r.Gone.ChunkBytes
+	return err
+}
+
+// choose returns the revisions to keep, ascending.
+func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
+	all, err := v.Revisions() // the last one first
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	reasons := f.reasons(all)
+	err = tree.Tags(v, func(t tree.Tag) bool {
+		i := slices.IndexFunc(all, func(r catalog.Revision) bool { return r.ID <= t.Revision })
+		if i >= 0 {
+			reasons[i] = append(reasons[i], "tag "+t.Name)
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range slices.Backward(all) {
+		f.report.Revisions = append(f.report.Revisions, RetainedRevision{r.ID, r.Time, reasons[i]})
+		if reasons[i] != nil {
+			keep = append(keep, r.ID)
+		}
+	}
+	return keep, nil
+}
+
+// reasons returns which rules keep each revision. One that has the tree of the one
+// before is not counted: setting a tag must not push a state out.
+func (f *forgetting) reasons(all []catalog.Revision) [][]string {
+	var counted []int
+	var times []time.Time
+	for i := range all {
+		if !all[i].Same {
+			counted, times = append(counted, i), append(times, all[i].Time)
+		}
+	}
+	reasons := make([][]string, len(all))
+	f.policy.Now = f.engine.options.Now()
+	for j, why := range f.policy.Reasons(times) {
+		reasons[counted[j]] = why
+	}
+	if reasons[0] == nil {
+		reasons[0] = []string{"latest"}
+	}
+	return reasons
+}

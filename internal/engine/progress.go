@@ -1,0 +1,16 @@
+package engine
+
+// ChunkProgress says how far a pass over all chunks has come.
+type ChunkProgress struct {
+	Chunks, TotalChunks int64
+	Bytes, TotalBytes   int64
+}
+
+// step counts a chunk of a size and tells report, which may be nil.
+func (p *ChunkProgress) step(size int64, report func(ChunkProgress)) {
+	p.Chunks++
+	p.Bytes += size
+	if report != nil {
+		report(*p)
+	}
+}

@@ -1,0 +1,52 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/payload"
+)
+
+// Publish makes a draft's payload readable, atomically and durably. After an error
+// the draft may be published again.
+func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
+	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return d.Publish(p.Tx()) }})
+	if err != nil && !notTaken(err) {
+		d.Doubt()
+	}
+	return err
+}
+
+// Put publishes a draft and names it in one commit. It ends the draft either way.
+func (e *Engine) Put(ctx context.Context, d *payload.Draft, file *commit.File) (n catalog.Node, err error) {
+	file.Digest, file.Size = d.Digest(), d.Size()
+	revision, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Plan: func(p *commit.Plan) (err error) {
+		if n, err = p.Put(file); err != nil {
+			return err
+		}
+		return d.Publish(p.Tx())
+	}})
+	settle(d, err)
+	if revision != 0 {
+		n.Revision = revision
+	}
+	return n, err
+}
+
+// notTaken reports whether a commit that failed certainly did not happen.
+// Otherwise only the next open can tell.
+func notTaken(err error) bool { return commit.Refused(err) || errors.Is(err, payload.ErrGone) }
+
+// settle ends a draft whose commit returned err.
+func settle(d *payload.Draft, err error) {
+	if err == nil {
+		d.Settle()
+		return
+	}
+	if !notTaken(err) {
+		d.Doubt()
+	}
+	d.Abandon()
+}
