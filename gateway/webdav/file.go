@@ -194,13 +194,19 @@ func (f *files) info(record stardust.Record) (os.FileInfo, error) {
 	if err != nil {
 		return nil, f.fail("stat", record.Name, err)
 	}
-	when := attributes.ModTime
-	if when.IsZero() {
-		if when, err = f.handler.times.Of(f.handler.db, record.Revision); err != nil {
-			return nil, f.fail("stat", record.Name, err)
-		}
+	when, err := f.modifiedAt(&stardust.Described{Record: record, File: attributes})
+	if err != nil {
+		return nil, f.fail("stat", record.Name, err)
 	}
 	return &info{record, when}, nil
+}
+
+// modifiedAt returns the time that is kept of a node, or else that of its commit.
+func (f *files) modifiedAt(node *stardust.Described) (time.Time, error) {
+	if !node.File.ModTime.IsZero() {
+		return node.File.ModTime, nil
+	}
+	return f.handler.times.Of(f.handler.db, node.Revision)
 }
 
 func (i *info) Name() string {

@@ -21,10 +21,15 @@ func (f *files) get(w http.ResponseWriter, r *http.Request, name string) {
 		err = f.send(w, r, record)
 	}
 	if err != nil {
-		f.failed = 0
-		err = f.fail("get", name, err)
-		http.Error(w, err.Error(), cmp.Or(f.failed, http.StatusNotFound))
+		f.refuse(w, "get", name, err)
 	}
+}
+
+// refuse answers a read with the status of its error.
+func (f *files) refuse(w http.ResponseWriter, op, name string, err error) {
+	f.failed = 0
+	err = f.fail(op, name, err)
+	http.Error(w, err.Error(), cmp.Or(f.failed, http.StatusNotFound))
 }
 
 // send sends a file. An error came before anything was sent.
@@ -53,6 +58,3 @@ func tag(record stardust.Record) string { return `"` + record.Digest.String() + 
 
 // ETag implements webdav.ETager.
 func (i *info) ETag(context.Context) (string, error) { return tag(i.record), nil }
-
-// ContentType implements webdav.ContentTyper, so that no content is read to guess it.
-func (i *info) ContentType(context.Context) (string, error) { return contentType(i.record), nil }

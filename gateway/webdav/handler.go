@@ -1,7 +1,8 @@
 // Package webdav serves a database's tree over WebDAV, so that file managers and
 // other programs mount it.
 //
-// The protocol is golang.org/x/net/webdav's; what is here is the tree behind it. A
+// The protocol is golang.org/x/net/webdav's, except for GET and PROPFIND; the rest here
+// is the tree behind it. A listing shows one revision, whole, or fails. A
 // file that is put appears whole or not at all, a copy stores no bytes again, and
 // a move over a file is one commit. Names differ by case, so a rename that changes
 // only that is like any other.
@@ -124,6 +125,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		files.get(w, r, strings.TrimPrefix(r.URL.Path, h.options.Prefix))
+		return
+	}
+	if r.Method == "PROPFIND" {
+		files.propfind(w, r, strings.TrimPrefix(r.URL.Path, h.options.Prefix))
 		return
 	}
 	if r.Method == "LOCK" {

@@ -17,12 +17,12 @@ import (
 )
 
 type world struct {
-	t    *testing.T
+	t    testing.TB
 	db   *stardust.DB
 	base string
 }
 
-func run(t *testing.T, options *webdav.Options, g *grant.Grant) *world {
+func run(t testing.TB, options *webdav.Options, g *grant.Grant) *world {
 	t.Helper()
 	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {

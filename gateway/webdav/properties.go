@@ -5,7 +5,9 @@ import (
 	"encoding/xml"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/webdav"
 
@@ -50,25 +52,47 @@ func (n *newFile) Patch(patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	return n.files.patch(n.record, patches)
 }
 
-// properties returns those of a node. The root and the past have none, since
-// their attributes are not read.
+// liveProperties returns what the server itself says of a node (RFC 4918, section 15).
+func liveProperties(record stardust.Record, modified time.Time) []webdav.Property {
+	list := make([]webdav.Property, 0, 8)
+	add := func(name, value string) {
+		list = append(list, webdav.Property{XMLName: xml.Name{Space: davSpace, Local: name}, InnerXML: []byte(value)})
+	}
+	add("displayname", escape(record.Name))
+	add("getlastmodified", modified.UTC().Format(http.TimeFormat))
+	add("supportedlock", "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>")
+	if record.Kind == stardust.KindDirectory {
+		add("resourcetype", "<D:collection/>")
+		return list
+	}
+	add("resourcetype", "")
+	add("getcontentlength", strconv.FormatInt(record.Size, 10))
+	add("getcontenttype", escape(contentType(record)))
+	add("getetag", tag(record))
+	return list
+}
+
+// properties returns those that clients gave a node. The root has none.
 func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property, error) {
-	if record.Entity == 0 || f.grant.At != 0 {
+	if record.Entity == 0 {
 		return nil, nil
 	}
-	document, err := f.handler.db.Attributes(record.Entity)
+	document, err := f.tree.Attributes(record.Entity)
 	if err != nil {
 		return nil, f.fail("properties", record.Name, err)
 	}
 	defer func() { _ = document.Close() }() // always nil
-	text, err := document.JSON()
+	all, err := document.Root()
 	if err != nil {
 		return nil, f.fail("properties", record.Name, err)
 	}
-	var all map[string]json.RawMessage
-	kept := map[string]property{}
-	if json.Unmarshal(text, &all) != nil || json.Unmarshal(all[attribute], &kept) != nil {
-		return nil, nil // absent, or of another form
+	value, ok := all.Member(attribute)
+	if !ok {
+		return nil, nil
+	}
+	var kept map[string]property
+	if text, err := value.MarshalJSON(); err != nil || json.Unmarshal(text, &kept) != nil {
+		return nil, nil // of another form
 	}
 	properties := make(map[xml.Name]webdav.Property, len(kept))
 	for key, p := range kept {

@@ -2,6 +2,7 @@
 package committed
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ type Times struct {
 }
 
 // Of returns the time of a revision in UTC, zero when there is no such
-// transaction, and otherwise the errors of [stardust.DB.Transactions].
+// transaction, and otherwise the errors of [stardust.DB.RevisionTime].
 func (t *Times) Of(db *stardust.DB, revision int64) (time.Time, error) {
 	if revision <= 0 {
 		return time.Time{}, nil
@@ -30,15 +31,11 @@ func (t *Times) Of(db *stardust.DB, revision int64) (time.Time, error) {
 	if ok {
 		return at, nil
 	}
-	for transaction, err := range db.Transactions(revision) {
-		if err != nil {
-			return time.Time{}, err
-		}
-		if transaction.ID == revision {
-			at = transaction.Time.UTC()
-		}
-		break
+	at, err := db.RevisionTime(revision)
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		return time.Time{}, err
 	}
+	at = at.UTC()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.known == nil || len(t.known) >= maxTimes {

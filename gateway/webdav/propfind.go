@@ -1,0 +1,180 @@
+package webdav
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"path"
+	"slices"
+
+	"golang.org/x/net/webdav"
+
+	"github.com/stardustdb/stardust"
+)
+
+// propfind is the question of a PROPFIND (RFC 4918, section 9.1).
+type propfind struct {
+	XMLName xml.Name       `xml:"DAV: propfind"`
+	All     *struct{}      `xml:"DAV: allprop"`
+	Names   *struct{}      `xml:"DAV: propname"`
+	Some    *propertyNames `xml:"DAV: prop"`
+	Include *propertyNames `xml:"DAV: include"`
+}
+
+type propertyNames struct {
+	List []struct{ XMLName xml.Name } `xml:",any"`
+}
+
+// parsePropfind reads a question. An empty one asks for all properties.
+func parsePropfind(body []byte) (*propfind, error) {
+	q := new(propfind)
+	if len(body) == 0 {
+		q.All = new(struct{})
+		return q, nil
+	}
+	if err := xml.Unmarshal(body, q); err != nil {
+		return nil, err
+	}
+	all, names, some := q.All != nil, q.Names != nil, q.Some != nil
+	if all && names || (all || names) == some || q.Include != nil && !all || some && len(q.Some.List) == 0 {
+		return nil, errors.New("a propfind has one of allprop, propname and prop")
+	}
+	for _, name := range q.named() {
+		if !wellFormed(name, "") {
+			return nil, fmt.Errorf("%q is not the name of a property", name.Local)
+		}
+	}
+	return q, nil
+}
+
+// named returns the properties that are asked for by name.
+func (q *propfind) named() (names []xml.Name) {
+	if given := cmp.Or(q.Some, q.Include); given != nil {
+		for _, p := range given.List {
+			names = append(names, p.XMLName)
+		}
+	}
+	return names
+}
+
+// propfind answers PROPFIND from one revision, as a stream. The protocol's library holds a
+// whole directory in memory, and leaves out what it cannot read without a word, which a
+// client that synchronizes takes for deletions.
+func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
+	depth, known := map[string]int{"0": 0, "1": 1, "infinity": math.MaxInt, "": math.MaxInt}[r.Header.Get("Depth")]
+	if !known {
+		http.Error(w, "Depth is 0, 1 or infinity", http.StatusBadRequest)
+		return
+	}
+	var q *propfind
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		q, err = parsePropfind(body)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	l := listing{files: f, question: q, named: q.named(), out: &multistatus{w: w}}
+	switch err := l.run(name, depth); {
+	case err == nil:
+	case !l.out.begun:
+		f.refuse(w, "propfind", name, err)
+	default:
+		if r.Context().Err() == nil {
+			f.handler.options.Logger.Error("webdav: a listing was broken off", "path", r.URL.Path, "error", err)
+		}
+		panic(http.ErrAbortHandler) // only the end of the connection can tell the client
+	}
+}
+
+// listing is one PROPFIND under way.
+type listing struct {
+	*files
+	question *propfind
+	named    []xml.Name
+	out      *multistatus
+}
+
+func (l *listing) run(name string, depth int) (err error) {
+	if l.grant.At == 0 {
+		now, err := l.handler.db.Snapshot()
+		if err != nil {
+			return err
+		}
+		l.tree = now.Tree().WithContext(l.ctx)
+	}
+	var top stardust.Described
+	if top.Record, err = l.resolve(name); err != nil {
+		return err
+	}
+	if top.File, err = l.tree.FileAttributes(top.Entity); err != nil {
+		return err
+	}
+	if clean(name) == "" {
+		top.Name = "" // of a directory that the client does not see
+	}
+	if err := l.walk(path.Join("/", l.handler.options.Prefix, name), &top, depth); err != nil {
+		return err
+	}
+	return l.out.close()
+}
+
+// walk describes a node, and what is beneath it down to a depth.
+func (l *listing) walk(href string, node *stardust.Described, depth int) error {
+	directory := node.Kind == stardust.KindDirectory
+	if directory && href != "/" {
+		href += "/"
+	}
+	if err := l.describe(href, node); err != nil || !directory || depth == 0 {
+		return err
+	}
+	for child, err := range l.tree.DescribedChildren(node.Entity) {
+		if err == nil {
+			err = l.walk(href+child.Name, &child, depth-1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describe answers the question for one node.
+func (l *listing) describe(href string, node *stardust.Described) error {
+	modified, err := l.modifiedAt(node)
+	if err != nil {
+		return err
+	}
+	has := liveProperties(node.Record, modified)
+	lacks := func(name xml.Name) bool {
+		return !slices.ContainsFunc(has, func(p webdav.Property) bool { return p.XMLName == name })
+	}
+	if l.question.Some == nil || slices.ContainsFunc(l.named, lacks) {
+		dead, err := l.properties(node.Record)
+		if err != nil {
+			return err
+		}
+		has = slices.AppendSeq(has, maps.Values(dead))
+	}
+	var missing []webdav.Property
+	for _, name := range l.named {
+		if lacks(name) {
+			missing = append(missing, webdav.Property{XMLName: name})
+		}
+	}
+	switch {
+	case l.question.Some != nil:
+		has = slices.DeleteFunc(has, func(p webdav.Property) bool { return !slices.Contains(l.named, p.XMLName) })
+	case l.question.Names != nil:
+		for i := range has {
+			has[i] = webdav.Property{XMLName: has[i].XMLName}
+		}
+	}
+	return l.out.add(href, has, missing)
+}
