@@ -21,5 +21,5 @@ const (
 	OpAbortMultipart    = "abort multipart"
 	OpListParts         = "list parts"
 	OpListMultiparts    = "list multiparts"
-	OpVersions          = "versions" // of a [VersionLister]
+	OpVersions          = "versions" // of a [VersionedStore]
 )

@@ -123,12 +123,22 @@ type TagReader interface {
 	Tags(ctx context.Context, path Path) (map[string]string, error)
 }
 
-// VersionLister is an optional interface of a Store that keeps the versions of its
-// objects, which GetOptions.Version reads.
-type VersionLister interface {
-	// Versions yields the versions of the object at path, the latest first. It
-	// yields ErrNotFound when there is no object at path.
-	Versions(ctx context.Context, path Path) iter.Seq2[ObjectMeta, error]
+// VersionedStore is an optional interface of a Store that keeps the versions of its
+// objects, also of deleted ones. GetOptions.Version reads them.
+type VersionedStore interface {
+	// Versions yields the versions of each path that has had an object, the latest
+	// first. Paths are selected and ordered as by List.
+	Versions(ctx context.Context, options *ListOptions) iter.Seq2[[]ObjectVersion, error]
+	// DeleteVersioned is [ConditionalDeleter.DeleteMatching], and returns the version id
+	// of the delete marker; it is empty when there is none.
+	DeleteVersioned(ctx context.Context, path Path, etag string) (marker string, err error)
+}
+
+// ObjectVersion is a version of an object, or a delete marker: the version that says that
+// the object was deleted, which has only a path, a time and a version id.
+type ObjectVersion struct {
+	ObjectMeta
+	DeleteMarker bool
 }
 
 // ConditionalDeleter is an optional interface of a Store that deletes an object

@@ -54,7 +54,7 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	err := s.copy(ctx, from, to, options)
 	if err == nil && from != to {
-		if err = s.remove(ctx, from, "*"); errors.Is(err, objectstore.ErrNotFound) {
+		if _, err = s.remove(ctx, from, "*"); errors.Is(err, objectstore.ErrNotFound) {
 			err = nil // another has deleted it
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -11,30 +12,46 @@ import (
 
 // Delete implements objectstore.Store. History keeps the object's versions.
 func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
-	return s.fail(objectstore.OpDelete, path, s.remove(ctx, path, "*"))
+	return s.DeleteMatching(ctx, path, "*")
 }
 
 // DeleteMatching implements objectstore.ConditionalDeleter: the condition is checked
 // within the commit.
 func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag string) error {
-	return s.fail(objectstore.OpDelete, path, s.remove(ctx, path, etag))
+	_, err := s.remove(ctx, path, etag)
+	return s.fail(objectstore.OpDelete, path, err)
 }
 
-func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) error {
+// DeleteVersioned implements objectstore.VersionedStore: the marker's id is the revision
+// that removed the file.
+func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag string) (marker string, err error) {
+	entity, err := s.remove(ctx, path, etag)
+	if err != nil || isFolder(path) {
+		return "", s.fail(objectstore.OpDelete, path, err)
+	}
+	// The object is deleted even if its history cannot be read, or was just forgotten.
+	if versions, err := s.db.Tree().History(entity); err == nil {
+		marker = strconv.FormatInt(versions[len(versions)-1].Until, 10)
+	}
+	return marker, nil
+}
+
+// remove deletes an object and returns its entity.
+func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
 	if err := check(ctx, path); err != nil {
-		return err
+		return 0, err
 	}
 	tree, err := s.tree(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for {
 		record, err := s.find(tree, path)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if !objectstore.MatchETag(etag, etagOf(record)) {
-			return fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, etagOf(record), etag)
+			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, etagOf(record), etag)
 		}
 		err = tree.Remove(record.Entity, record.Revision)
 		if isStale(err) {
@@ -43,7 +60,7 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 		if err == nil {
 			s.removeEmptyParents(tree, s.in(path))
 		}
-		return err
+		return record.Entity, err
 	}
 }
 

@@ -68,28 +68,19 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 
 // at returns the object as it is now, or as it was at a version.
 func (s *Store) at(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
-	if version == "" {
-		tree, err := s.view(ctx)
-		if err != nil {
-			return tree, stardust.Record{}, err
-		}
-		record, err := s.find(tree, path)
-		return tree, record, err
+	now, err := s.view(ctx)
+	if err != nil {
+		return now, stardust.Record{}, err
+	}
+	record, err := s.find(now, path)
+	if version == "" || err == nil && versionOf(record) == version {
+		return now, record, err
 	}
 	revision, err := strconv.ParseInt(version, 10, 64)
 	if err != nil || revision <= 0 {
-		return stardust.Tree{}, stardust.Record{}, fmt.Errorf("%w: %q is no version of this store", objectstore.ErrNotFound, version)
+		return now, stardust.Record{}, fmt.Errorf("%w: %q is no version of this store", objectstore.ErrNotFound, version)
 	}
-	snapshot, err := s.db.KeptFrom(revision) // where the version is as it was, if it is there yet
-	if err != nil {
-		return stardust.Tree{}, stardust.Record{}, err
-	}
-	tree := snapshot.Tree().WithContext(ctx)
-	record, err := s.find(tree, path)
-	if err == nil && record.Revision != revision {
-		err = fmt.Errorf("%w: the object was not written at version %s", objectstore.ErrNotFound, version)
-	}
-	return tree, record, err
+	return s.version(ctx, now, path, revision)
 }
 
 // emptyReader is the body of a directory.
@@ -110,6 +101,15 @@ func (b *body) Read(p []byte) (int, error) {
 	n, err := b.reader.Read(p[:min(int64(len(p)), b.left)])
 	b.left -= int64(n)
 	if err == io.EOF && b.left > 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+// WriteTo hands w the verified chunks themselves, without a copy.
+func (b *body) WriteTo(w io.Writer) (int64, error) {
+	n, err := b.reader.WriteN(w, b.left)
+	if b.left -= n; err == nil && b.left > 0 {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, err

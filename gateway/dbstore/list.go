@@ -18,7 +18,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 		options = &objectstore.ListOptions{}
 	}
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		l := &lister{store: s, ctx: ctx, prefix: options.Prefix, offset: options.Offset, yield: func(meta objectstore.ObjectMeta) bool {
+		l := &lister{store: s, ctx: ctx, bounds: bounds{options.Prefix, options.Offset}, yield: func(meta objectstore.ObjectMeta) bool {
 			return yield(meta, nil)
 		}}
 		err := ctx.Err()
@@ -37,7 +37,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 		options = &objectstore.ListOptions{}
 	}
 	result := &objectstore.ListResult{}
-	l := &lister{store: s, ctx: ctx, prefix: options.Prefix, offset: options.Offset, shallow: true}
+	l := &lister{store: s, ctx: ctx, bounds: bounds{options.Prefix, options.Offset}, shallow: true}
 	l.yield = func(meta objectstore.ObjectMeta) bool {
 		path := string(meta.Path)
 		if isFolder(meta.Path) && path != options.Prefix {
@@ -62,12 +62,12 @@ var errStop = errors.New("the list is not wanted any more")
 
 // lister walks directories in the order of the keys.
 type lister struct {
-	store          *Store
-	ctx            context.Context //nolint:containedctx // no longer than a list
-	tree           stardust.Tree
-	prefix, offset string
-	shallow        bool // yield directories rather than what is in them
-	yield          func(objectstore.ObjectMeta) bool
+	bounds
+	store   *Store
+	ctx     context.Context //nolint:containedctx // no longer than a list
+	tree    stardust.Tree
+	shallow bool // yield directories rather than what is in them
+	yield   func(objectstore.ObjectMeta) bool
 }
 
 func (l *lister) run() error {
@@ -75,8 +75,7 @@ func (l *lister) run() error {
 	if l.tree, err = l.store.view(l.ctx); err != nil {
 		return err
 	}
-	// Begin in the directory that the prefix names.
-	base := l.prefix[:strings.LastIndexByte(l.prefix, '/')+1]
+	base := l.base()
 	entity, err := l.store.root(l.tree)
 	if base == "" || err != nil {
 		if err == nil {
@@ -149,11 +148,6 @@ func (l *lister) walk(entity int64, base string) error {
 	return l.release(base, "", &held)
 }
 
-// beyond reports whether no key from here on has the prefix.
-func beyond(key, prefix string) bool {
-	return key > prefix && !strings.HasPrefix(key, prefix) && !strings.HasPrefix(prefix, key)
-}
-
 // child returns a directory's child by name, nil when there is none.
 func (l *lister) child(entity int64, name string) (*stardust.Record, error) {
 	if name == "" {
@@ -214,17 +208,6 @@ func (l *lister) release(base, before string, held *directories) error {
 	return nil
 }
 
-func (l *lister) wantsObject(key string) bool {
-	return strings.HasPrefix(key, l.prefix) && key > l.offset
-}
-
-// wantsBelow reports whether a directory, given its key with "/", may contain
-// something to be listed.
-func (l *lister) wantsBelow(key string) bool {
-	return (strings.HasPrefix(key, l.prefix) || strings.HasPrefix(l.prefix, key)) &&
-		(key > l.offset || strings.HasPrefix(l.offset, key))
-}
-
 // wantsPrefix reports whether a directory is a common prefix to be listed: something
 // in it comes after the offset.
 func (l *lister) wantsPrefix(key string, record stardust.Record) (bool, error) {
@@ -232,7 +215,7 @@ func (l *lister) wantsPrefix(key string, record stardust.Record) (bool, error) {
 		return strings.HasPrefix(key, l.prefix), nil
 	}
 	found := false
-	below := &lister{store: l.store, ctx: l.ctx, tree: l.tree, prefix: key, offset: l.offset}
+	below := &lister{store: l.store, ctx: l.ctx, tree: l.tree, bounds: bounds{key, l.offset}}
 	below.yield = func(objectstore.ObjectMeta) bool { found = true; return false }
 	err := below.directory(record, key)
 	if errors.Is(err, errStop) {
@@ -253,34 +236,6 @@ func (l *lister) emit(key string, record stardust.Record) error {
 		err = errStop
 	}
 	return err
-}
-
-// start is where a walk of a directory begins.
-type start struct{ name string }
-
-// first returns the least name in a directory that may be wanted.
-func (l *lister) first(base string) start {
-	after := func(bound string) string {
-		rest, ok := strings.CutPrefix(bound, base)
-		if !ok {
-			return ""
-		}
-		name, _, _ := strings.Cut(rest, "/")
-		return name
-	}
-	return start{max(after(l.prefix), after(l.offset))}
-}
-
-// earlier returns the names before the first that, as directories, come after it:
-// "a" before "a-b", since its key is "a/".
-func (s start) earlier() []string {
-	var names []string
-	for i := 1; i < len(s.name); i++ {
-		if s.name[i] < '/' {
-			names = append(names, s.name[:i])
-		}
-	}
-	return names
 }
 
 // directories are held in the order of their keys.

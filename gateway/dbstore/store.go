@@ -35,7 +35,7 @@ type Options struct {
 var (
 	_ objectstore.MultipartStore     = (*Store)(nil)
 	_ objectstore.TagReader          = (*Store)(nil)
-	_ objectstore.VersionLister      = (*Store)(nil)
+	_ objectstore.VersionedStore     = (*Store)(nil)
 	_ objectstore.ConditionalDeleter = (*Store)(nil)
 )
 

@@ -2,6 +2,8 @@ package dbstore
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -9,46 +11,172 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Versions implements objectstore.VersionLister: the versions since the file
-// was made or moved to this path. Those of an earlier, deleted file at this
-// path can still be read by their revision.
-func (s *Store) Versions(ctx context.Context, path objectstore.Path) iter.Seq2[objectstore.ObjectMeta, error] {
-	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		versions, err := s.versions(ctx, path)
-		if err != nil {
-			yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpVersions, path, err))
-			return
-		}
-		for _, v := range slices.Backward(versions) {
-			meta, err := s.meta(path, v.Record)
-			if err != nil {
-				yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpVersions, path, err))
-				return
-			}
-			if !yield(meta, nil) {
-				return
-			}
+// Versions implements objectstore.VersionedStore, from the history of each path: whatever
+// took a file away from it left a delete marker, also a move by another program. An empty
+// directory has one version, and none once it is gone.
+func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[[]objectstore.ObjectVersion, error] {
+	if options == nil {
+		options = &objectstore.ListOptions{}
+	}
+	return func(yield func([]objectstore.ObjectVersion, error) bool) {
+		l := versionLister{store: s, bounds: bounds{options.Prefix, options.Offset}, yield: yield}
+		if err := l.run(ctx); err != nil && !errors.Is(err, errStop) {
+			yield(nil, s.fail(objectstore.OpVersions, objectstore.Path(options.Prefix), err))
 		}
 	}
 }
 
-func (s *Store) versions(ctx context.Context, path objectstore.Path) ([]stardust.Version, error) {
-	if err := check(ctx, path); err != nil {
-		return nil, err
+// versionLister walks the histories of paths in the order of their keys.
+type versionLister struct {
+	bounds
+	store *Store
+	tree  stardust.Tree
+	yield func([]objectstore.ObjectVersion, error) bool
+}
+
+func (l *versionLister) run(ctx context.Context) (err error) {
+	if l.tree, err = l.store.view(ctx); err != nil {
+		return err
 	}
-	tree, err := s.view(ctx)
-	if err != nil {
-		return nil, err
+	base := l.base()
+	if base != "" && checkPath(objectstore.Path(base)) != nil {
+		return nil // no object was ever there
 	}
-	record, err := s.find(tree, path)
-	if err != nil {
-		return nil, err
+	history, err := l.store.history(l.tree, objectstore.Path(base))
+	switch {
+	case errors.Is(err, stardust.StatusInvalidArgument):
+		return nil // nor there
+	case err != nil:
+		return err
 	}
-	all, err := tree.History(record.Entity)
-	for i, v := range slices.Backward(all) {
-		if v.Parent != record.Parent || v.Name != record.Name {
-			return all[i+1:], err
+	return l.walk(history, base)
+}
+
+// walk yields what has been beneath a path whose key is base. Directories are held back as
+// in [lister.walk]; each held one's name begins with that of the one before.
+func (l *versionLister) walk(in stardust.PathHistory, base string) error {
+	if err := l.folder(base); err != nil {
+		return err
+	}
+	var held []stardust.PathHistory
+	hold := func(h stardust.PathHistory) {
+		isDirectory := func(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
+		if l.wantsBelow(base+h.Name+"/") && slices.ContainsFunc(h.Versions(), isDirectory) {
+			held = append(held, h)
 		}
 	}
-	return all, err
+	release := func(before string) (err error) {
+		for n := len(held) - 1; err == nil && n >= 0 && (before == "" || held[n].Name+"/" < before); n-- {
+			err, held = l.walk(held[n], base+held[n].Name+"/"), held[:n]
+		}
+		return err
+	}
+	from := l.first(base)
+	for _, name := range from.earlier() {
+		if h, err := in.Resolve(name); err == nil {
+			hold(h)
+		} else if !errors.Is(err, stardust.StatusInvalidArgument) {
+			return err
+		}
+	}
+	for h, err := range in.Children(from.name) {
+		if err != nil {
+			return err
+		}
+		if beyond(base+h.Name, l.prefix) {
+			break
+		}
+		if err := release(h.Name); err != nil {
+			return err
+		}
+		if err := l.file(base+h.Name, h); err != nil {
+			return err
+		}
+		hold(h)
+	}
+	return release("")
+}
+
+// folder yields the object "a/", if that directory is there and empty.
+func (l *versionLister) folder(key string) error {
+	if !l.wantsObject(key) {
+		return nil
+	}
+	record, err := l.store.find(l.tree, objectstore.Path(key))
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	meta, err := l.store.meta(objectstore.Path(key), record)
+	if err != nil {
+		return err
+	}
+	return l.emit([]objectstore.ObjectVersion{{ObjectMeta: meta}})
+}
+
+// file yields the versions of the files that have had a key, and a delete marker wherever
+// none followed at once.
+func (l *versionLister) file(key string, h stardust.PathHistory) error {
+	if !l.wantsObject(key) {
+		return nil
+	}
+	var list []objectstore.ObjectVersion
+	listed := make(map[int64]bool) // a directory that moves away and back brings a version twice
+	next := int64(0)               // when the version after this one came
+	for _, v := range slices.Backward(h.Versions()) {
+		if v.Record.Kind != stardust.KindFile {
+			continue
+		}
+		ended := v.Until != next
+		if next = v.Since; listed[v.Record.Revision] {
+			continue
+		}
+		if ended && !listed[v.Until] {
+			meta, err := l.store.meta(objectstore.Path(key), stardust.Record{Revision: v.Until})
+			if err != nil {
+				return err
+			}
+			meta.ETag, listed[v.Until] = "", true
+			list = append(list, objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true})
+		}
+		meta, err := l.store.meta(objectstore.Path(key), v.Record)
+		if err != nil {
+			return err
+		}
+		listed[v.Record.Revision] = true
+		list = append(list, objectstore.ObjectVersion{ObjectMeta: meta})
+	}
+	return l.emit(list)
+}
+
+func (l *versionLister) emit(list []objectstore.ObjectVersion) error {
+	if len(list) > 0 && len(list[0].Path) <= objectstore.MaxPathLength && !l.yield(list, nil) {
+		return errStop
+	}
+	return nil
+}
+
+// history returns that of a key.
+func (s *Store) history(tree stardust.Tree, path objectstore.Path) (stardust.PathHistory, error) {
+	root, err := s.root(tree)
+	if err != nil {
+		return stardust.PathHistory{}, err
+	}
+	return tree.PathHistory(root, string(path))
+}
+
+// version returns the version of an object that a revision wrote, and a tree that has it.
+func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, revision int64) (stardust.Tree, stardust.Record, error) {
+	history, err := s.history(now, path)
+	if err != nil {
+		return now, stardust.Record{}, err
+	}
+	for _, v := range slices.Backward(history.Versions()) {
+		if v.Record.Revision == revision && isFolder(path) == (v.Record.Kind == stardust.KindDirectory) {
+			then, err := s.db.KeptFrom(v.Since)
+			return then.Tree().WithContext(ctx), v.Record, err
+		}
+	}
+	return now, stardust.Record{}, fmt.Errorf("%w: the object was not written at version %d", objectstore.ErrNotFound, revision)
 }

@@ -30,12 +30,16 @@ func (x deletes) one() error {
 	if err != nil {
 		return err
 	}
+	store, marker := newDeleter(x.bucket.store)
 	if condition.none() {
-		if err := x.bucket.store.Delete(x.r.Context(), x.path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+		if err := store.Delete(x.r.Context(), x.path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
-	} else if err := x.matching(x.path, condition); err != nil {
+	} else if err := x.matching(store, x.path, condition); err != nil {
 		return err // S3 reports a missing object when there is a condition
+	}
+	if id := marker(x.path); id != "" {
+		x.setDeleteMarker(id)
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
@@ -75,15 +79,15 @@ func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err e
 
 // matching deletes an object under a condition. What the Store cannot compare
 // is compared here; the object must not change before it is deleted.
-func (x deletes) matching(path objectstore.Path, c deleteCondition) error {
-	conditional, ok := x.bucket.store.(objectstore.ConditionalDeleter)
+func (x deletes) matching(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
+	conditional, ok := store.(objectstore.ConditionalDeleter)
 	if !ok {
 		return unimplemented("If-Match")
 	}
 	if c.modified.IsZero() && c.size == nil {
 		return conditional.DeleteMatching(x.r.Context(), path, c.etag)
 	}
-	result, err := x.bucket.store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Extensions: x.extensions()})
+	result, err := store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Extensions: x.extensions()})
 	if err != nil {
 		return err
 	}
@@ -168,18 +172,20 @@ func (x deletes) many() error {
 	for key, failure := range refused {
 		d.Error = append(d.Error, deleteError(key, failure))
 	}
+	store, marker := newDeleter(x.bucket.store)
 	done := func(path objectstore.Path, err error) {
 		switch {
 		case err != nil:
 			d.Error = append(d.Error, deleteError(string(path), x.failureOf(err)))
 		case !quiet:
-			d.Deleted = append(d.Deleted, document.Deleted{Key: string(path)})
+			id := marker(path)
+			d.Deleted = append(d.Deleted, document.Deleted{Key: string(path), DeleteMarker: id != "", DeleteMarkerVersionID: id})
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(conditions)) {
-		done(path, x.matching(path, conditions[path]))
+		done(path, x.matching(store, path, conditions[path]))
 	}
-	for path, err := range objectstore.DeleteAll(x.r.Context(), x.bucket.store, slices.Values(paths)) {
+	for path, err := range objectstore.DeleteAll(x.r.Context(), store, slices.Values(paths)) {
 		done(path, err)
 	}
 	return x.writeDocument(http.StatusOK, d)

@@ -172,7 +172,7 @@ func (x objects) readFailure(err error, o *objectstore.GetOptions) error {
 			x.w.Header().Del("Content-Type")
 		}
 	}
-	return versionFailure(err, o)
+	return x.markerFailure(err, o)
 }
 
 func (x objects) invalidRange(err error, size int64) error {

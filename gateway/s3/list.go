@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"iter"
 	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
@@ -28,6 +29,8 @@ type listing struct {
 	// printed says that names are sent as they are, and come back in markers: a
 	// page then ends only at a name that XML can hold.
 	printed bool
+	// versions asks for the versions of each key, also of deleted objects.
+	versions bool
 }
 
 // full reports whether a page with n entries, the last of that name, is at its end.
@@ -47,13 +50,15 @@ func (l listing) checkEnd(last string) error {
 // page is what a listing found. An entry is an object or a common prefix.
 type page struct {
 	entries   []entry
+	size      int    // entries, each counted as often as it has versions
 	last      string // where the next page begins, when truncated
 	truncated bool
 }
 
 type entry struct {
-	prefix string // of a common prefix; empty for an object
-	meta   objectstore.ObjectMeta
+	prefix   string // of a common prefix; empty for an object
+	meta     objectstore.ObjectMeta
+	versions []objectstore.ObjectVersion // the latest first, if they were asked for
 }
 
 // name returns what the entry is sorted by.
@@ -85,11 +90,13 @@ func (l listing) run(ctx context.Context, store objectstore.Store) (page, error)
 // returns the offset for that.
 func (l listing) scan(ctx context.Context, store objectstore.Store, offset string, p *page) (string, bool, error) {
 	skipped := 0
-	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}) {
+	for e, err := range l.keys(ctx, store, offset) {
 		if err != nil {
 			return "", false, err
 		}
-		e := entry{meta: meta, prefix: l.commonPrefix(string(meta.Path))}
+		if prefix := l.commonPrefix(e.name()); prefix != "" {
+			e = entry{prefix: prefix}
+		}
 		if e.prefix != "" && (e.prefix <= l.after || e.prefix == p.last) {
 			behind := e.prefix + maxRune
 			if skipped++; skipped < skipAfter || offset >= behind || len(behind) > objectstore.MaxPathLength {
@@ -97,15 +104,47 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 			}
 			return behind, true, nil
 		}
-		if l.full(len(p.entries), p.last) {
+		if l.full(p.size, p.last) {
 			p.truncated = true
 			return "", false, l.checkEnd(p.last)
 		}
 		skipped = 0
 		p.entries = append(p.entries, e)
+		p.size += max(1, len(e.versions))
 		p.last = e.name()
 	}
 	return "", false, nil
+}
+
+// keys yields an entry for each key after offset. On a store that keeps no versions every
+// object has one, "null".
+func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[entry, error] {
+	options := &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}
+	if versioned, ok := store.(objectstore.VersionedStore); ok && l.versions {
+		return func(yield func(entry, error) bool) {
+			for versions, err := range versioned.Versions(ctx, options) {
+				e := entry{versions: versions}
+				if len(versions) > 0 {
+					e.meta = versions[0].ObjectMeta
+				}
+				if !yield(e, err) {
+					return
+				}
+			}
+		}
+	}
+	return func(yield func(entry, error) bool) {
+		for meta, err := range store.List(ctx, options) {
+			e := entry{meta: meta}
+			if l.versions {
+				meta.Version = "null"
+				e.versions = []objectstore.ObjectVersion{{ObjectMeta: meta}}
+			}
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
 }
 
 // commonPrefix returns the key up to the first delimiter after the prefix, or

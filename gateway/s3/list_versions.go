@@ -3,6 +3,7 @@ package s3
 import (
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -20,8 +21,7 @@ type versionPage struct {
 }
 
 type objectVersion struct {
-	meta   objectstore.ObjectMeta
-	id     string
+	objectstore.ObjectVersion
 	latest bool
 }
 
@@ -29,14 +29,13 @@ func (p *versionPage) full() bool {
 	return p.listing.full(len(p.versions)+len(p.prefixes), p.nextKey)
 }
 
-// versions serves ListObjectVersions. On a Store that keeps no versions every
-// object has one, "null".
+// versions serves ListObjectVersions.
 func (x lists) versions() error {
 	l, encode, err := x.listParameters("max-keys")
 	if err != nil {
 		return err
 	}
-	l.after = x.query.Get("key-marker")
+	l.after, l.versions = x.query.Get("key-marker"), true
 	idMarker := x.query.Get("version-id-marker")
 	if idMarker != "" && l.after == "" {
 		return s3err.VersionMarkerAlone.New().Argument("version-id-marker", idMarker)
@@ -58,15 +57,22 @@ func (x lists) versions() error {
 	}
 	owner := document.NewOwner(x.owner())
 	for _, v := range p.versions {
-		one := document.Version{
-			Key: encode(string(v.meta.Path)), LastModified: document.Time(v.meta.LastModified),
-			ETag: document.ETag(v.meta.ETag), Size: v.meta.Size, StorageClass: defaultStorageClass,
-			VersionID: v.id, IsLatest: v.latest, Owner: owner,
+		if v.DeleteMarker {
+			d.Entries = append(d.Entries, document.DeleteMarker{
+				Key: encode(string(v.Path)), LastModified: document.Time(v.LastModified),
+				VersionID: v.Version, IsLatest: v.latest, Owner: owner,
+			})
+			continue
 		}
-		if err := x.addChecksum(&one, v.meta); err != nil {
+		one := document.Version{
+			Key: encode(string(v.Path)), LastModified: document.Time(v.LastModified),
+			ETag: document.ETag(v.ETag), Size: v.Size, StorageClass: defaultStorageClass,
+			VersionID: v.Version, IsLatest: v.latest, Owner: owner,
+		}
+		if err := x.addChecksum(&one, v.ObjectMeta); err != nil {
 			return err
 		}
-		d.Version = append(d.Version, one)
+		d.Entries = append(d.Entries, one)
 	}
 	return x.writeDocument(http.StatusOK, d)
 }
@@ -96,11 +102,13 @@ func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error
 	if l.limit == 0 {
 		return nil
 	}
-	if idMarker != "" && idMarker != "null" {
-		if path, err := parseKey(l.after); err == nil {
-			if err := x.addVersions(objectstore.ObjectMeta{Path: path}, idMarker, p); err != nil {
-				return err
-			}
+	if idMarker != "" && idMarker != "null" && strings.HasPrefix(l.after, l.prefix) {
+		versions, at, err := x.findVersion(l.after, idMarker)
+		if err != nil {
+			return err
+		}
+		if at >= 0 {
+			p.add(versions, at+1)
 		}
 	}
 	if p.truncated {
@@ -120,40 +128,21 @@ func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error
 			p.nextKey, p.nextID = e.prefix, ""
 			continue
 		}
-		if err := x.addVersions(e.meta, "", p); err != nil || p.truncated {
-			return err
+		if p.add(e.versions, 0); p.truncated {
+			return nil
 		}
 	}
 	p.truncated = keys.truncated
 	return nil
 }
 
-// addVersions adds the versions of an object, the latest first: all that a Store
-// keeps, or the one that there is. Those up to the marker are left out.
-func (x lists) addVersions(meta objectstore.ObjectMeta, marker string, p *versionPage) error {
-	lister, ok := x.bucket.store.(objectstore.VersionLister)
-	if !ok {
-		p.versions = append(p.versions, objectVersion{meta, "null", true})
-		p.nextKey, p.nextID = string(meta.Path), "null"
-		return nil
-	}
-	latest, skip := true, marker != ""
-	for version, err := range lister.Versions(x.r.Context(), meta.Path) {
-		switch {
-		case errors.Is(err, objectstore.ErrNotFound):
-			return nil // deleted meanwhile
-		case err != nil:
-			return err
-		case skip:
-			skip = version.Version != marker
-		case p.full():
-			p.truncated = true
-			return nil
-		default:
-			p.versions = append(p.versions, objectVersion{version, version.Version, latest})
-			p.nextKey, p.nextID = string(meta.Path), version.Version
+// add adds the versions of an object from a position on, as far as there is room.
+func (p *versionPage) add(versions []objectstore.ObjectVersion, from int) {
+	for i := from; i < len(versions); i++ {
+		if p.truncated = p.full(); p.truncated {
+			return
 		}
-		latest = false
+		p.versions = append(p.versions, objectVersion{versions[i], i == 0})
+		p.nextKey, p.nextID = string(versions[i].Path), versions[i].Version
 	}
-	return nil
 }

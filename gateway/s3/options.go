@@ -46,7 +46,7 @@ type Options struct {
 	SaveCORS func(ctx context.Context, bucket string, document []byte) error
 	LoadCORS func(ctx context.Context, bucket string) ([]byte, error)
 	// Versioned says that the stores keep every version of every object
-	// (objectstore.VersionLister), so that GetBucketVersioning says Enabled.
+	// (objectstore.VersionedStore), so that GetBucketVersioning says Enabled.
 	Versioned bool
 
 	// Credentials are the secret keys by access key. Each key may do

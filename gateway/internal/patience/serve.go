@@ -65,16 +65,21 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 	part, ok := from.(*io.LimitedReader)
 	if ok {
 		if c, ok := part.R.(*content); ok {
-			to := &limited{s.ResponseWriter, part.N}
-			n, err := c.reader.WriteTo(to)
+			n, err := c.reader.WriteN(s.ResponseWriter, part.N)
 			part.N -= n
-			if errors.Is(err, errEnough) {
-				err = nil
-			}
 			return n, c.note(err)
 		}
 	}
 	return io.Copy(struct{ io.Writer }{s.ResponseWriter}, from)
+}
+
+// WriteN is WriteTo of at most so many bytes.
+func (r *Reader) WriteN(w io.Writer, limit int64) (int64, error) {
+	n, err := r.WriteTo(&limited{w, limit})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return n, err
 }
 
 // errEnough ends a copy that has all it is to have.

@@ -62,12 +62,23 @@ type ListVersions struct {
 	NextKeyMarker       string `xml:",omitempty"`
 	NextVersionIDMarker string `xml:"NextVersionIdMarker,omitempty"`
 	EncodingType        string `xml:",omitempty"`
-	Version             []Version
+	Entries             []any  // each a Version or a DeleteMarker, in the order of keys and time
 	CommonPrefixes      []CommonPrefix
+}
+
+// DeleteMarker is the version that says that an object was deleted.
+type DeleteMarker struct {
+	XMLName      xml.Name `xml:"DeleteMarker"`
+	Key          string
+	LastModified string
+	VersionID    string `xml:"VersionId"`
+	IsLatest     bool
+	Owner        *Owner
 }
 
 // Version is a version of an object.
 type Version struct {
+	XMLName      xml.Name `xml:"Version"`
 	Key          string
 	LastModified string
 	ETag         string `xml:",omitempty"`

@@ -56,7 +56,9 @@ type DeleteResult struct {
 
 // Deleted is an object that is gone.
 type Deleted struct {
-	Key string
+	Key                   string
+	DeleteMarker          bool   `xml:",omitempty"`
+	DeleteMarkerVersionID string `xml:"DeleteMarkerVersionId,omitempty"`
 }
 
 // DeleteError is an object that was not deleted.

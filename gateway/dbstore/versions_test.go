@@ -1,0 +1,137 @@
+package dbstore_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/stardustdb/stardust/gateway/s3"
+)
+
+// listVersions returns a line for each entry. The SDK sorts a page by kind, so only pages
+// of one entry keep the order.
+func listVersions(t *testing.T, c *awss3.Client, prefix, delimiter string, size int32) (lines []string) {
+	t.Helper()
+	pages := awss3.NewListObjectVersionsPaginator(c, &awss3.ListObjectVersionsInput{Bucket: aws.String("data"), Prefix: &prefix, Delimiter: &delimiter, MaxKeys: &size})
+	for pages.HasMorePages() && len(lines) < 1000 {
+		page, err := pages.NextPage(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range page.Versions {
+			lines = append(lines, fmt.Sprint(*v.Key, " version ", *v.VersionId, " ", *v.IsLatest))
+		}
+		for _, v := range page.DeleteMarkers {
+			lines = append(lines, fmt.Sprint(*v.Key, " marker ", *v.VersionId, " ", *v.IsLatest))
+		}
+		for _, p := range page.CommonPrefixes {
+			lines = append(lines, *p.Prefix)
+		}
+	}
+	return lines
+}
+
+// deleteKey deletes by DeleteObject or by DeleteObjects, and returns the marker's id.
+func deleteKey(t *testing.T, c *awss3.Client, key string, many bool) string {
+	t.Helper()
+	if many {
+		out, err := c.DeleteObjects(t.Context(), &awss3.DeleteObjectsInput{Bucket: aws.String("data"), Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: &key}}}})
+		if err != nil || len(out.Deleted) != 1 || !aws.ToBool(out.Deleted[0].DeleteMarker) {
+			t.Fatalf("%+v, %v", out, err)
+		}
+		return *out.Deleted[0].DeleteMarkerVersionId
+	}
+	out, err := c.DeleteObject(t.Context(), &awss3.DeleteObjectInput{Bucket: aws.String("data"), Key: &key})
+	if err != nil || !aws.ToBool(out.DeleteMarker) {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	return *out.VersionId
+}
+
+// The keys sort otherwise than the tree's names, "a" is by turns a file and a directory,
+// and directories go with their last object and come back as other entities.
+func TestEveryWriteAndDeleteIsListedWithTheIdThatItWasAnswered(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	keys := []string{"a", "a/b", "a/b.c/d", "a-b/c", "a-b-c/d", "a.b", "a0", "z/y/x"}
+	history, there := map[string][]string{}, map[string]bool{}
+	random := rand.New(rand.NewPCG(1, 2))
+	for step := range 80 {
+		key := keys[random.IntN(len(keys))]
+		inTheWay := func(k string) bool {
+			return there[k] && (strings.HasPrefix(k, key+"/") || strings.HasPrefix(key, k+"/"))
+		}
+		switch {
+		case there[key] && random.IntN(4) > 0:
+			id := deleteKey(t, c, key, step%2 == 0)
+			history[key], there[key] = append(history[key], "marker "+id), false
+			if _, err := c.GetObject(t.Context(), &awss3.GetObjectInput{Bucket: aws.String("data"), Key: &key, VersionId: &id}); codeOf(err) != "MethodNotAllowed" {
+				t.Errorf("reading a marker: %v", err)
+			}
+		case !slices.ContainsFunc(keys, inTheWay):
+			history[key], there[key] = append(history[key], "version "+*put(t, c, key, fmt.Sprint(step)).VersionId), true
+		}
+	}
+	if len(history) != len(keys) {
+		t.Fatalf("not every key was written: %v", history)
+	}
+	for _, ask := range [][2]string{{"", ""}, {"", "/"}, {"a/", "/"}, {"a-", ""}, {"a", "b"}, {"z/y/x", ""}, {"a//", ""}} {
+		prefix, delimiter := ask[0], ask[1]
+		var want []string
+		for _, key := range slices.Sorted(maps.Keys(history)) {
+			rest, selected := strings.CutPrefix(key, prefix)
+			if head, _, cut := strings.Cut(rest, delimiter); selected && cut && delimiter != "" {
+				want = slices.Compact(append(want, prefix+head+delimiter))
+			} else if selected {
+				for i, v := range slices.Backward(history[key]) {
+					want = append(want, fmt.Sprint(key, " ", v, " ", i == len(history[key])-1))
+				}
+			}
+		}
+		for _, size := range []int32{1, 7, 1000} {
+			got := listVersions(t, c, prefix, delimiter, size)
+			if size > 1 {
+				slices.Sort(got)
+				slices.Sort(want)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%q in pages of %d:\n got %q\nwant %q", ask, size, got, want)
+			}
+		}
+	}
+}
+
+func TestVersionsAreReadAfterAnotherProgramRenamedTheirDirectory(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	first := *put(t, c, "old/key", "one").VersionId
+	directory, err := db.Tree().Resolve("data/old")
+	if err == nil {
+		directory, err = db.Tree().Move(directory.Entity, directory.Parent, "new", 0, false)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	second := *put(t, c, "new/key", "two").VersionId
+	want := []string{
+		"new/key version " + second + " true", "new/key version " + first + " false",
+		fmt.Sprint("old/key marker ", directory.Revision, " true"), "old/key version " + first + " false",
+	}
+	if got := listVersions(t, c, "", "", 1); !slices.Equal(got, want) {
+		t.Errorf("listed %q, want %q", got, want)
+	}
+	for _, key := range []string{"old/key", "new/key"} {
+		if got := get(t, c, &awss3.GetObjectInput{Key: &key, VersionId: &first}); got != "one" {
+			t.Errorf("%s was %q", key, got)
+		}
+	}
+}
