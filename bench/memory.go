@@ -17,6 +17,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/noise"
+	memstore "github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // childFlag makes this program run one memory case in a process of its own, whose
@@ -39,14 +40,9 @@ func memory(b *bench) error {
 			return err
 		}
 		start := time.Now()
-		cmd := exec.CommandContext(b.ctx, os.Args[0], childFlag, c.name, dir, strconv.FormatInt(10*b.size, 10))
-		out, err := cmd.Output()
+		idle, peak, err := b.inChild(c.name, dir)
 		if err != nil {
-			return fmt.Errorf("%s: %w", c.name, err)
-		}
-		var idle, peak int64
-		if _, err := fmt.Sscan(string(out), &idle, &peak); err != nil {
-			return fmt.Errorf("%s: %q: %w", c.name, out, err)
+			return err
 		}
 		if err := os.RemoveAll(dir); err != nil {
 			return err
@@ -57,6 +53,18 @@ func memory(b *bench) error {
 		})
 	}
 	return nil
+}
+
+// inChild runs a case in a process of its own, and returns its resident bytes.
+func (b *bench) inChild(name, dir string) (idle, peak int64, err error) {
+	out, err := exec.CommandContext(b.ctx, os.Args[0], childFlag, name, dir, strconv.FormatInt(10*b.size, 10)).Output()
+	if err == nil {
+		_, err = fmt.Sscan(string(out), &idle, &peak)
+	}
+	if err != nil {
+		return 0, 0, fmt.Errorf("%s: %q: %w", name, out, err)
+	}
+	return idle, peak, nil
 }
 
 type memoryChild struct {
@@ -139,6 +147,12 @@ func (c memoryChild) work(name string, db *stardust.DB) error {
 			return fmt.Errorf("listed %d", count)
 		}
 		return nil
+	case "mirror":
+		m, err := (&bench{ctx: context.Background(), dir: c.dir}).openMirror("build", memstore.New(nil), localPolicy{}, false)
+		if err != nil {
+			return err
+		}
+		return m.Close()
 	case "import":
 		report, err := db.Tree().Import(context.Background(), syntheticFS{100, 1000}, 0, nil)
 		if err == nil && (report.Files != 100_000 || report.Failed > 0) {

@@ -47,9 +47,17 @@ func mirrorBuild(b *bench) error {
 	details := func(ours []float64) string {
 		return fmt.Sprintf("%d objects; %.2f and %.2f s", b.objects, median(ours), median(listed))
 	}
-	b.add(row{what: "Build with an index, time of list and stat", ratio: with, bar: 2, atMost: true, details: details(indexed)})
+	b.add(row{what: "Build with an index, time of list and stat", ratio: with, bar: 1.5, atMost: true, details: details(indexed)})
 	b.add(row{what: "Build without an index, time of list and stat", ratio: without, bar: 6, atMost: true, details: details(recovered)})
 	b.add(row{what: "memory of a mirror, bytes an object", ratio: median(bytes), bar: 300, atMost: true})
+	idle, peak, err := b.inChild("mirror", b.dir)
+	if err != nil {
+		return err
+	}
+	b.add(row{
+		what: "peak memory of a Build with an index, bytes an object", ratio: float64(peak-idle) / float64(b.objects), bar: 300, atMost: true,
+		details: fmt.Sprintf("idle %s, peak %s", bytesText(idle), bytesText(peak)),
+	})
 	return nil
 }
 
@@ -66,13 +74,14 @@ func (b *bench) makeCopies() (err error) {
 	}()
 	group, ctx := errgroup.WithContext(b.ctx)
 	group.SetLimit(2 * runtime.NumCPU())
+	options := &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "binary/octet-stream"}} // S3 always has one
 	for i := range b.objects {
 		if ctx.Err() != nil {
 			break
 		}
 		group.Go(func() error {
 			path := objectstore.Path(fmt.Sprintf("path/to/db/compacted/01M05WR6EZ6ZF44TGF%08d.sst", i))
-			_, err := m.Put(ctx, path, objectstore.Bytes([]byte("data")), nil)
+			_, err := m.Put(ctx, path, objectstore.Bytes([]byte("data")), options)
 			return err
 		})
 	}

@@ -3,11 +3,14 @@ package mirror_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -103,6 +106,40 @@ func TestDamagedIndexOnlyCostsTime(t *testing.T) {
 				t.Fatalf("stats: %+v", s)
 			}
 			e.put("a/0", "bytes") // so that a new index is written
+		}
+	})
+}
+
+// Startup reads the index twice, so each read may be the first to fail.
+func TestIndexThatBecomesUnreadableOnlyCostsTime(t *testing.T) {
+	bubble(t, func(e *env) {
+		const copies = 300 // of long names, so that the index has two blocks
+		path := func(i int) objectstore.Path { return objectstore.Path(fmt.Sprint(strings.Repeat("a/", 500), i)) }
+		for i := range copies {
+			e.put(path(i), "bytes")
+		}
+		partly := false
+		for good, reads := 0, 1; reads >= good; good++ {
+			e.close()
+			reads = 0
+			e.onDisk(func(op vfs.Op, name string) error {
+				if op == vfs.OpRead && name == dir+"/INDEX" {
+					if reads++; reads > good {
+						return syscall.EIO
+					}
+				}
+				return nil
+			})
+			e.open()
+			s := e.h.Stats().Startup
+			if s.Recovered != copies || s.Invalid != 0 {
+				t.Fatalf("after %d reads: %+v", good, s)
+			}
+			partly = partly || 0 < s.FromIndex && s.FromIndex < copies
+			e.wantLocal(path(0), "bytes")
+		}
+		if !partly {
+			t.Error("no startup took only some copies from the index")
 		}
 	})
 }

@@ -89,6 +89,7 @@ func readIndex(r io.ReaderAt) iter.Seq2[Indexed, error] {
 			return
 		}
 		var buffer []byte
+		var records recordReader
 		for at := int64(len(indexMagic)); ; {
 			payload, err := readIndexBlock(r, at, &buffer)
 			if errors.Is(err, io.EOF) {
@@ -101,7 +102,7 @@ func readIndex(r io.ReaderAt) iter.Seq2[Indexed, error] {
 			at += indexBlockHead + int64(len(payload))
 			for len(payload) > 0 {
 				var x Indexed
-				x.Path, x.Entry, payload, err = readRecord(payload)
+				x.Path, x.Entry, payload, err = records.record(payload)
 				if !yield(x, err) || err != nil {
 					return
 				}

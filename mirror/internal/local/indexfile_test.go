@@ -36,7 +36,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 		data = appendRecord(data, x.Path, x.Entry)
 	}
 	for _, x := range sampleEntries() {
-		path, e, rest, err := readRecord(data)
+		path, e, rest, err := new(recordReader).record(data)
 		if err != nil || path != x.Path || !same(e, x.Entry) {
 			t.Fatalf("%q %+v, %v; want %q %+v", path, e, err, x.Path, x.Entry)
 		}
@@ -51,7 +51,7 @@ func TestRecordsThatAreCutAreErrors(t *testing.T) {
 	for _, x := range sampleEntries() {
 		data := appendRecord(nil, x.Path, x.Entry)
 		for i := range data {
-			if _, _, _, err := readRecord(data[:i]); err == nil {
+			if _, _, _, err := new(recordReader).record(data[:i]); err == nil {
 				t.Errorf("%q: accepted the first %d of %d bytes", x.Path, i, len(data))
 			}
 		}
@@ -64,14 +64,14 @@ func FuzzReadRecord(f *testing.F) {
 	}
 	f.Add([]byte{recordAttributes, 1, 'a', 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		path, e, rest, err := readRecord(data)
+		path, e, rest, err := new(recordReader).record(data)
 		if err != nil {
 			return
 		}
 		if len(rest) >= len(data) || e.Size < 0 || e.metaSize < 0 {
 			t.Errorf("%d bytes left of %d, %+v", len(rest), len(data), e)
 		}
-		again, back, _, err := readRecord(appendRecord(nil, path, e))
+		again, back, _, err := new(recordReader).record(appendRecord(nil, path, e))
 		if err != nil || again != path || !same(back, e) {
 			t.Errorf("%q %+v came back as %q %+v, %v", path, e, again, back, err)
 		}

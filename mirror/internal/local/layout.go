@@ -111,18 +111,16 @@ type Layout struct {
 	mu       sync.Mutex
 	byPrefix map[string]*parentDir // by hexadecimal prefix
 	byPath   map[string]*parentDir
-	claims   int              // of all paths
-	folded   map[uint64]claim // plain names, by hash of the name in lower case
+	claims   int // of all paths
+	// folded has the plain names in use: by the hash of a name in lower case, the hash of
+	// the path that owns it. again counts that path's further claims, which few have.
+	folded map[uint64]uint64
+	again  map[uint64]int
 }
 
 type parentDir struct {
 	path, prefix string
 	claims       int
-}
-
-type claim struct {
-	owner uint64 // hash of the whole path
-	count int32
 }
 
 func newLayout() *Layout {
@@ -132,7 +130,8 @@ func newLayout() *Layout {
 		whole:    maphash.MakeSeed(),
 		byPrefix: map[string]*parentDir{},
 		byPath:   map[string]*parentDir{},
-		folded:   map[uint64]claim{},
+		folded:   map[uint64]uint64{},
+		again:    map[uint64]int{},
 	}
 }
 
@@ -140,31 +139,39 @@ func newLayout() *Layout {
 // fails when the path is not valid or its parent's MD5 prefix is in use for
 // another parent. Each claim needs a release.
 func (l *Layout) claim(path objectstore.Path) (name FileName, hashed bool, err error) {
-	if _, err := objectstore.KeyPath(string(path)); err != nil {
+	if hashed, err = l.take(path, false); err != nil {
 		return "", false, err
+	}
+	return l.Name(path, hashed), hashed, nil
+}
+
+// take claims a path and reports whether its name is the hashed one: because that was asked
+// for, or because it cannot have the plain one.
+func (l *Layout) take(path objectstore.Path, hashed bool) (bool, error) {
+	if _, err := objectstore.KeyPath(string(path)); err != nil {
+		return false, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dir, err := l.parent(path.Parent())
 	if err != nil {
-		return "", false, err
+		return false, err
 	}
 	dir.claims++
 	l.claims++
-	if !isPlain(path) {
-		return hashedName(dir.prefix, path), true, nil
+	if hashed || !isPlain(path) {
+		return true, nil
 	}
-	base := path.Base()
-	key, owner := l.foldKey(dir.prefix, base), maphash.String(l.whole, string(path))
+	key, owner := l.foldKey(dir.prefix, path.Base()), maphash.String(l.whole, string(path))
 	switch held, ok := l.folded[key]; {
 	case !ok:
-		l.folded[key] = claim{owner, 1}
-	case held.owner == owner:
-		l.folded[key] = claim{owner, held.count + 1}
+		l.folded[key] = owner
+	case held == owner:
+		l.again[key]++
 	default:
-		return hashedName(dir.prefix, path), true, nil
+		return true, nil
 	}
-	return plainName(dir.prefix, base), false, nil
+	return false, nil
 }
 
 // release gives a claim back.
@@ -178,10 +185,13 @@ func (l *Layout) release(path objectstore.Path, hashed bool) {
 	}
 	if !hashed {
 		key := l.foldKey(dir.prefix, path.Base())
-		if held := l.folded[key]; held.count > 1 {
-			l.folded[key] = claim{held.owner, held.count - 1}
-		} else {
+		switch l.again[key] {
+		case 0:
 			delete(l.folded, key)
+		case 1:
+			delete(l.again, key)
+		default:
+			l.again[key]--
 		}
 	}
 	l.claims--
@@ -215,29 +225,24 @@ func (l *Layout) Name(path objectstore.Path, hashed bool) FileName {
 	return plainName(prefix, path.Base())
 }
 
-// adopt claims path for a file found in the directory. It fails when the file
-// does not have the name that the path would get, or a conflicting prefix.
-func (l *Layout) adopt(path objectstore.Path, found FileName) (hashed bool, err error) {
-	name, hashed, err := l.claim(path)
-	switch {
-	case err != nil:
-		return false, err
-	case name == found:
-		return hashed, nil
-	case !hashed && found == l.Name(path, true):
-		// It got the hashed name while a twin had the plain one.
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		key := l.foldKey(string(found[:prefixLength]), path.Base())
-		if held := l.folded[key]; held.count > 1 {
-			l.folded[key] = claim{held.owner, held.count - 1}
-		} else {
-			delete(l.folded, key)
-		}
-		return true, nil
+// form reports whether a file found in the directory has a path's hashed name, which any
+// path gets while a twin has the plain one. It fails when the name is neither.
+func (l *Layout) form(path objectstore.Path, found FileName) (hashed bool, err error) {
+	if hashed = !isPlain(path) || found != l.Name(path, false); hashed && found != l.Name(path, true) {
+		return false, fmt.Errorf("%q is not a local name of %q", found, string(path))
 	}
-	l.release(path, hashed)
-	return false, fmt.Errorf("%q has the local name %q, not %q", string(path), name, found)
+	return hashed, nil
+}
+
+// adopt claims a path in the form that its file has. It fails when the path cannot have
+// that name, or has a conflicting prefix.
+func (l *Layout) adopt(path objectstore.Path, hashed bool) error {
+	got, err := l.take(path, hashed)
+	if err == nil && got != hashed {
+		l.release(path, got)
+		err = fmt.Errorf("%q cannot have the local name %q", string(path), l.Name(path, hashed))
+	}
+	return err
 }
 
 // PathOf returns the path of a plain local name whose prefix is known.

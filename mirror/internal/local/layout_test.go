@@ -53,7 +53,7 @@ func TestConflictingPrefixIsRejectedAndFreedByTheLastClaim(t *testing.T) {
 	if _, _, err := l.claim("b/x"); err == nil || !strings.Contains(err.Error(), "MD5 prefix") {
 		t.Errorf("second parent: %v", err)
 	}
-	if _, err := l.adopt("b/y", plainName(strings.Repeat("0", 32), "y")); err == nil {
+	if err := l.adopt("b/y", false); err == nil {
 		t.Error("a conflicting file was adopted")
 	}
 	if _, _, err := l.claim("a/y"); err != nil {
@@ -84,7 +84,7 @@ func TestClaimsAreCountedAndReleased(t *testing.T) {
 	}
 	l.release("a/name", true)
 	l.release("a/Name", false)
-	if len(l.byPath)+len(l.byPrefix)+len(l.folded) != 0 {
+	if len(l.byPath)+len(l.byPrefix)+len(l.folded)+len(l.again) != 0 {
 		t.Errorf("left: %v %v %v", l.byPath, l.byPrefix, l.folded)
 	}
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -61,9 +62,9 @@ func appendText(data []byte, s string) []byte {
 
 var errRecord = errors.New("malformed record")
 
-// readRecord returns the first record of data, and what follows it.
-func readRecord(data []byte) (path objectstore.Path, e *Entry, rest []byte, err error) {
-	r := recordReader{data: data}
+// record returns the first record of data, and what follows it.
+func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, rest []byte, err error) {
+	r.data = data
 	flags := r.byte()
 	pathText, etag, version := r.text(), r.text(), r.text()
 	// One string for all, as there may be millions.
@@ -94,6 +95,10 @@ func readRecord(data []byte) (path objectstore.Path, e *Entry, rest []byte, err 
 type recordReader struct {
 	data []byte
 	bad  bool
+	// last are the attributes read last, and lastBytes their encoding: most records
+	// repeat them.
+	last      *objectstore.Attributes
+	lastBytes []byte
 }
 
 func (r *recordReader) fail() {
@@ -151,7 +156,11 @@ func (r *recordReader) text() []byte {
 }
 
 func (r *recordReader) attributes() *objectstore.Attributes {
-	a := &objectstore.Attributes{}
+	if rest, same := bytes.CutPrefix(r.data, r.lastBytes); same && r.last != nil {
+		r.data = rest
+		return r.last
+	}
+	a, begin := &objectstore.Attributes{}, r.data
 	for _, s := range []*string{&a.ContentType, &a.ContentEncoding, &a.ContentDisposition, &a.ContentLanguage, &a.CacheControl} {
 		*s = string(r.text())
 	}
@@ -162,5 +171,6 @@ func (r *recordReader) attributes() *objectstore.Attributes {
 		key := string(r.text())
 		a.Metadata[key] = string(r.text())
 	}
+	r.last, r.lastBytes = a, append(r.lastBytes[:0], begin[:len(begin)-len(r.data)]...)
 	return a
 }

@@ -1,12 +1,12 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -49,14 +49,11 @@ type Recovery struct {
 // Recover reads the directory. A few temporary files are removed; finish removes
 // the rest.
 func (d *Dir) Recover(ctx context.Context) (*Recovery, error) {
-	r := &Recovery{d: d, pairs: map[FileName]pair{}}
-	if err := r.list(ctx); err != nil {
-		return nil, err
-	}
-	r.removeTemps(ctx, tempsAtOnce)
+	r := &Recovery{d: d}
 	if err := r.fromIndex(ctx); err != nil {
 		return nil, err
 	}
+	r.removeTemps(ctx, tempsAtOnce)
 	if err := r.fromMeta(ctx); err != nil {
 		return nil, err
 	}
@@ -69,8 +66,21 @@ func (r *Recovery) Unfinished() bool { return len(r.temps) > 0 }
 // Finish removes the temporary files that are left, until ctx ends.
 func (r *Recovery) Finish(ctx context.Context) { r.removeTemps(ctx, -1) }
 
-// list finds out what is in the directory.
-func (r *Recovery) list(ctx context.Context) error {
+// note adds a file to the pairs whose .meta files must be read.
+func (r *Recovery) note(f fileState) {
+	p := r.pairs[f.of]
+	if f.kind == ObjectFile {
+		p.data, p.dataSize, p.dataTime = true, f.size, f.time
+	} else {
+		p.meta, p.metaSize, p.metaTime = true, f.size, f.time
+	}
+	r.pairs[f.of] = p
+}
+
+// list finds the temporary files in the directory, and notes the files of local copies
+// that are not known.
+func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
+	r.pairs, r.temps = map[FileName]pair{}, nil
 	var last uint64
 	unfinishedIndex := false
 	for file, err := range r.d.FS.List(r.d.Dir) {
@@ -85,19 +95,11 @@ func (r *Recovery) list(ctx context.Context) error {
 		if !file.Regular || kind == foreignFile {
 			continue
 		}
-		switch kind {
-		case tempFile:
+		if kind == tempFile {
 			r.temps = append(r.temps, file.Name)
 			last = max(last, counter)
-		case ObjectFile:
-			p := r.pairs[name]
-			p.data, p.dataSize, p.dataTime = true, file.Size, file.ModTime.UnixNano()
-			r.pairs[name] = p
-		case MetaFile:
-			p := r.pairs[name]
-			p.meta, p.metaSize, p.metaTime = true, file.Size, file.ModTime.UnixNano()
-			r.pairs[name] = p
-		case foreignFile:
+		} else if f := (fileState{name, kind, file.Size, file.ModTime.UnixNano()}); !known(f) {
+			r.note(f)
 		}
 	}
 	if unfinishedIndex {
@@ -123,49 +125,14 @@ func (r *Recovery) removeTemps(ctx context.Context, n int) {
 	r.temps = r.temps[n:]
 }
 
-// fromIndex takes over what the startup index says about copies whose files
-// are as it says. A missing or damaged index only costs time.
-func (r *Recovery) fromIndex(ctx context.Context) error {
-	file, err := r.d.FS.Open(r.d.Join(indexName))
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			r.d.logger.Warn("startup index can't be read", "error", err)
-		}
-		return nil
-	}
-	defer func() { _ = file.Close() }()
-	for x, err := range readIndex(file) {
-		if ctx.Err() != nil {
-			return Fail("read the startup index", "", ctx.Err())
-		}
-		if err != nil {
-			r.d.logger.Warn("startup index is damaged", "error", err)
-			return nil
-		}
-		name := r.d.Layout.Name(x.Path, x.Entry.hashed)
-		p, ok := r.pairs[name]
-		e := x.Entry
-		if !ok || !p.data || !p.meta || p.dataSize != e.Size || p.dataTime != e.dataTime || p.metaSize != e.metaSize || p.metaTime != e.metaTime {
-			continue
-		}
-		if r.adopt(x.Path, name, e) == nil {
-			r.Result.FromIndex++
-			delete(r.pairs, name)
-		}
-	}
-	return nil
-}
-
 // adopt makes a copy found in the directory known.
-func (r *Recovery) adopt(path objectstore.Path, name FileName, e *Entry) error {
+func (r *Recovery) adopt(path objectstore.Path, e *Entry) error {
 	if r.d.Contains(path) {
 		return errors.New("the path has another local copy")
 	}
-	hashed, err := r.d.Layout.adopt(path, name)
-	if err != nil {
+	if err := r.d.Layout.adopt(path, e.hashed); err != nil {
 		return err
 	}
-	e.hashed = hashed
 	r.d.Index.put(path, e)
 	r.Result.Recovered++
 	return nil
@@ -268,9 +235,12 @@ func (r *Recovery) settle(f found) error {
 	if err == nil {
 		e := newEntry(f.md)
 		e.dataTime, e.metaTime, e.metaSize = f.pair.dataTime, f.pair.metaTime, f.pair.metaSize
-		if err = r.adopt(f.path, f.name, e); err == nil {
-			return nil
+		if e.hashed, err = r.d.Layout.form(f.path, f.name); err == nil {
+			err = r.adopt(f.path, e)
 		}
+	}
+	if err == nil {
+		return nil
 	}
 	r.Result.Invalid++
 	r.d.logger.Warn("invalid local copy is removed", "file", f.name.object(), "path", f.path, "error", err)
@@ -285,13 +255,7 @@ func (r *Recovery) Announce() {
 	}
 	all := r.d.Index.All()
 	slices.SortFunc(all, func(a, b Indexed) int {
-		if a.Entry.dataTime != b.Entry.dataTime {
-			if a.Entry.dataTime < b.Entry.dataTime {
-				return -1
-			}
-			return 1
-		}
-		return strings.Compare(string(a.Path), string(b.Path))
+		return cmp.Or(cmp.Compare(a.Entry.dataTime, b.Entry.dataTime), cmp.Compare(a.Path, b.Path))
 	})
 	for _, x := range all {
 		r.d.Installed(x.Path, x.Entry.Size)
