@@ -21,6 +21,12 @@ type ForgetOptions struct {
 	KeepWithin time.Duration
 	// Zone says when a day begins; nil means UTC.
 	Zone *time.Location
+	// Unnamed also frees the payloads that no file ever named, such as the parts of
+	// multipart uploads over S3, which would keep a forgotten object's chunks. Set it
+	// only if no program finds payloads by digest alone. An upload that has finished
+	// and is not named yet goes, too: naming it then fails with CodeUnpublished.
+	// Without any of the rules above, it keeps every revision.
+	Unnamed bool
 	// DryRun only finds out what would go. It works on a read-only database, too.
 	DryRun bool
 }
@@ -53,14 +59,15 @@ type RetainedRevision struct {
 	ID   int64
 	Time time.Time
 	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly,
-	// yearly, within, latest, or tag and a name. There are none when it goes.
+	// yearly, within, latest, tag and a name, or all if no rule was given. There are
+	// none when it goes.
 	Reasons []string
 }
 
 // Forget ends the revisions that the options do not keep, for good: the versions
 // of files and directories that no kept revision shows, and the payloads that only
 // such versions named, with the chunks that nothing else has. Payloads that no
-// file ever named stay. The latest state and its revisions do not change, and
+// file ever named stay, unless Unnamed is set. The latest state and its revisions do not change, and
 // every kept revision shows what it showed.
 //
 // A forgotten revision answers reads with StatusNotFound and CodeForgotten.
@@ -81,7 +88,7 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 	const op = "forget"
 	o := orZero(options)
 	policy := o.policy()
-	if policy.Empty() || o.KeepWithin < 0 {
+	if policy.Empty() && !o.Unnamed || o.KeepWithin < 0 {
 		return nil, withOp(op, invalid("the options keep nothing; KeepLast of 1 keeps the latest revision alone"))
 	}
 	var report *engine.ForgetReport
@@ -90,7 +97,7 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 			err = db.writable()
 		}
 		if err == nil {
-			report, err = db.engine.Forget(ctx, policy, o.DryRun)
+			report, err = db.engine.Forget(ctx, engine.ForgetOptions{Policy: policy, Unnamed: o.Unnamed, DryRun: o.DryRun})
 		}
 		return err
 	})

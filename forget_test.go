@@ -366,3 +366,38 @@ func TestCopiesRememberWhatWasForgotten(t *testing.T) {
 		}
 	}
 }
+
+func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
+	db := open(t)
+	unnamed, old := upload(t, db, []byte("never named")), upload(t, db, []byte("named once"))
+	file, err := db.Tree().PutPublished("file", old, nil)
+	if err == nil {
+		err = errors.Join(db.SetTag(t.Context(), "tag", 0), db.Tree().Remove(file.Entity, 0))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: -1, DryRun: true}); err != nil || report.Payloads != 0 {
+		t.Errorf("not asked: %+v, %v", report, err)
+	}
+	for _, dry := range []bool{true, false} {
+		report, err := db.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true, DryRun: dry})
+		if err != nil || report.Payloads != 1 || report.Chunks != 1 || report.Forgotten != 0 {
+			t.Fatalf("dry %v: %+v, %v", dry, report, err)
+		}
+		if _, err := download(db, unnamed); (err == nil) != dry {
+			t.Errorf("dry %v: reading it: %v", dry, err)
+		}
+	}
+	if _, err := db.Tree().PutPublished("late", unnamed, nil); codeOf(err) != stardust.CodeUnpublished {
+		t.Errorf("naming it: %v", err)
+	}
+	for _, digest := range []stardust.Digest{old, upload(t, db, []byte("never named"))} {
+		if _, err := download(db, digest); err != nil {
+			t.Error(err)
+		}
+	}
+	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged != 0 {
+		t.Errorf("check: %+v, %v", report, err)
+	}
+}

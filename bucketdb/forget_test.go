@@ -37,3 +37,26 @@ func TestWhatForgotCannotBePushedOrPulled(t *testing.T) {
 	mustBeWhole(t, db)
 	mustBeWhole(t, other)
 }
+
+// Row ids are the same in all replicas, so a file that lacks a payload's is none, although
+// it has every revision.
+func TestAFileWithoutItsUnnamedPayloadsIsNoReplica(t *testing.T) {
+	db, live := newDB(t), openLive(t, newStore(), &LiveOptions{})
+	for _, file := range []*stardust.DB{db, live.DB} {
+		upload, err := file.Tree().Upload()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := upload.Finish(); err != nil {
+			t.Fatal(err)
+		}
+		put(t, file, "a", []byte("named"))
+		if _, err := file.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true}); (err == nil) != (file == db) {
+			t.Errorf("live %v: %v", file != db, err)
+		}
+	}
+	if _, err := Push(t.Context(), db, newStore(), nil); !errors.Is(err, ErrForgotten) {
+		t.Errorf("push: %v", err)
+	}
+	put(t, live.DB, "b", []byte("the live one goes on"))
+}

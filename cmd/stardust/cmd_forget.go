@@ -27,8 +27,12 @@ func newForgetCommand(e *env) *cobra.Command {
 		Short: "Forget old revisions, and free the space that only they used",
 		Long: `End all revisions that no rule keeps, for good, and free the content that only they
 had. Rules add up: a revision that any of them wants stays. Revisions that have a tag
-stay, and so does the latest; the present is never changed. Content that was stored
-and never named stays, too. Revisions that only set a tag are not counted.
+stay, and so does the latest; the present is never changed. Revisions that only set a tag
+are not counted.
+
+Content that was stored and never named stays, unless --unnamed is given. Give it for a
+database that is served over S3, where each part of a large upload is such content; leave
+it out if a program finds content by its digest alone. By itself it keeps all revisions.
 
 --keep-daily 7 keeps the newest revision of each of the last seven days that have any, by
 this machine's time zone; hours, weeks, months and years work alike. A number of -1 keeps
@@ -63,6 +67,7 @@ gives it back to the file system. --dry-run lists what would stay and what would
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest revision of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest revision of each of this many years")
 	flags.StringVar(&f.within, "keep-within", "", "keep all revisions that are at most this much older than the latest")
+	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever named")
 	flags.BoolVar(&f.DryRun, "dry-run", false, "only list what would stay and what would go")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
@@ -132,7 +137,7 @@ func (f *forget) run(ctx context.Context, e *env, s *session) error {
 			e.printf("revision %-8d %s  %s\n", r.ID, timestamp(r.Time), fate)
 		}
 	}
-	if report.Forgotten == 0 {
+	if report.Forgotten == 0 && report.Payloads == 0 {
 		e.printf("Nothing to forget: %s kept.\n", plural(report.Kept, "revision is", "revisions are"))
 		return nil
 	}

@@ -343,6 +343,18 @@ func TestPartsBecomeOnePayloadWhoseChunksAreStoredOnce(t *testing.T) {
 	if more := after.ChunkBytes - before.ChunkBytes; more > int64(want.Len())/2 {
 		t.Errorf("completing stored %d more bytes of %d", more, want.Len())
 	}
+	// The parts cost space until they are forgotten, and would keep the object's chunks.
+	report, err := db.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true})
+	if err != nil || report.Payloads != 3 || report.LeftBytes != int64(want.Len()) {
+		t.Errorf("forgetting the parts: %+v, %v", report, err)
+	}
+	if got := get(t, c, &awss3.GetObjectInput{Key: aws.String("big")}); got != want.String() {
+		t.Errorf("without the parts %d bytes came back, want %d", len(got), want.Len())
+	}
+	deleteKey(t, c, "big", false)
+	if report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil || report.LeftBytes != 0 {
+		t.Errorf("forgetting the object: %+v, %v", report, err)
+	}
 }
 
 func TestKeysDoWhatAuthorizeAllows(t *testing.T) {

@@ -24,9 +24,6 @@ type Forgetting struct {
 	affected map[int64]bool
 }
 
-// Empty reports whether nothing would change.
-func (f *Forgetting) Empty() bool { return f.Versions == 0 && f.gaps == nil }
-
 // keeps reports whether a kept revision lies from one id to, but not including,
 // another.
 func (f *Forgetting) keeps(from, until int64) bool {
@@ -35,16 +32,24 @@ func (f *Forgetting) keeps(from, until int64) bool {
 }
 
 // Forgetting finds out what would go if only these revisions were kept:
-// ascending, each a transaction's and readable, the last one among them. It
-// fails while rows that say what is in use are damaged.
-func (v *View) Forgetting(keep []int64) (*Forgetting, error) {
+// ascending, each a transaction's and readable, the last one among them. With
+// unnamed, the payloads that no file ever named go, too. It fails while rows that say
+// what is in use are damaged.
+func (v *View) Forgetting(keep []int64, unnamed bool) (*Forgetting, error) {
 	f := &Forgetting{keep: keep, affected: make(map[int64]bool)}
-	if err := v.findGaps(f); err != nil || f.gaps == nil {
+	if err := v.findGaps(f); err != nil {
 		return f, err
 	}
 	candidates := make(map[int64]bool) // payloads
-	if err := v.findVersions(f, candidates); err != nil {
-		return nil, err
+	if f.gaps != nil {
+		if err := v.findVersions(f, candidates); err != nil {
+			return nil, err
+		}
+	}
+	if unnamed {
+		if err := v.findUnnamed(candidates); err != nil {
+			return nil, err
+		}
 	}
 	for id := range candidates {
 		named, err := v.namedStill(f, id)
@@ -122,6 +127,17 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 		}
 		return true, nil
 	})
+}
+
+// findUnnamed adds the payloads that neither a node nor a version names. It reads the tables
+// themselves, and namedStill their indexes: content goes only if both agree.
+func (v *View) findUnnamed(payloads map[int64]bool) error {
+	return v.conn.query(`SELECT id FROM payload
+		EXCEPT SELECT payload FROM node NOT INDEXED EXCEPT SELECT payload FROM version NOT INDEXED`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			payloads[s.ColumnInt64(0)] = true
+			return true, nil
+		})
 }
 
 // namedStill reports whether a node, or a version that stays, names a payload.

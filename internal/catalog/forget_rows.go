@@ -12,8 +12,8 @@ import (
 // happened: a version reaches to the next one that stays, and a transaction's
 // record has the facts that lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if f.Empty() {
-		return nil
+	if f.gaps == nil { // every revision stays
+		return t.dropRows(f)
 	}
 	for _, entity := range slices.Sorted(maps.Keys(f.affected)) {
 		var err error

@@ -167,7 +167,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			}
 			var f *Forgetting
 			write(t, c, func(tx *Tx) (err error) {
-				if f, err = tx.Forgetting(keep); err == nil {
+				if f, err = tx.Forgetting(keep, false); err == nil {
 					err = tx.Forget(f)
 				}
 				return err

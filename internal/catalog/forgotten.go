@@ -103,10 +103,16 @@ func (v *View) Gaps() (all Gaps, err error) {
 	return all, err
 }
 
-// HasForgotten reports whether any revision was forgotten.
+// HasForgotten reports whether any revision or payload was forgotten.
 func (v *View) HasForgotten() (bool, error) {
-	all, err := v.Gaps()
-	return len(all) > 0, err
+	if all, err := v.Gaps(); err != nil || len(all) > 0 {
+		return len(all) > 0, err
+	}
+	if there, err := v.hasTable(`removed`); err != nil || !there {
+		return false, err
+	}
+	last, err := v.removedRow(kindPayload)
+	return last != 0, err
 }
 
 // KeptBefore returns the last revision before an id that can be read; zero, the

@@ -36,8 +36,8 @@ func (t *Tx) hasRow(kind rowKind, id int64) {
 }
 
 // removedRow returns the largest id of a row that was removed, or 0.
-func (t *Tx) removedRow(kind rowKind) (id int64, err error) {
-	err = t.conn.query(`SELECT id, crc FROM removed WHERE kind = ?`, func(s *sqlite3.Stmt) (bool, error) {
+func (v *View) removedRow(kind rowKind) (id int64, err error) {
+	err = v.conn.query(`SELECT id, crc FROM removed WHERE kind = ?`, func(s *sqlite3.Stmt) (bool, error) {
 		id = s.ColumnInt64(0)
 		if removedSum(kind, id).sum() != s.ColumnInt64(1) {
 			return false, corrupt("largest removed row of kind %d: row checksum differs", kind)

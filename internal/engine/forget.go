@@ -13,6 +13,13 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
+// ForgetOptions are the options of [Engine.Forget].
+type ForgetOptions struct {
+	Policy  retain.Policy // an empty one keeps all revisions
+	Unnamed bool          // payloads that no file ever named go, too
+	DryRun  bool
+}
+
 // ForgetReport says what a forget did, or would do.
 type ForgetReport struct {
 	// Revisions are all that could be read before, the oldest first.
@@ -32,9 +39,9 @@ type RetainedRevision struct {
 
 // Forget ends, in one commit, the revisions that neither the policy nor a tag keeps. A
 // dry run only reports them.
-func (e *Engine) Forget(ctx context.Context, policy retain.Policy, dry bool) (*ForgetReport, error) {
-	f := forgetting{engine: e, policy: policy}
-	if dry {
+func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
+	f := forgetting{engine: e, options: o}
+	if o.DryRun {
 		return &f.report, e.Catalog.Read(ctx, catalog.Live, f.look)
 	}
 	return &f.report, f.run(ctx)
@@ -42,9 +49,9 @@ func (e *Engine) Forget(ctx context.Context, policy retain.Policy, dry bool) (*F
 
 // forgetting is one forget under way.
 type forgetting struct {
-	engine *Engine
-	policy retain.Policy
-	report ForgetReport
+	engine  *Engine
+	options ForgetOptions
+	report  ForgetReport
 }
 
 func (f *forgetting) run(ctx context.Context) error {
@@ -84,7 +91,7 @@ func (f *forgetting) look(v *catalog.View) error {
 		return err
 	}
 	r := &f.report
-	if r.Gone, err = v.Forgetting(keep); err != nil {
+	if r.Gone, err = v.Forgetting(keep, f.options.Unnamed); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
@@ -121,6 +128,9 @@ func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
 // reasons returns which rules keep each revision. One that has the tree of the one
 // before is not counted: setting a tag must not push a state out.
 func (f *forgetting) reasons(all []catalog.Revision) [][]string {
+	if f.options.Policy.Empty() {
+		return slices.Repeat([][]string{{"all"}}, len(all))
+	}
 	var counted []int
 	var times []time.Time
 	for i := range all {
@@ -129,8 +139,8 @@ func (f *forgetting) reasons(all []catalog.Revision) [][]string {
 		}
 	}
 	reasons := make([][]string, len(all))
-	f.policy.Now = f.engine.options.Now()
-	for j, why := range f.policy.Reasons(times) {
+	f.options.Policy.Now = f.engine.options.Now()
+	for j, why := range f.options.Policy.Reasons(times) {
 		reasons[counted[j]] = why
 	}
 	if reasons[0] == nil {
