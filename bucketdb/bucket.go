@@ -208,19 +208,21 @@ func (b *bucket) headFrom(ctx context.Context, known int64) (*link, error) {
 	}
 }
 
+// has reports whether the log has a batch of that number.
+func (b *bucket) has(ctx context.Context, n int64) (bool, error) {
+	_, err := objectstore.Head(ctx, b.store, logPath(n))
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // headNumber finds the end of the log by doubling and halving the distance to a batch
 // that is there, or to its beginning.
 func (b *bucket) headNumber(ctx context.Context, known int64) (int64, error) {
-	there := func(n int64) (bool, error) {
-		_, err := objectstore.Head(ctx, b.store, logPath(n))
-		if errors.Is(err, objectstore.ErrNotFound) {
-			return false, nil
-		}
-		return err == nil, err
-	}
 	low, high := known, known+1
 	for ; ; high += high - known {
-		ok, err := there(high)
+		ok, err := b.has(ctx, high)
 		if err != nil {
 			return 0, err
 		}
@@ -231,7 +233,7 @@ func (b *bucket) headNumber(ctx context.Context, known int64) (int64, error) {
 	}
 	for high-low > 1 {
 		middle := low + (high-low)/2
-		ok, err := there(middle)
+		ok, err := b.has(ctx, middle)
 		if err != nil {
 			return 0, err
 		}

@@ -132,10 +132,10 @@ func (f *follower) tell() {
 	}
 }
 
-// lasting reports whether another push would fail in the same way.
+// lasting reports whether another push or pull would fail in the same way.
 func lasting(err error) bool {
 	for _, kind := range []error{
-		ErrDiverged, ErrBehind, ErrOtherDatabase, ErrEncrypted, ErrDamaged, ErrNewer, objectstore.ErrUnsupported,
+		ErrDiverged, ErrBehind, ErrForgotten, ErrOtherDatabase, ErrEncrypted, ErrDamaged, ErrNewer, objectstore.ErrUnsupported,
 		objectstore.ErrPermissionDenied, objectstore.ErrUnauthenticated, objectstore.ErrInvalidPath, objectstore.ErrInvalidOption,
 		stardust.StatusClosed, stardust.StatusEvaluationFailed, stardust.StatusInvalidArgument,
 	} {

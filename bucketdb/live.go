@@ -101,7 +101,7 @@ type DB struct {
 func Open(ctx context.Context, store objectstore.Store, path string, options *LiveOptions) (*DB, error) {
 	o := options.normal()
 	if o.Database.ReadOnly {
-		return nil, errors.New("a database that is open for the bucket's sake cannot be read-only; pull into the file instead")
+		return nil, errors.New("a live database cannot be read-only; Track keeps a replica up to date that only reads")
 	}
 	if err := provide(ctx, store, path, &o); err != nil {
 		return nil, err
@@ -258,9 +258,7 @@ func (l *live) poll(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			l.bucket.tell(fmt.Errorf("look for what others wrote: %w", err))
 		}
-		if wait = min(2*wait, 10*l.options.Every); came {
-			wait = l.options.Every
-		}
+		wait = nextPoll(wait, l.options.Every, came)
 		select {
 		case l.looked <- struct{}{}:
 		default: // a snapshot is being written
@@ -317,12 +315,9 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 		}
 		l.bundled = n
 	}
-	_, err = objectstore.Head(ctx, l.bucket.store, logPath(n+1))
-	if errors.Is(err, objectstore.ErrNotFound) {
-		return false, nil
+	if more, err := l.bucket.has(ctx, n+1); err != nil || !more {
+		return false, err
 	}
-	if err == nil {
-		err = l.file.Follow(ctx)
-	}
+	err = l.file.Follow(ctx)
 	return err == nil, err
 }

@@ -55,9 +55,18 @@ type puller struct {
 	next  replica.Position // where the file will be once the group is applied
 	group group
 	last  *link // the last batch of the group, or that the file has, or nil
+	head  *link // the last batch of the log when the pull looked, or nil
 }
 
-func (p *puller) run(ctx context.Context, store objectstore.Store) (err error) {
+func (p *puller) run(ctx context.Context, store objectstore.Store) error {
+	if err := p.rows(ctx, store); err != nil {
+		return err
+	}
+	return p.content(ctx)
+}
+
+// rows compares the file with the log, and applies what it lacks.
+func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) {
 	if p.bucket, err = open(ctx, store); err != nil {
 		return err
 	}
@@ -85,14 +94,12 @@ func (p *puller) run(ctx context.Context, store objectstore.Store) (err error) {
 	if err := p.learn(ctx, r); err != nil {
 		return err
 	}
-	p.local, p.last = r.local, r.previous
+	p.local, p.last, p.head = r.local, r.previous, r.head
 	p.report.Revision = p.local.Transaction
-	if r.from != 0 {
-		if err := p.batches(ctx, r); err != nil {
-			return err
-		}
+	if r.from == 0 {
+		return nil
 	}
-	return p.content(ctx)
+	return p.batches(ctx, r)
 }
 
 // batches applies what the file lacks of the log.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"github.com/spf13/cobra"
@@ -47,9 +48,9 @@ more than once. docs/mount.md says what file systems do and this one doesn't.`,
 }
 
 func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
-	show := func(s *session, snapshot *stardust.Snapshot, readOnly bool) error {
+	show := func(db *stardust.DB, snapshot *stardust.Snapshot, readOnly bool) error {
 		options := &mount.Options{Snapshot: snapshot, ReadOnly: readOnly, AllowOther: f.allowOther, Drafts: f.drafts, Log: slog.New(slog.NewTextHandler(e.err, nil))}
-		m, err := mount.New(s.db, dir, options)
+		m, err := mount.New(db, dir, options)
 		if err != nil {
 			return err
 		}
@@ -63,12 +64,16 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 			if err != nil {
 				return err
 			}
-			return show(s, snapshot, true)
+			return show(s.db, snapshot, true)
 		})
 	case f.readOnly:
-		return e.read(ctx, file, nil, func(s *session) error { return show(s, nil, true) })
+		db, err := e.openToServe(ctx, file, e.options(true))
+		if err != nil {
+			return err
+		}
+		return errors.Join(show(db.DB, nil, true), db.close())
 	}
-	return e.write(ctx, file, true, func(s *session) error { return show(s, nil, false) })
+	return e.write(ctx, file, true, func(s *session) error { return show(s.db, nil, false) })
 }
 
 // untilUnmounted waits for the end of a mount, which it ends itself when ctx does.

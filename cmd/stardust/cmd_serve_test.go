@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // serveSocket runs serve on a Unix socket and returns a client of it.
@@ -82,6 +83,34 @@ func TestAReadOnlyServerShowsWhatAnotherWrites(t *testing.T) {
 	}
 	if code, text := fetch(t, reader, "GET", "/v1/files/f", ""); code != http.StatusOK || text != "second" {
 		t.Errorf("get after the other's write: %d %s", code, text)
+	}
+	if code, _ := fetch(t, reader, "PUT", "/v1/files/f", "third"); code != http.StatusForbidden {
+		t.Errorf("put to the reader: %d", code)
+	}
+}
+
+func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
+	bucket, replica := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "replica")
+	writer := serveSocket(t, filepath.Join(t.TempDir(), "db"), "--upstream", bucket)
+	fetch(t, writer, "PUT", "/v1/files/early", "first")
+	if code := run(t.Context(), newEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != exitOK {
+		t.Fatalf("clone ended with %d", code)
+	}
+	reader := serveSocket(t, replica, "--read-only", "--upstream", bucket)
+	reader.Timeout = time.Minute
+	changes, err := reader.Get("http://stardust/v1/changes/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer changes.Body.Close()
+	fetch(t, writer, "PUT", "/v1/files/late.txt", "second")
+	for lines := bufio.NewScanner(changes.Body); !strings.Contains(lines.Text(), "late.txt"); {
+		if !lines.Scan() {
+			t.Fatalf("the change feed ended: %v", lines.Err())
+		}
+	}
+	if code, text := fetch(t, reader, "GET", "/v1/files/late.txt", ""); code != http.StatusOK || text != "second" {
+		t.Errorf("get: %d %s", code, text)
 	}
 	if code, _ := fetch(t, reader, "PUT", "/v1/files/f", "third"); code != http.StatusForbidden {
 		t.Errorf("put to the reader: %d", code)

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -20,6 +23,10 @@ const upstreamRetries objectstore.Retries = 3
 type opened struct {
 	*stardust.DB
 	ends []func() error // the last one first
+	// refreshed says that it is open for reading, and may take what is new in --upstream.
+	refreshed bool
+	// bucket opens the store of which it is a replica; nil if none is needed.
+	bucket func(context.Context) (objectstore.Store, error)
 }
 
 // close ends everything, and returns the first error.
@@ -37,7 +44,7 @@ func openFile(file string, options *stardust.Options) (*opened, error) {
 	if err != nil {
 		return nil, openFailure(file, err)
 	}
-	return &opened{db, []func() error{db.Close}}, nil
+	return &opened{DB: db, ends: []func() error{db.Close}}, nil
 }
 
 // openToRead opens a database for reading. With --upstream it brings what is new there,
@@ -72,6 +79,7 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 			return nil, err
 		}
 	} else if e.upstream != "" {
+		db.refreshed = true
 		if err := e.refresh(ctx, db); err != nil {
 			return nil, errors.Join(err, db.close())
 		}
@@ -129,32 +137,71 @@ func (e *env) fetchFor(ctx context.Context, db *opened) error {
 			return err
 		}
 	}
-	closeStore := func() error { return nil }
-	open := func(ctx context.Context) (objectstore.Store, error) {
-		store, end, err := openPrefix(ctx, url, false, upstreamRetries)
-		if err != nil {
-			return nil, err
-		}
-		closeStore = end
-		return e.unlock(ctx, store, db.DB)
-	}
+	db.bucket = e.storeOnDemand(url, db)
 	log := e.logger()
-	f, err := bucketdb.Fetch(ctx, db.DB, open, &bucketdb.FetchOptions{
+	f, err := bucketdb.Fetch(ctx, db.DB, db.bucket, &bucketdb.FetchOptions{
 		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
 	})
 	if err != nil {
 		return err
 	}
-	db.ends = append(db.ends, func() error { f.Close(); return closeStore() })
+	db.ends = append(db.ends, func() error { f.Close(); return nil })
 	return nil
 }
 
-// openToServe opens a database for others.
-func (e *env) openToServe(ctx context.Context, file string, options *stardust.Options) (*opened, error) {
-	if options.ReadOnly {
-		return e.openToRead(ctx, file, options)
+// storeOnDemand returns a function that opens the bucket of a database when it is first
+// needed. It may be called concurrently, and again. The store is closed with the database.
+func (e *env) storeOnDemand(url string, db *opened) func(context.Context) (objectstore.Store, error) {
+	var mu sync.Mutex
+	var store objectstore.Store
+	closeStore := func() error { return nil }
+	db.ends = append(db.ends, func() error { return closeStore() })
+	return func(ctx context.Context) (objectstore.Store, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if store == nil {
+			made, end, err := openPrefix(ctx, url, false, upstreamRetries)
+			if err != nil {
+				return nil, err
+			}
+			store, closeStore = made, end
+		}
+		return e.unlock(ctx, store, db.DB)
 	}
-	return e.openToWrite(ctx, file, options)
+}
+
+// openToServe opens a database for others. One that is only read keeps up with --upstream
+// until it is closed, unless another process has the file open for writing.
+func (e *env) openToServe(ctx context.Context, file string, options *stardust.Options) (*opened, error) {
+	if !options.ReadOnly {
+		return e.openToWrite(ctx, file, options)
+	}
+	db, err := e.openToRead(ctx, file, options)
+	switch {
+	case err != nil || e.upstream == "":
+	case db.refreshed:
+		e.track(ctx, db)
+	default:
+		e.notice("%s cannot be written, or another process writes it: only commits that reach the file are shown", file)
+	}
+	return db, err
+}
+
+// track pulls from --upstream until the database is closed. Reads go on after an error that
+// ends it; closing the database returns that error.
+func (e *env) track(ctx context.Context, db *opened) {
+	log := e.serviceLogger()
+	ctx, stop := context.WithCancel(ctx)
+	var work errgroup.Group
+	work.Go(func() error {
+		err := bucketdb.Track(ctx, db.DB, db.bucket, &bucketdb.TrackOptions{Problem: func(err error) { log.Warn("bucket", "error", err) }})
+		if ctx.Err() != nil {
+			return nil
+		}
+		log.Error("the file no longer follows the bucket", "error", err)
+		return aboutStore(e.upstream, err)
+	})
+	db.ends = append(db.ends, func() error { stop(); return work.Wait() })
 }
 
 // openToWrite opens a database for writing. With --upstream the bucket has each commit
@@ -188,7 +235,7 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 	if err != nil {
 		return nil, errors.Join(err, end())
 	}
-	return &opened{db.DB, []func() error{end, db.Close}}, nil
+	return &opened{DB: db.DB, ends: []func() error{end, db.Close}}, nil
 }
 
 func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url string, options *stardust.Options) (*bucketdb.DB, error) {

@@ -1,0 +1,116 @@
+package bucketdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// TrackOptions are the options of [Track]. A nil pointer means the zero value.
+type TrackOptions struct {
+	// Every is how often to look for new commits; zero means a second. While there are
+	// none, or the bucket fails, it doubles up to ten times as long.
+	Every time.Duration
+	// Changed is called with the latest revision after commits have arrived.
+	Changed func(revision int64)
+	// Problem is called for each failure that is tried again.
+	Problem func(error)
+	// Sleep waits; nil means a real timer.
+	Sleep func(ctx context.Context, d time.Duration) error
+}
+
+// Track pulls what others commit to a bucket into a file, until ctx ends, and returns its
+// error. It is for replicas that only read: it needs no right to write to the bucket, and
+// a look that finds nothing is one request. The database may be read meanwhile, also with
+// a [Fetcher], but nothing else may write to it. Callbacks run on the caller's goroutine.
+//
+// Track calls from until that returns a store, which stays the caller's to close; so it can
+// begin while the bucket is unreachable. It waits out failures that may pass, and returns
+// the errors of [Pull] that would not, such as [Diverged] and ErrDamaged.
+func Track(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
+	t := tracker{db: db, from: from}
+	if options != nil {
+		t.options = *options
+	}
+	if t.options.Every <= 0 {
+		t.options.Every = time.Second
+	}
+	if t.options.Sleep == nil {
+		t.options.Sleep = clock.Sleep
+	}
+	return t.run(ctx)
+}
+
+// tracker is one Track under way.
+type tracker struct {
+	db      *stardust.DB
+	from    func(context.Context) (objectstore.Store, error)
+	options TrackOptions
+
+	store objectstore.Store // nil until it could be opened
+	pull  *puller           // the last pull, if it succeeded
+}
+
+func (t *tracker) run(ctx context.Context) error {
+	o := &t.options
+	for wait := o.Every; ; {
+		var report Report
+		err := advise(t.look(ctx, &report), pullRights)
+		if report.Transactions > 0 && o.Changed != nil {
+			o.Changed(report.Revision)
+		}
+		if err != nil {
+			if ctx.Err() != nil || lasting(err) || errors.Is(err, stardust.StatusUnavailable) {
+				return cmp.Or(ctx.Err(), err)
+			}
+			if t.pull = nil; o.Problem != nil {
+				o.Problem(err)
+			}
+		}
+		wait = nextPoll(wait, o.Every, report.Batches > 0)
+		if err := o.Sleep(ctx, wait); err != nil {
+			return err
+		}
+	}
+}
+
+// nextPoll returns how long to wait for the next look, after one that found something or not.
+func nextPoll(last, every time.Duration, found bool) time.Duration {
+	if found {
+		return every
+	}
+	return min(2*last, 10*every)
+}
+
+// look pulls what is new.
+func (t *tracker) look(ctx context.Context, report *Report) (err error) {
+	if t.store == nil {
+		if t.store, err = t.from(ctx); err != nil {
+			t.store = nil
+			return err
+		}
+	}
+	if p := t.pull; p != nil && p.head != nil {
+		if more, err := p.bucket.has(ctx, p.head.Number+1); err != nil || !more {
+			return err
+		}
+		if p.head.After == p.local { // nothing needs comparing
+			p.report, p.last = report, p.head
+			if p.head, err = p.bucket.headFrom(ctx, p.last.Number+1); err != nil {
+				return err
+			}
+			return p.batches(ctx, &relation{head: p.head, from: p.last.Number + 1})
+		}
+	}
+	store, err := withKeysOf(ctx, t.store, t.db, true)
+	if err != nil {
+		return err
+	}
+	t.pull = &puller{db: rowsOfFile(t.db), options: (&PullOptions{Problem: t.options.Problem}).normal(), report: report}
+	return t.pull.rows(ctx, store)
+}
