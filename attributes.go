@@ -14,13 +14,13 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// MaxAttributesSize is the most bytes that the attributes written to one entity
-// may take together, names and values, as compact JSON.
+// MaxAttributesSize is the maximum total size in bytes of the attributes written to one
+// entity: names and values, as compact JSON.
 const MaxAttributesSize = tree.MaxAttributesSize
 
-// Attributes returns an entity's attributes as an object in name order: the
-// tree's own (stardust/object/parent, /name and, of a file, /digest) and those
-// written by [DB.Patch]. It works without the objects plugin.
+// Attributes returns an entity's attributes as an object in name order: the tree's own
+// (stardust/object/parent, /name and, for a file, /digest) and those written by
+// [DB.Patch]. It works without the objects plugin.
 //
 // It returns StatusInvalidArgument when the entity is not a user entity,
 // StatusNotFound when it does not exist, and StatusEvaluationFailed when
@@ -46,8 +46,8 @@ func (db *DB) Attributes(entity int64) (*Document, error) {
 	return newDocument(value), nil
 }
 
-// Attributes is [DB.Attributes] of a file or directory at the tree's revision:
-// a snapshot has those of its time.
+// Attributes is [DB.Attributes] for a file or directory at the tree's revision: a
+// snapshot returns the attributes as they were then.
 func (v Tree) Attributes(entity int64) (*Document, error) {
 	const op = "objects.attributes"
 	if err := checkEntity("entity", entity); err != nil {
@@ -140,7 +140,7 @@ func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, e
 	return newDocument(after), nil
 }
 
-// changes refuses what no patch may write.
+// changes converts a patch's members to changes, rejecting any that no patch may write.
 func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
 	changes := make([]commit.Change, len(members))
 	for i, m := range members {
@@ -167,8 +167,8 @@ func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
 	return changes, nil
 }
 
-// FileAttributes are what a file system knew of a file or directory besides its
-// name and content, which an import kept in the attribute stardust/file; see
+// FileAttributes are the file system metadata of a file or directory, other than its
+// name and content. An import stores them in the attribute stardust/file; see
 // docs/attributes.md.
 type FileAttributes struct {
 	HasMode bool
@@ -190,7 +190,7 @@ type FileOwner struct {
 	User, Group string
 }
 
-// encode returns the attribute's value, nil for nothing, and the members that it covers.
+// encode returns the attribute's value (nil if empty) and the members it covers.
 func (a *FileAttributes) encode() ([]byte, attributes.Members, error) {
 	if a == nil {
 		return nil, 0, nil
@@ -210,8 +210,9 @@ func (a *FileAttributes) encode() ([]byte, attributes.Members, error) {
 	return text, speaks, err
 }
 
-// FileAttributes returns what is kept of a file or directory: the zero value if
-// nothing is, for the root, and for an attribute of another form.
+// FileAttributes returns the stored metadata of a file or directory. It returns the
+// zero value if there is none, for the root, and if the attribute has an unexpected
+// form.
 func (v Tree) FileAttributes(entity int64) (FileAttributes, error) {
 	f, err := v.fileAttributes(entity)
 	if err != nil {
@@ -239,8 +240,8 @@ func (v Tree) fileAttributes(entity int64) (f attributes.File, err error) {
 	return f, err
 }
 
-// keptFile returns what is kept of an entity as a file: nothing where the attribute
-// has another form.
+// keptFile returns an entity's stored file metadata, or the zero value if the attribute
+// has an unexpected form.
 func keptFile(view *catalog.View, entity int64) (f attributes.File, err error) {
 	value, err := view.Attribute(entity, attributes.NameFile)
 	if value == nil || err != nil {

@@ -13,19 +13,19 @@ type BackupOptions struct {
 	Progress func(BackupProgress)
 }
 
-// BackupProgress tells how far a backup has come.
+// BackupProgress reports the progress of a backup.
 type BackupProgress struct {
 	Chunks, TotalChunks int64
 	Bytes, TotalBytes   int64
 }
 
-// Backup copies the database, as it is when the call begins, to a new file
-// while others read and write. The copy has the same payloads, tree, revisions
-// and history, an identity of its own, and no free space; of an encrypted database
-// it is encrypted, too, and the same keys open it. It is written beside
-// the path, under the name with ".partial" added, and renamed when it is complete.
-// Every chunk is verified on the way. What a partial file lacks comes from the
-// bucket, or is StatusUnavailable with CodeNotLocal when that is not at hand.
+// Backup copies the database, as it is when the call begins, to a new file while others
+// read and write. The copy has the same payloads, tree, revisions and history, an
+// identity of its own, and no free space. A copy of an encrypted database is encrypted,
+// too, and the same keys open it. It is written beside the path, under the name with
+// ".partial" added, and renamed when it is complete. Every chunk is verified on the
+// way. Content missing from a partial file is fetched from the bucket; if the bucket is
+// not available, Backup returns StatusUnavailable with CodeNotLocal.
 //
 // It returns StatusConflict when the path exists, StatusEvaluationFailed when a
 // chunk is damaged, StatusIO when the disk fails or is full, and StatusCanceled

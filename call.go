@@ -9,12 +9,11 @@ import (
 // PluginObjects is the name of the objects plugin in Call and Stream.
 const PluginObjects = "objects"
 
-// Call runs an operation of a plugin by name (the spec's plugin_call), for
-// callers that bring requests as documents: other languages, a server. The
-// request's members are the operation's parameters in lowerCamelCase, such as
-// {entity 1 expectedRevision 0}, all of them; for create it is {nodes [...]} or
-// the array itself. Digests may be hexadecimal text or {#sha256 hex}. remove
-// returns null.
+// Call runs an operation of a plugin by name (the spec's plugin_call), for callers that
+// have requests as documents, such as other languages or a server. The request's
+// members are all of the operation's parameters in lowerCamelCase, such as {entity 1
+// expectedRevision 0}; for create it is {nodes [...]} or the array itself. Digests may
+// be hexadecimal text or {#sha256 hex}. remove returns null.
 //
 // It returns StatusInvalidArgument for an unknown plugin or operation, and for
 // a missing, unknown or wrong member, which the message names, and whatever the

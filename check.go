@@ -17,7 +17,7 @@ type CheckOptions struct {
 	Problem func(error)
 }
 
-// CheckProgress tells how far a check of the chunks has come.
+// CheckProgress reports the progress of checking the chunks.
 type CheckProgress struct {
 	Chunks, TotalChunks int64
 	Bytes, TotalBytes   int64
@@ -30,10 +30,10 @@ type CheckReport struct {
 	Nodes        int64
 	Versions     int64
 	Transactions int64
-	// Missing are chunks that are not in the file but in the bucket of which it is a
-	// replica. They are not in the other numbers: bucketdb.Check verifies a bucket.
+	// Missing counts chunks that are stored only in the bucket that the file
+	// replicates. The other counts exclude them; use bucketdb.Check to verify a bucket.
 	Missing int64
-	// Problems are the first 1000 things that are wrong; Damaged counts all.
+	// Problems holds the first 1000 problems; Damaged counts all of them.
 	Problems []error
 	Damaged  int64
 	// DamagedPayloads are the payloads that have a damaged chunk. Uploading one

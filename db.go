@@ -23,7 +23,7 @@ type DB struct {
 	mu     sync.Mutex
 	closed atomic.Bool
 	calls  sync.WaitGroup
-	// streams are open; Close ends those that their users forgot.
+	// streams holds the open streams; Close ends any that callers left open.
 	streams map[*PluginStream]struct{}
 	ctx     context.Context //nolint:containedctx // ends when the database closes; owned by it
 	cancel  context.CancelCauseFunc
@@ -33,8 +33,7 @@ type DB struct {
 // state and in Go values.
 func (db *DB) Tree() Tree { return Tree{db: db, at: catalog.Live} }
 
-// Objects returns the same operations with documents, as the objects spec has
-// them.
+// Objects returns the same operations with documents, as the objects spec defines them.
 func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 
 // Close waits for the calls under way, abandons unfinished uploads, commits
@@ -42,11 +41,10 @@ func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 // are still open return StatusClosed from then on, but close them all the same.
 // A second Close returns StatusClosed.
 //
-// Long calls are not waited for to their end: imports, exports, checks and
-// backups stop at their next step and return StatusClosed. A ReadFrom or
-// WriteTo that is inside its caller's reader or writer is not waited for; it
-// returns StatusClosed once that returns. Do not call Close from a callback of
-// a long call: it would wait for itself.
+// Close does not wait for long calls to finish: imports, exports, checks and backups
+// stop at their next step and return StatusClosed. A ReadFrom or WriteTo that is inside
+// its caller's reader or writer is not waited for; it returns StatusClosed once that
+// returns. Do not call Close from a callback of a long call: it would wait for itself.
 func (db *DB) Close() error {
 	if db == nil {
 		return withOp("close", commit.ErrClosed)
@@ -129,7 +127,7 @@ func (db *DB) task(ctx context.Context) (inner context.Context, end func(error) 
 	return inner, end, nil
 }
 
-// run runs a long call as a task, and gives its error the operation's name.
+// run runs a long call as a task, and adds the operation's name to its error.
 func (db *DB) run(ctx context.Context, op string, fn func(context.Context) error) error {
 	inner, end, err := db.task(ctx)
 	if err == nil {

@@ -38,8 +38,8 @@ func (d *Document) value() (dust.Value, error) {
 	return d.root, nil
 }
 
-// Close ends the use of the document. Values read from it stay valid. Close may
-// be called at any time, and again; it returns nil.
+// Close closes the document. Values read from it stay valid. Close may be called at any
+// time, and more than once; it returns nil.
 func (d *Document) Close() error {
 	if d != nil {
 		d.closed.Store(true)
@@ -47,8 +47,8 @@ func (d *Document) Close() error {
 	return nil
 }
 
-// JSON returns the document as JSON without white space. The bytes are the
-// caller's own, as with the methods below.
+// JSON returns the document as JSON without white space. The caller owns the bytes, as
+// with the methods below.
 func (d *Document) JSON() ([]byte, error) {
 	return d.print("document.json", dust.AppendJSON)
 }
@@ -76,10 +76,10 @@ func (d *Document) Encode(format Format) ([]byte, error) {
 	return nil, withOp("document.encode", invalid("%v is unknown; expected stardust.DUST or stardust.JSON", format))
 }
 
-// MarshalJSON implements json.Marshaler. It is JSON.
+// MarshalJSON implements json.Marshaler. It is equivalent to the JSON method.
 func (d *Document) MarshalJSON() ([]byte, error) { return d.JSON() }
 
-// MarshalText implements encoding.TextMarshaler. It is DUST.
+// MarshalText implements encoding.TextMarshaler. It is equivalent to the DUST method.
 func (d *Document) MarshalText() ([]byte, error) { return d.DUST() }
 
 // String implements fmt.Stringer: the document as DUST on one line, or why
@@ -107,9 +107,8 @@ func (d *Document) print(op string, appendTo func([]byte, dust.Value) []byte) ([
 // encoding/json: structs with json tags, maps, slices, pointers, and types with
 // methods of their own. Members for which a struct has no field are left out.
 //
-// Integers arrive exactly. What lands in an interface is nil, bool, string,
-// []any, map[string]any or, for every number, a json.Number, which keeps its
-// digits.
+// Integers are decoded exactly. A value stored in an interface is nil, bool, string,
+// []any, map[string]any or, for every number, a json.Number, which keeps its digits.
 //
 // It returns an error of StatusInvalidArgument when v is not a pointer that can
 // be stored to, or its type cannot hold the document: the message names the

@@ -11,36 +11,36 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// Encryption says that a database is encrypted, and what opens it. A new file gets
-// every key that is given here: any one of them opens the file later.
+// Encryption enables encryption and holds the keys that open a database. A new file
+// gets every key that is given here: any one of them opens the file later.
 //
 // Everything in the file is encrypted, and its log too, with AES-256-GCM; see
-// docs/encryption.md. So is what is pushed to a bucket, with the same keys unless it was
-// given others. Exports are not.
+// docs/encryption.md. So is data pushed to a bucket, with the same keys unless the
+// bucket was given its own. Exports are not.
 type Encryption struct {
-	// Passphrase opens the file. Each try takes a tenth of a second of a processor,
-	// and 64 MiB of memory.
+	// Passphrase opens the file. Each attempt takes a tenth of a second of CPU time and
+	// 64 MiB of memory.
 	Passphrase string
 	// AskPassphrase, if Passphrase is empty, is called when a passphrase is needed: to
 	// make a new file without recipients, or to open one that no identity opens.
 	AskPassphrase func(newFile bool) (string, error)
-	// Identities are secret keys of age, each "AGE-SECRET-KEY-1…", or the text of a
-	// file of them as age-keygen makes it.
+	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the
+	// contents of a key file written by age-keygen.
 	Identities []string
-	// Recipients are public keys of age, each "age1…", which open a new file besides
-	// the identities here.
+	// Recipients are age public keys, each "age1…". A new file is encrypted to them in
+	// addition to Identities.
 	Recipients []string
-	// Like, if not nil, is an open database or an encrypted bucket (see the package
-	// bucketdb), and nothing else here counts: a new file gets its keys, and is plain if
-	// that one is.
+	// Like, if not nil, is an open database or an encrypted bucket (see package
+	// bucketdb) whose keys a new file gets. If Like is unencrypted, so is the new file.
+	// All other fields are then ignored.
 	Like interface{ Sealing() *container.Sealing }
-	// Optional opens files that are not encrypted, too, and makes new ones plain.
-	// Otherwise a plain file is refused, so that nobody can put one in the place of
+	// Optional also allows opening unencrypted files, and leaves new files unencrypted.
+	// Otherwise an unencrypted file is rejected, so that nobody can substitute it for
 	// an encrypted one.
 	Optional bool
 }
 
-// identities parses the identities of age.
+// identities parses the age identities.
 func (e *Encryption) identities() ([]age.Identity, error) {
 	if e == nil || len(e.Identities) == 0 {
 		return nil, nil
@@ -52,7 +52,7 @@ func (e *Encryption) identities() ([]age.Identity, error) {
 	return list, nil
 }
 
-// credentials returns what opens an existing file.
+// credentials returns the credentials for opening an existing file.
 func (e *Encryption) credentials() (*seal.Credentials, error) {
 	if e == nil {
 		return nil, nil
@@ -78,7 +78,7 @@ func (e *Encryption) passphrase(newFile bool) (string, error) {
 	return e.AskPassphrase(newFile)
 }
 
-// sealing returns what a new file is made with, nil for a plain one.
+// sealing returns the keys for a new file, or nil for an unencrypted one.
 func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 	switch {
 	case e == nil || e.Optional:
@@ -137,8 +137,8 @@ func errPlain(path string) error {
 	}
 }
 
-// keyError gives errors about the key of an encrypted file their codes, and returns nil
-// for others.
+// keyError converts a key-related error to an Error with the matching code. It returns
+// nil for other errors.
 func keyError(path string, err error) *Error {
 	e := &Error{Status: StatusInvalidArgument, Err: err}
 	switch {
@@ -157,7 +157,7 @@ func keyError(path string, err error) *Error {
 // Encrypted reports whether the database is encrypted.
 func (db *DB) Encrypted() bool { return db != nil && db.engine.Container.Keys() != nil }
 
-// passphraseCost is what new passphrases cost.
+// passphraseCost returns the key derivation cost for new passphrases.
 func (o *Options) passphraseCost() seal.Cost {
 	if o.cheapKeys {
 		return seal.Cost{Passes: 1, Memory: 8, Threads: 1}

@@ -36,16 +36,16 @@ const (
 	CodeInUse = "in_use"
 	// CodeNotDatabase: the file is not a Stardust database.
 	CodeNotDatabase = "not_a_database"
-	// CodeKeyRequired: the file is encrypted, and nothing was given that could open
-	// it; see Options.Encryption.
+	// CodeKeyRequired: the file is encrypted, and no key was given; see
+	// Options.Encryption.
 	CodeKeyRequired = "key_required"
-	// CodeWrongKey: the file is encrypted, and not with what was given.
+	// CodeWrongKey: the file is encrypted, and none of the given keys opens it.
 	CodeWrongKey = "wrong_key"
 	// CodeNotEncrypted: the file should be encrypted and is not.
 	CodeNotEncrypted = "not_encrypted"
 	// CodeNewerFormat: a newer Stardust wrote the file.
 	CodeNewerFormat = "newer_format"
-	// CodeLogMissing: the write-ahead log with the latest commits is missing, cut
+	// CodeLogMissing: the write-ahead log with the latest commits is missing, truncated
 	// or damaged; see Options.AcceptMissingLog.
 	CodeLogMissing = "log_missing"
 	// CodeNotEmpty: a directory has children.
@@ -55,18 +55,17 @@ const (
 	// CodeForgotten: the revision was forgotten, or the content that only such
 	// revisions had (see DB.Forget).
 	CodeForgotten = "forgotten"
-	// CodeNotLocal: the file has only a part of its content, and this is in the bucket
-	// alone of which it is a replica; see the package bucketdb.
+	// CodeNotLocal: the file is a partial replica, and the requested content is only in
+	// its bucket; see package bucketdb.
 	CodeNotLocal = "not_local"
 	// CodeUnpublished: a digest names no published payload.
 	CodeUnpublished = "not_published"
 )
 
-// Error is what every call of this package returns when it fails. It answers
-// errors.Is for its Status and, so that standard code works with it, for the
-// errors of io/fs that mean the same: fs.ErrNotExist for StatusNotFound,
-// fs.ErrExist for a taken name, fs.ErrInvalid for StatusInvalidArgument and
-// fs.ErrClosed for StatusClosed.
+// Error is what every call of this package returns when it fails. With errors.Is it
+// matches its Status and, so that standard code works with it, the equivalent io/fs
+// errors: fs.ErrNotExist for StatusNotFound, fs.ErrExist for a taken name,
+// fs.ErrInvalid for StatusInvalidArgument and fs.ErrClosed for StatusClosed.
 type Error struct {
 	Status  Status
 	Code    string // one of the Code constants, or empty
@@ -96,7 +95,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Is reports whether target means what e means; see [Error].
+// Is reports whether target is equivalent to e; see [Error].
 func (e *Error) Is(target error) bool {
 	if s, ok := target.(Status); ok {
 		return e.Status == s
@@ -130,8 +129,8 @@ func damaged(err error, format string, args ...any) error {
 	return &Error{Status: StatusEvaluationFailed, Message: fmt.Sprintf(format, args...), Err: err}
 }
 
-// asError gives every cause its status. withOp applies it once, as an error
-// leaves for the caller.
+// asError assigns a status to a cause. withOp applies it once, just before an error is
+// returned to the caller.
 func asError(err error) error {
 	if err == nil {
 		return nil
@@ -207,8 +206,8 @@ func refused(r *tree.Refusal) error {
 	return e
 }
 
-// withOp names the operation in err, giving a bare cause its status first. It
-// ends every call, so that what lies below returns plain causes.
+// withOp names the operation in err, giving a bare cause its status first. Every call
+// ends with it, so lower layers can return plain causes.
 func withOp(op string, err error) error {
 	if err == nil {
 		return nil

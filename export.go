@@ -18,53 +18,50 @@ type ExportOptions struct {
 	// Workers is how many files are handled at once, at most 256 and one for every
 	// 16 MiB of the memory budget; zero means one per processor.
 	Workers int
-	// Progress, if not nil, is called whenever there is some, one call at a time.
+	// Progress, if not nil, is called as the export advances, one call at a time.
 	Progress func(Progress)
 	// Problem, if not nil, is called for everything that is left out, one call at
 	// a time.
 	Problem func(Problem)
 	// Replace overwrites files that have other content.
 	Replace bool
-	// Change, if not nil, is called for everything that is not as it was, one call
-	// at a time.
+	// Change, if not nil, is called for every change, one call at a time.
 	Change func(TransferChange)
-	// Delete makes the directory equal to the tree: local files and directories
-	// that the tree does not have are removed at the end, and those of another
-	// kind give way. It implies Replace. The database itself stays if it lies
-	// there.
+	// Delete makes the directory equal to the tree: local files and directories that
+	// the tree does not have are removed at the end, and those of another kind are
+	// replaced. It implies Replace. The database itself is kept if it is in the
+	// directory.
 	Delete bool
-	// Exclude are patterns in the form of gitignore, the last one that matches
-	// deciding, for what is neither exported nor removed.
+	// Exclude lists gitignore patterns for paths that are neither exported nor removed.
+	// The last matching pattern wins.
 	Exclude []string
-	// DeleteExcluded removes, too, what Exclude matches. It means Delete.
+	// DeleteExcluded also removes paths that match Exclude. It implies Delete.
 	DeleteExcluded bool
 	// DryRun changes nothing and reports what the export would do.
 	DryRun bool
 	// Sparse turns zeros into holes in every file, not only in those whose
 	// attributes say that they had some.
 	Sparse bool
-	// Preserve selects what else is restored of files: of those that the export
-	// writes and, with Replace, also of those that have their content already.
+	// Preserve selects additional metadata to restore. It applies to files that the
+	// export writes and, with Replace, to files whose content is already up to date.
 	Preserve Preserve
 }
 
-// Export copies a file or directory of the tree, with everything beneath it, to
-// a directory of the operating system, which is made when it is missing. A
-// directory's children land in it; a file lands in it under its own name. It
-// writes files in parallel, each under a temporary name first, so that a file
-// is there whole or not at all; temporary files of an export that was killed
-// are removed. Run again, it takes up where it stopped: files that have the
-// content already are left alone; files with other content are reported, or
-// overwritten if ExportOptions.Replace is set, and then keep their permissions.
-// Symbolic links become links again; with Replace, a link in the way of a file
-// or directory is removed.
+// Export copies a file or directory of the tree, with everything beneath it, to a
+// directory of the operating system, which is made when it is missing. A directory's
+// children land in it; a file lands in it under its own name. It writes files in
+// parallel, each under a temporary name first, so that a file is there whole or not at
+// all; temporary files of an export that was killed are removed. If run again, it
+// resumes where it stopped: files that have the content already are left alone; files
+// with other content are reported, or overwritten if ExportOptions.Replace is set, and
+// then keep their permissions. Symbolic links become links again; with Replace, a link
+// in the way of a file or directory is removed.
 //
-// Nothing is ever written outside the directory, whatever names and symbolic
-// links there are. What the target can't hold, and payloads that are damaged,
-// are reported in TransferReport.Problems, and the export goes on. The error
-// says what ended it: StatusCanceled when ctx ends, StatusNotFound for a
-// missing entity, StatusIO when the directory can't be used. The report is
-// valid then too.
+// Nothing is ever written outside the directory, whatever names and symbolic links
+// there are. Entries that the target can't hold, and payloads that are damaged, are
+// reported in TransferReport.Problems, and the export goes on. The error says what
+// ended it: StatusCanceled when ctx ends, StatusNotFound for a missing entity, StatusIO
+// when the directory can't be used. The report is valid then too.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
 	const op = "objects.export"
 	o := orZero(options)
@@ -97,15 +94,14 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	return newTransferReport(report), withOp(op, end(err))
 }
 
-// ExportTar writes a file or directory of the tree, with everything beneath it, as
-// a tar archive in the PAX form, with the permissions and times that are kept. A
-// directory's children are at the top of the archive. A nil preserve writes
-// everything else that is kept, too: whoever unpacks the archive decides what of
-// it counts.
+// ExportTar writes a file or directory of the tree, with everything beneath it, as a
+// tar archive in PAX format, with the permissions and times that are kept. A
+// directory's children are at the top of the archive. A nil preserve writes all other
+// stored metadata too; whoever unpacks the archive decides how much of it to apply.
 //
 // It returns StatusNotFound for a missing entity, StatusCanceled when ctx ends,
-// StatusEvaluationFailed when a payload is damaged, and the writer's error as it
-// is. After an error the archive is not whole.
+// StatusEvaluationFailed when a payload is damaged, and the writer's error as it is.
+// After an error the archive is incomplete.
 func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserve *Preserve) error {
 	const op = "objects.export"
 	if err := v.enabled(); err != nil {

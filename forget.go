@@ -8,26 +8,27 @@ import (
 	"github.com/stardustdb/stardust/internal/retain"
 )
 
-// ForgetOptions say which revisions [DB.Forget] keeps: those that any of them
-// wants, those that a tag names, and the latest. A number keeps that many, and all
-// when it is negative. Revisions that only set or removed a tag are not counted.
+// ForgetOptions select the revisions that [DB.Forget] keeps: those matched by any
+// option, tagged revisions, and the latest. Each count keeps that many revisions, or
+// all if it is negative. Revisions that only set or removed a tag are not counted.
 type ForgetOptions struct {
 	KeepLast int // the newest revisions
-	// Of each of the newest hours, days, weeks (from Monday on), months and years
-	// that have a revision, the newest one.
+	// These keep the newest revision in each of the most recent hours, days, weeks
+	// (starting on Monday), months and years that have a revision.
 	KeepHourly, KeepDaily, KeepWeekly, KeepMonthly, KeepYearly int
-	// KeepWithin keeps the revisions that are at most so much older than the
-	// latest, or than now, when the latest was written by a clock that was ahead.
+	// KeepWithin keeps revisions that are at most this much older than the latest one.
+	// If the latest is dated in the future, age is measured from now.
 	KeepWithin time.Duration
 	// Zone says when a day begins; nil means UTC.
 	Zone *time.Location
-	// Unnamed also frees the payloads that no file ever named, such as the parts of
-	// multipart uploads over S3, which would keep a forgotten object's chunks. Set it
-	// only if no program finds payloads by digest alone. An upload that has finished
-	// and is not named yet goes, too: naming it then fails with CodeUnpublished.
-	// Without any of the rules above, it keeps every revision.
+	// Unnamed also frees the payloads that no file ever named, such as the parts of S3
+	// multipart uploads, which would keep a forgotten object's chunks. Set it only if
+	// no program finds payloads by digest alone. An upload that has finished but has
+	// no name yet is freed, too: naming it then fails with CodeUnpublished. Without
+	// any of the rules above, every revision is kept.
 	Unnamed bool
-	// DryRun only finds out what would go. It works on a read-only database, too.
+	// DryRun only reports what would be forgotten. It works on a read-only database,
+	// too.
 	DryRun bool
 }
 
@@ -40,16 +41,16 @@ func (o *ForgetOptions) policy() retain.Policy {
 
 // ForgetReport says what a forget did, or would do.
 type ForgetReport struct {
-	// Revisions are all that could be read before, the oldest first.
+	// Revisions lists all revisions that were readable before the call, oldest first.
 	Revisions []RetainedRevision
-	// Kept and Forgotten are how many of them stay and go.
+	// Kept and Forgotten count the revisions kept and forgotten.
 	Kept, Forgotten int64
 
-	Versions     int64 // of files and directories, that go
+	Versions     int64 // file and directory versions removed
 	Payloads     int64 // that go
 	PayloadBytes int64
-	// Chunks and ChunkBytes are what becomes free space; LeftChunks and LeftBytes
-	// are what stays stored.
+	// Chunks and ChunkBytes count the chunks freed; LeftChunks and LeftBytes count
+	// those still stored.
 	Chunks, ChunkBytes    int64
 	LeftChunks, LeftBytes int64
 }
@@ -58,32 +59,32 @@ type ForgetReport struct {
 type RetainedRevision struct {
 	ID   int64
 	Time time.Time
-	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly,
-	// yearly, within, latest, tag and a name, or all if no rule was given. There are
-	// none when it goes.
+	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly, yearly,
+	// within, latest, tag and a name, or all if no rule was given. It is empty if the
+	// revision is forgotten.
 	Reasons []string
 }
 
-// Forget ends the revisions that the options do not keep, for good: the versions
-// of files and directories that no kept revision shows, and the payloads that only
-// such versions named, with the chunks that nothing else has. Payloads that no
-// file ever named stay, unless Unnamed is set. The latest state and its revisions do not change, and
-// every kept revision shows what it showed.
+// Forget permanently drops the revisions that the options do not keep. It removes the
+// file and directory versions that no kept revision shows, the payloads that only those
+// versions referenced, and their unshared chunks. Payloads that no file ever referenced
+// are kept unless Unnamed is set. The latest state and its revisions do not change, nor
+// does the content of any kept revision.
 //
-// A forgotten revision answers reads with StatusNotFound and CodeForgotten.
-// [DB.Transactions] yields what is left of the log: the kept transactions, and
-// of others what led to versions that are still there. It is one commit. Readers
-// that have a payload open go on. The space is used again when the database is
-// opened next, or after Compact; a database that has forgotten can no longer
-// be pushed to a bucket or pulled from one.
+// Reading a forgotten revision returns StatusNotFound and CodeForgotten.
+// [DB.Transactions] yields what is left of the log: the kept transactions, and those
+// facts of the others that led to surviving versions. Forget is a single commit.
+// Readers that have a payload open can keep reading. The space is used again when the
+// database is opened next, or after Compact; a database that has forgotten revisions
+// can no longer be pushed to a bucket or pulled from one.
 //
-// It takes memory for each version and chunk that goes, and other writes wait
-// until it is done.
+// It takes memory for each version and chunk it removes, and other writes wait until it
+// is done.
 //
-// It returns StatusInvalidArgument when the options keep nothing,
-// StatusEvaluationFailed when rows that say what is in use are damaged; nothing is
-// changed then; StatusConflict while the database holds writes,
-// StatusUnavailable on a read-only database, StatusCanceled and StatusClosed.
+// It returns StatusInvalidArgument when the options keep nothing;
+// StatusEvaluationFailed when the rows that track usage are damaged (nothing is changed
+// in that case); StatusConflict while the database holds writes; StatusUnavailable on a
+// read-only database; StatusCanceled and StatusClosed.
 func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport, error) {
 	const op = "forget"
 	o := orZero(options)

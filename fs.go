@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat,
-// ReadFile and Sub. Its files seek and read at offsets, so http.FS serves
-// ranges of them. Every call sees the latest state, or a snapshot's own; take
-// the FS of a [Snapshot] for a view that stands still. Modes are 0444 and 0555,
-// and modification times are zero. Info.Sys returns a [Record].
+// FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat, ReadFile
+// and Sub. Its files seek and read at offsets, so http.FS serves ranges of them. Every
+// call sees the latest state, or a snapshot's own; take the FS of a [Snapshot] for a
+// stable view. Modes are 0444 and 0555, and modification times are zero. Info.Sys
+// returns a [Record].
 //
 // Its errors are *fs.PathError around an [Error].
 func (v Tree) FS() fs.FS { return treeFS{tree: v} }
@@ -42,7 +42,7 @@ func (t treeFS) resolve(op, name string) (Record, error) {
 	r, err := t.tree.Resolve(path)
 	var e *Error
 	if errors.As(err, &e) && e.Status == StatusInvalidArgument {
-		// A file in the middle of a path: to io/fs there is nothing.
+		// A file in the middle of a path: for io/fs, the path does not exist.
 		err = &Error{Status: StatusNotFound, Op: e.Op, Message: e.Message}
 	}
 	if err != nil {
@@ -160,8 +160,8 @@ type openFile struct {
 	info fileInfo
 }
 
-// readFileTrust is how much memory ReadFile allocates because a record says so;
-// for a larger file it grows with what was really read.
+// readFileTrust is how much memory ReadFile allocates up front based on a record's
+// size; for a larger file the buffer grows with the data actually read.
 const readFileTrust = 64 << 20
 
 func (f *openFile) readAll() ([]byte, error) {

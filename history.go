@@ -81,8 +81,8 @@ type Transaction struct {
 	Time time.Time
 	// Facts are in the order in which they were written.
 	Facts []Fact
-	// Forgotten says that the revision was forgotten: it can't be read, and of the
-	// facts those are left that led to what is still there.
+	// Forgotten says that the revision was forgotten: it can't be read, and only the
+	// facts that led to surviving data remain.
 	Forgotten bool
 }
 
@@ -97,12 +97,12 @@ type Fact struct {
 	Retracted bool
 }
 
-// Transactions yields the transactions with ids from on, in order. It sees
-// those that were committed when it began, with at most a few large ones in
-// memory. It works without the objects plugin.
+// Transactions yields the transactions starting at id from, in order. It sees those
+// that were committed when it began, with at most a few large ones in memory. It works
+// without the objects plugin.
 //
-// An error ends it: of StatusEvaluationFailed when a stored record is damaged,
-// after those before it, or of StatusClosed.
+// Iteration stops at the first error: StatusEvaluationFailed for a damaged record
+// (after yielding the records before it), or StatusClosed.
 func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
 	const op, page, pageFacts = "transactions", 64, 4096
 	return func(yield func(Transaction, error) bool) {

@@ -18,7 +18,7 @@ type ImportOptions struct {
 	// Workers is how many files are handled at once, at most 256 and one for every
 	// 16 MiB of the memory budget; zero means one per processor.
 	Workers int
-	// Progress, if not nil, is called whenever there is some, one call at a time.
+	// Progress, if not nil, is called as the import advances, one call at a time.
 	Progress func(Progress)
 	// Problem, if not nil, is called for everything that is left out, one call at
 	// a time.
@@ -27,26 +27,25 @@ type ImportOptions struct {
 	// time.
 	Change func(TransferChange)
 
-	// Delete makes the directory of the tree equal to the file system. What the
-	// file system no longer has is removed at the end, except what could not be
-	// read or listed. A new file with the content of one that is gone is moved
-	// instead of made; a file that became a directory, or the other way round, is
-	// replaced.
+	// Delete makes the directory of the tree equal to the file system. Entries that the
+	// file system no longer has are removed at the end, except those that could not be
+	// read or listed. A new file with the content of one that is gone is moved instead
+	// of created; a file that became a directory, or the other way round, is replaced.
 	Delete bool
-	// Exclude are gitignore patterns for what is neither imported nor removed. The
-	// last one that matches decides.
+	// Exclude lists gitignore patterns for paths that are neither imported nor removed.
+	// The last matching pattern wins.
 	Exclude []string
-	// DeleteExcluded removes from the tree, too, what Exclude matches. It means
+	// DeleteExcluded also removes paths that match Exclude from the tree. It implies
 	// Delete.
 	DeleteExcluded bool
-	// Only, if not nil, are paths of names divided by "/", "." for all: what does
-	// not lie at or beneath one of them is left alone, as is IndexDir. A path may
-	// be that of something that is gone.
+	// Only, if not nil, limits the import to these slash-separated paths and everything
+	// beneath them; "." means all. Everything else is left alone, as is IndexDir. A
+	// path may name something that no longer exists.
 	Only []string
-	// SkipCaches leaves out what is in directories with a CACHEDIR.TAG.
+	// SkipCaches skips the contents of directories with a CACHEDIR.TAG.
 	SkipCaches bool
-	// OneFileSystem leaves out what is in directories on another file system than
-	// the top's, where the operating system can tell.
+	// OneFileSystem skips the contents of directories on a different file system than
+	// the top directory, where the operating system can tell.
 	OneFileSystem bool
 
 	// IndexDir is a directory, made if missing, for a file that remembers what the
@@ -56,14 +55,14 @@ type ImportOptions struct {
 	// used on Linux only, and not for an encrypted database, since it contains
 	// names.
 	IndexDir string
-	// Source names what is imported for the index, such as by the absolute path of
-	// a directory.
+	// Source identifies the imported source in the index, for example by a directory's
+	// absolute path.
 	Source string
 	// ReadAll also reads files that are unchanged according to the index.
 	ReadAll bool
 
-	// Preserve selects what else is kept of files. What an import does not keep
-	// stays in the tree as it is.
+	// Preserve selects additional file metadata to store. Metadata that is not selected
+	// stays unchanged in the tree.
 	Preserve Preserve
 
 	// Message, if not empty, describes the import's last revision: a commit of its
@@ -75,19 +74,18 @@ type ImportOptions struct {
 	DryRun bool
 }
 
-// Import copies a file system's files and directories into a directory of the
-// tree. It reads files in parallel, and many share one commit. Run again, it
-// takes up where it stopped: content is not stored twice, files that have it
-// already keep their revision, and files that differ get the new content.
+// Import copies a file system's files and directories into a directory of the tree. It
+// reads files in parallel, and many share one commit. If run again, it resumes where it
+// stopped: content is not stored twice, files that have it already keep their revision,
+// and files that differ get the new content.
 //
-// What can't be read, or has a name that the tree can't hold, is reported in
-// TransferReport.Problems, and the import goes on; so are special files, what
-// an interrupted export left behind, and the database itself, under whatever
-// name it lies there. Symbolic links are never followed: where the file system
-// can read them (fs.ReadLinkFS) they are kept as docs/attributes.md says,
-// otherwise skipped and reported. A file that changes while it is read is read
-// again, up to three times; if it changed each time, it is stored as it was
-// last read and also counts as failed.
+// Entries that can't be read, or whose names the tree can't hold, are reported in
+// TransferReport.Problems, and the import goes on; so are special files, leftovers of
+// an interrupted export, and the database itself, under any name. Symbolic links are
+// never followed: where the file system can read them (fs.ReadLinkFS) they are kept as
+// docs/attributes.md says, otherwise skipped and reported. A file that changes while it
+// is read is read again, up to three times; if it changed each time, it is stored as it
+// was last read and also counts as failed.
 //
 // The error says what ended an import: StatusCanceled when ctx ends, StatusIO
 // with CodeNoSpace for a full disk, StatusConflict when writes are held,
@@ -124,16 +122,16 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	return newTransferReport(report), withOp(op, end(err))
 }
 
-// ImportTar copies the files, directories and symbolic links of a tar archive into
-// a directory of the tree, as they come, many in a commit. Hard links become files
-// of the same content, marked as being one; other kinds of entries are skipped and
-// reported, and so are names that the tree can't hold or that lead out of the
-// archive. Of the options only Progress, Problem, Change and Preserve count; without
-// options everything that the archive says is kept.
+// ImportTar copies the files, directories and symbolic links of a tar archive into a
+// directory of the tree, in archive order, many per commit. Hard links become files of
+// the same content, marked as linked; other kinds of entries are skipped and reported,
+// and so are names that the tree can't hold or that lead out of the archive. Only the
+// Progress, Problem, Change and Preserve options apply; without options, all metadata
+// in the archive is kept.
 //
-// Errors are those of [Tree.Import], and the reader's own and those of an archive
-// that is not whole, as StatusIO. The report is valid then, too, and what came
-// before stays.
+// It returns the errors of [Tree.Import], and StatusIO if the reader fails or the
+// archive is incomplete. The report is still valid, and entries imported before the
+// error are kept.
 func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options *ImportOptions) (*TransferReport, error) {
 	const op = "objects.import"
 	o := ImportOptions{Preserve: PreserveAll()}
@@ -163,7 +161,7 @@ func (v Tree) indexPath(o *ImportOptions, into int64) string {
 	return filepath.Join(o.IndexDir, fmt.Sprintf("%s-%x.index", v.db.engine.Identity(), which[:8]))
 }
 
-// newRules reads patterns in the form of gitignore.
+// newRules parses gitignore patterns.
 func newRules(patterns []string) (*transfer.Rules, error) {
 	rules := new(transfer.Rules)
 	for i, pattern := range patterns {

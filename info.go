@@ -11,32 +11,32 @@ import (
 type Info struct {
 	Path     string `json:"path"`
 	Format   int    `json:"format"`   // version of the file's format
-	Identity string `json:"identity"` // of this file alone, for good
+	Identity string `json:"identity"` // unique to this file; never changes
 	FileSize int64  `json:"fileSize"` // in bytes, including what is reserved ahead while it is open
 
 	LastRevision int64 `json:"lastRevision"`
 	Files        int64 `json:"files"`
 	Directories  int64 `json:"directories"`
 	Payloads     int64 `json:"payloads"`
-	PayloadBytes int64 `json:"payloadBytes"` // before chunks are shared
+	PayloadBytes int64 `json:"payloadBytes"` // before deduplication
 	Chunks       int64 `json:"chunks"`
 	ChunkBytes   int64 `json:"chunkBytes"`  // shared chunks once
-	StoredBytes  int64 `json:"storedBytes"` // that these take in the file, compressed or not
+	StoredBytes  int64 `json:"storedBytes"` // size of the chunks in the file, compressed or not
 
-	// MissingChunks and MissingBytes are those of Chunks and ChunkBytes that are not in
-	// the file but in the bucket of which it is a replica.
+	// MissingChunks and MissingBytes are the part of Chunks and ChunkBytes stored only
+	// in the bucket that the file replicates.
 	MissingChunks int64 `json:"missingChunks,omitempty"`
 	MissingBytes  int64 `json:"missingBytes,omitempty"`
 
-	// Compression is what the file's new chunks are stored with.
+	// Compression is the compression used for new chunks.
 	Compression Compression `json:"compression"`
-	// Encrypted says whether the file is.
+	// Encrypted reports whether the file is encrypted.
 	Encrypted bool `json:"encrypted,omitempty"`
 }
 
-// Info returns what the database is and holds. It works without the objects
-// plugin. It returns StatusClosed, StatusIO, or StatusEvaluationFailed when
-// stored metadata is damaged.
+// Info describes the database and its contents. It works without the objects plugin. It
+// returns StatusClosed, StatusIO, or StatusEvaluationFailed when stored metadata is
+// damaged.
 func (db *DB) Info() (Info, error) {
 	var info Info
 	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {

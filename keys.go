@@ -12,19 +12,19 @@ const (
 	opRemoveKey = "remove key"
 )
 
-// Key is one of the keys of an encrypted database, and no secret.
+// Key describes one of the keys of an encrypted database. It contains no secrets.
 type Key struct {
 	// Number names the key within the file.
 	Number int `json:"number"`
-	// Kind is passphrase, or age for a recipient of age.
+	// Kind is "passphrase", or "age" for an age recipient.
 	Kind string `json:"kind"`
-	// Label is what the key was called when it was added: of a recipient, its first 32
-	// characters.
+	// Label is the name given to the key when it was added. For a recipient, it is the
+	// recipient's first 32 characters.
 	Label string `json:"label"`
 }
 
 // Keys returns the keys that open the database, none if it is not encrypted. It returns
-// StatusClosed.
+// StatusClosed after Close.
 func (db *DB) Keys() ([]Key, error) {
 	if err := db.enter(); err != nil {
 		return nil, withOp("keys", err)
@@ -37,8 +37,8 @@ func (db *DB) Keys() ([]Key, error) {
 	return Slots(s.Slots).Keys(s.Key), nil
 }
 
-// AddPassphrase adds a passphrase that opens the database. Of the label, which tells
-// people what it is for, 32 bytes are kept. Only the list of keys is rewritten.
+// AddPassphrase adds a passphrase that opens the database. The label describes its
+// purpose and is truncated to 32 bytes. Only the list of keys is rewritten.
 //
 // It returns StatusInvalidArgument for an empty passphrase and with CodeNotEncrypted
 // for a plain database, StatusConflict when there are ten keys or writes are held,
@@ -52,7 +52,7 @@ func (db *DB) AddPassphrase(passphrase, label string) (Key, error) {
 	})
 }
 
-// AddRecipient adds a recipient of age, "age1…", whose identity opens the database. It
+// AddRecipient adds an age recipient, "age1…", whose identity opens the database. It
 // returns the errors of AddPassphrase.
 func (db *DB) AddRecipient(recipient string) (Key, error) {
 	return db.addKey(func(key seal.Key) (seal.Slot, error) {
@@ -75,8 +75,9 @@ func (db *DB) addKey(newSlot func(seal.Key) (seal.Slot, error)) (added Key, err 
 	return added, err
 }
 
-// RemoveKey removes the key with a number. Whoever knew it may have kept the file's own
-// key, or an older copy of the file: only a clone with new keys locks them out.
+// RemoveKey removes the key with the given number. Whoever knew it may have kept the
+// file's own key, or an older copy of the file: only a clone with new keys locks them
+// out.
 //
 // It returns StatusNotFound when there is no such key, StatusConflict when it is the last
 // one, and the errors of AddPassphrase.
@@ -100,11 +101,11 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 	return db.run(context.Background(), op, func(context.Context) error { return db.engine.Container.SetSlots(change) })
 }
 
-// Slots are what opens the key of something that is encrypted, one for each key that
-// people have: see [DB.Keys]. They are for the packages of this module.
+// Slots unlock an encryption key; there is one slot for each user key (see [DB.Keys]).
+// They are for use within this module.
 type Slots []seal.Slot
 
-// Keys describes them, given what they open.
+// Keys describes the slots, given the key that they unlock.
 func (s Slots) Keys(key seal.Key) []Key {
 	keys := make([]Key, len(s))
 	for i := range s {
@@ -117,8 +118,8 @@ func describeKey(s *seal.Slot, key seal.Key) Key {
 	return Key{Number: int(s.Number), Kind: s.Kind.String(), Label: s.Label(key)}
 }
 
-// Add returns them with one more in the end, which gets the first number that is free. It
-// returns StatusConflict when there are ten.
+// Add returns the slots with a new one appended, which gets the first free number. It
+// returns StatusConflict if there are already ten.
 func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
 	if len(s) >= seal.MaxSlots {
 		return nil, withOp(opAddKey, conflict("", "there are %d keys, and no more can be; remove one first", len(s)))
@@ -136,8 +137,9 @@ func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
 	return append(slices.Clip(s), slot), nil
 }
 
-// Remove returns them without the one of a number. It returns StatusNotFound when there
-// is none, and StatusConflict for the last one.
+// Remove returns the slots without the one that has the given number. It returns
+// StatusNotFound if there is no such slot, and StatusConflict if it is the only one
+// left.
 func (s Slots) Remove(number int) (Slots, error) {
 	var left Slots
 	for _, slot := range s {

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Objects are the operations of the objects plugin as the objects spec has them:
-// they take and return a [Document] where [Tree] has Go values, and do the same
+// Objects are the operations of the objects plugin as the objects spec defines them:
+// they take and return a [Document] where [Tree] has Go values, and behave the same
 // otherwise, errors included. A digest is 64 hexadecimal digits in either case;
-// anything else is StatusInvalidArgument. It is a small value to copy; all
+// anything else is StatusInvalidArgument. An Objects value is cheap to copy; all
 // methods may be called concurrently.
 type Objects struct{ tree Tree }
 

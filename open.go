@@ -15,19 +15,18 @@ import (
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
-// Open opens the database in a file, and makes it when it is missing and the
-// options allow. Nil options enable no plugins. Close it when done.
+// Open opens the database in a file, and creates it if it is missing and the options
+// allow that. Nil options enable no plugins. Close it when done.
 //
-// One process at a time writes; it returns StatusConflict with CodeInUse,
-// naming the holder, when another has the file open for writing after
-// Options.LockTimeout. Opening read-only works meanwhile. It returns
-// StatusInvalidArgument with CodeNotDatabase for a file that is not a Stardust
-// database and with CodeNewerFormat for one of a newer version, and
-// StatusEvaluationFailed for a damaged or cut one, with CodeLogMissing if its
-// write-ahead log is what is missing, cut or damaged; see
-// Options.AcceptMissingLog. Such a file and all beside it stay as they are,
-// byte for byte. StatusNotFound says that the file must exist and doesn't, and
-// StatusIO what the operating system refused.
+// One process at a time may write. Open returns StatusConflict with CodeInUse, naming
+// the holder, when another has the file open for writing after Options.LockTimeout.
+// Opening read-only works meanwhile. It returns StatusInvalidArgument with
+// CodeNotDatabase for a file that is not a Stardust database and with CodeNewerFormat
+// for one of a newer version, and StatusEvaluationFailed for a damaged or truncated
+// one, with CodeLogMissing if its write-ahead log is missing, truncated or damaged; see
+// Options.AcceptMissingLog. Such a file and the files beside it stay as they are, byte
+// for byte. StatusNotFound means that the file must exist and doesn't, and StatusIO
+// reports an operating system error.
 func Open(path string, options *Options) (*DB, error) {
 	const op = "open"
 	o := options.normal()

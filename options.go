@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// DefaultMemoryBudget is the memory budget of Options with none, in bytes.
+// DefaultMemoryBudget is the default for Options.MemoryBudget, in bytes.
 const DefaultMemoryBudget = 256 << 20
 
 // Options say how to open a database. The zero value, like a nil pointer,
@@ -17,38 +17,37 @@ const DefaultMemoryBudget = 256 << 20
 type Options struct {
 	// Plugins are what the database offers beyond its core.
 	Plugins Plugins
-	// MemoryBudget bounds, in bytes, what upload buffers, the cache of
-	// verified chunks and read-ahead take together. Zero means
-	// DefaultMemoryBudget. Each upload needs up to 4 MiB of it. Compression takes
-	// an eighth of it for good, at most, and is off below 20 MiB. A process takes
-	// more, since Go's heap grows before it is collected: about twice the budget
-	// and 50 MiB at the peak. Where memory is limited from outside, set GOMEMLIMIT.
+	// MemoryBudget bounds, in bytes, the total memory used by upload buffers, the cache
+	// of verified chunks and read-ahead. Zero means DefaultMemoryBudget. Each upload
+	// needs up to 4 MiB of it. Compression permanently reserves up to an eighth of it
+	// and is off below 20 MiB. A process takes more, since Go's heap grows before it is
+	// collected: about twice the budget and 50 MiB at the peak. Where memory is limited
+	// from outside, set GOMEMLIMIT.
 	MemoryBudget int64
 	// ReadOnly opens the file for reading, also while another process writes
 	// it. The file must exist.
 	ReadOnly bool
 	// MustExist refuses to create the file when it is missing.
 	MustExist bool
-	// AcceptMissingLog opens a file although the write-ahead log with its latest
-	// commits is missing, cut or damaged, as after a crash when only the database
-	// file was copied: in the state before those commits. What is left of a log is
-	// kept under another name.
+	// AcceptMissingLog opens a file even if the write-ahead log with its latest commits
+	// is missing, truncated or damaged, as after a crash when only the database file
+	// was copied. The file opens in its state before those commits. What is left of a
+	// log is kept under another name.
 	AcceptMissingLog bool
-	// Compression is what new chunks are stored with, from now on whenever the file
-	// is open. Empty leaves that as it is: CompressionZstd for a new file, and
-	// CompressionNone for one from before there was a choice. It is ignored when
-	// read-only.
+	// Compression sets how new chunks are stored, in this and later sessions. Empty
+	// keeps the current setting: CompressionZstd for a new file, and CompressionNone
+	// for one that predates the setting. It is ignored when read-only.
 	Compression Compression
-	// Encryption, if not nil, encrypts a new file, and has the keys of an existing
-	// one. Nil makes new files plain and opens no others.
+	// Encryption, if not nil, encrypts a new file, and has the keys of an existing one.
+	// Nil creates and opens only unencrypted files.
 	Encryption *Encryption
 	// LockTimeout is how long to wait for another writer to close the file.
 	// Zero does not wait.
 	LockTimeout time.Duration
-	// Logger receives what an operator may want to know. Nil discards it.
+	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
-	// Now is the clock for transactions' informative times. Nil means
-	// time.Now. Nothing is ordered by it.
+	// Now is the clock for transactions' informational timestamps. Nil means time.Now.
+	// Nothing is ordered by it.
 	Now func() time.Time
 
 	// hook, for tests, sees every change on its way to the disk.
@@ -68,17 +67,17 @@ type Plugins struct {
 // ObjectsPlugin enables the objects plugin. It has no settings.
 type ObjectsPlugin struct{}
 
-// Compression says how new chunks of a database are stored. Those that are there
-// stay as they are, and all can be read whatever it says. Digests, sizes and
-// deduplication are always those of the content itself.
+// Compression says how new chunks of a database are stored. Existing chunks are left
+// unchanged and are readable under any setting. Digests, sizes and deduplication are
+// always those of the content itself.
 type Compression string
 
 const (
 	// CompressionNone stores chunks as they are.
 	CompressionNone Compression = "none"
-	// CompressionZstd stores chunks as Zstandard frames of 64 KiB, except those
-	// that hardly get smaller. Software from before it cannot open a file that has
-	// such a chunk.
+	// CompressionZstd stores chunks as Zstandard frames of 64 KiB, except those that
+	// hardly get smaller. Versions that predate it cannot open a file that has such a
+	// chunk.
 	CompressionZstd Compression = "zstd"
 )
 
@@ -169,7 +168,7 @@ func (o *Options) normal() Options {
 	return n
 }
 
-// orZero returns what a pointer to options means: nil is the zero value.
+// orZero returns *options, or the zero value if options is nil.
 func orZero[T any](options *T) (o T) {
 	if options != nil {
 		o = *options
@@ -177,8 +176,7 @@ func orZero[T any](options *T) (o T) {
 	return o
 }
 
-// callback returns a caller's callback as the engine calls it, with values of the
-// engine's own type. Nil stays nil.
+// callback adapts a caller's callback to take the engine's own type. Nil stays nil.
 func callback[From, To any](call func(To), convert func(From) To) func(From) {
 	if call == nil {
 		return nil

@@ -29,16 +29,15 @@ func (f Format) String() string {
 	return fmt.Sprintf("format %d", int(f))
 }
 
-// Parse returns the document that data writes in format. It copies data, and
-// takes time and memory in proportion to its size: 24 bytes for each value and 40
-// for each member besides the text, and up to three times that while it reads. None
-// of it is of Options.MemoryBudget; bound what strangers send.
+// Parse parses data as a document in the given format. It copies data, and takes time
+// and memory in proportion to its size: 24 bytes for each value and 40 for each member
+// besides the text, and up to three times that while it reads. This memory does not
+// count against Options.MemoryBudget, so limit the size of untrusted input.
 //
-// A text that is not valid in the format is an error of StatusInvalidArgument
-// whose message names the line, the column and what was expected there. In
-// both formats that includes two members of one name in an object, more than
-// 128 objects and arrays within each other, text that is not UTF-8, and
-// anything after the value.
+// A text that is not valid in the format is an error of StatusInvalidArgument whose
+// message names the line, the column and what was expected there. In both formats that
+// includes two members with the same name in an object, objects and arrays nested more
+// than 128 deep, text that is not UTF-8, and anything after the value.
 func Parse(data []byte, format Format) (*Document, error) {
 	if format != DUST && format != JSON {
 		return nil, &Error{

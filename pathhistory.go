@@ -8,11 +8,11 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// PathHistory is everything that has had one path, up to the revision at which it was
-// asked for. Where [Tree.History] follows a node from name to name, this stays at the
-// name, and so finds what was removed. It is a value that may be used concurrently.
+// PathHistory lists every node that has occupied one path, up to the revision at which
+// it was requested. While [Tree.History] follows a node across renames, a PathHistory
+// stays with the path, so it also finds removed nodes. It is safe for concurrent use.
 type PathHistory struct {
-	// Name is the path's last name, empty for the directory at which it begins.
+	// Name is the path's last element, empty for the starting directory.
 	Name string
 
 	tree     Tree
@@ -22,8 +22,9 @@ type PathHistory struct {
 // PathVersion is a version of a node during the revisions in which it had a path.
 type PathVersion struct {
 	Record Record
-	// Since is the first of them: the record's own revision, or the later one that moved
-	// a directory above it. [DB.KeptFrom] of it shows the version at the path.
+	// Since is the first of those revisions: the record's own revision, or the later
+	// one that moved a directory above it. Passing it to [DB.KeptFrom] shows the
+	// version at the path.
 	Since int64
 	// Until is the revision that changed it or took it away, zero if none has.
 	Until int64
@@ -31,9 +32,9 @@ type PathVersion struct {
 
 const opPathHistory = "objects.history"
 
-// PathHistory returns the history of a path beneath a directory, 0 for the root. The path
-// is as [Tree.Resolve] takes it. One that nothing ever had has no versions; those that
-// only forgotten revisions showed are left out.
+// PathHistory returns the history of a path beneath a directory, 0 for the root. The
+// path is as [Tree.Resolve] takes it. A path that never existed has no versions;
+// versions that only forgotten revisions showed are left out.
 //
 // It returns StatusInvalidArgument when the directory is invalid or a part of the path is
 // not a name.
@@ -62,8 +63,9 @@ func (h PathHistory) Resolve(path string) (PathHistory, error) {
 	return h, nil
 }
 
-// Versions returns what has had the path, the oldest first. Where one's Until is not the
-// next one's Since, nothing had it in between. The empty path has none.
+// Versions returns the versions that have occupied the path, oldest first. If one's
+// Until differs from the next one's Since, the path did not exist in between. The empty
+// path has no versions.
 func (h PathHistory) Versions() []PathVersion {
 	if h.Name == "" {
 		return nil
@@ -79,8 +81,8 @@ func (h PathHistory) Versions() []PathVersion {
 }
 
 // Children yields the history of every name that a directory at the path has held, in
-// name order from a name on, which may be empty. It keeps a few hundred versions in
-// memory, and all of one name. An error ends it.
+// name order starting at from, which may be empty. It keeps a few hundred versions in
+// memory, plus all versions of one name. An error ends the iteration.
 func (h PathHistory) Children(from string) iter.Seq2[PathHistory, error] {
 	return func(yield func(PathHistory, error) bool) {
 		for next, more := from, true; more; more = next != "" {

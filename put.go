@@ -30,24 +30,22 @@ type PutOptions struct {
 	Attributes *Document
 }
 
-// Put stores everything that a reader yields as the file at a path of names
-// divided by "/", and returns the file's record. It makes the file or replaces
-// its content; a file that has the content already keeps its revision. Payload
-// and name become visible in one commit: after an error neither is there,
-// though the reader may have been read.
+// Put stores everything that a reader yields as the file at a slash-separated path, and
+// returns the file's record. It creates the file or replaces its content; a file that
+// has the content already keeps its revision. Payload and name become visible in one
+// commit: after an error neither is there, though the reader may have been read.
 //
-// It returns StatusInvalidArgument when the path has a part that is not a name,
-// leads through a file, ends in "/" or is a directory's; StatusNotFound when a
-// directory on the way is missing and Parents is not set, or ExpectedRevision is
-// and the file is not there; StatusConflict with CodeNameTaken when New is set
-// and the file is there, with CodeStaleRevision when ExpectedRevision is stale;
-// and what [Tree.Upload] and its methods return. An error of the reader is
-// returned as it is.
+// It returns StatusInvalidArgument when the path has a part that is not a name, leads
+// through a file, ends in "/" or names a directory; StatusNotFound when a directory on
+// the way is missing and Parents is not set, or ExpectedRevision is set and the file is
+// not there; StatusConflict with CodeNameTaken when New is set and the file is there,
+// with CodeStaleRevision when ExpectedRevision is stale; and the errors of
+// [Tree.Upload] and its methods. An error of the reader is returned as it is.
 func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, error) {
 	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.read(file.Check) // before anything is read in vain
+		err = v.read(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
 		return Record{}, withOp(op, err)
@@ -63,8 +61,8 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 	return v.finishAs(op, stream, file)
 }
 
-// CheckPut returns the error that [Tree.Put] would return before it reads anything:
-// that the path cannot be a file's, or a condition does not hold.
+// CheckPut returns the error that [Tree.Put] would return before it reads anything: the
+// path cannot name a file, or a condition does not hold.
 func (v Tree) CheckPut(path string, options *PutOptions) error {
 	const op = "objects.put"
 	file, err := v.newFile(path, options)
@@ -75,9 +73,9 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 }
 
 // PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
-// reader yields: payload and name become visible in one commit. For callers who
-// write the bytes themselves, to wait when the memory budget has no room. After
-// StatusOutOfMemory or StatusConflict with CodeWritesHeld it may be called again;
+// reader yields: payload and name become visible in one commit. It is for callers who
+// write the bytes themselves, so that they can wait when the memory budget has no room.
+// After StatusOutOfMemory or StatusConflict with CodeWritesHeld it may be called again;
 // after it succeeded the upload can only be closed.
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
 	const op = "objects.put"
@@ -109,8 +107,7 @@ func (v Tree) finishAs(op string, stream *PluginStream, file *commit.File) (Reco
 	return newRecord(&n), nil
 }
 
-// newFile returns what a write of the file at a path is to do, if the database can be
-// written.
+// newFile prepares a write of the file at path, if the database can be written.
 func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 	if err := v.writable(); err != nil {
 		return nil, err

@@ -8,13 +8,13 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Reader reads a published payload, every chunk of which is verified against its
-// digest first. Calls on one reader are serialized, except that ReadAts run side
-// by side; separate readers run at the same time. After Close, and after the
-// database closes, every call but Close returns StatusClosed.
+// Reader reads a published payload, every chunk of which is verified against its digest
+// first. Calls on one reader are serialized, except that ReadAts run concurrently;
+// separate readers run at the same time. After Close, and after the database closes,
+// every call but Close returns StatusClosed.
 type Reader struct{ stream *PluginStream }
 
-// The interfaces that a reader is made to fit.
+// Interfaces that Reader implements.
 var (
 	_ io.ReadSeekCloser = (*Reader)(nil)
 	_ io.ReaderAt       = (*Reader)(nil)
@@ -50,7 +50,7 @@ func (v Tree) open(digest Digest) (*PluginStream, error) {
 	return v.newStream(op, &PluginStream{reader: r})
 }
 
-// plugin is the stream beneath, also of a nil reader.
+// plugin returns the underlying stream; r may be nil.
 func (r *Reader) plugin() *PluginStream {
 	if r == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// Replica is the database as the rows of its tables, for the packages of this
-// module that carry databases to other places, such as bucketdb.
+// Replica returns row-level access to the database, for the packages of this module
+// that replicate databases, such as bucketdb.
 func (db *DB) Replica() *replica.DB {
 	const op = "replica"
 	return replica.New(replica.Parts{
@@ -26,16 +26,16 @@ func (db *DB) Replica() *replica.DB {
 	})
 }
 
-// Sealing is the database's key, and what opens it, for copies that are to have the same;
-// nil when it is not encrypted. It is for the packages of this module.
+// Sealing returns the database's key and key slots, for copies that should share them,
+// or nil if it is not encrypted. It is for use within this module.
 func (db *DB) Sealing() *container.Sealing { return db.engine.Container.Sealing() }
 
-// NewSealing is the key of something new that is encrypted so, nil for what is plain. It
-// is for the packages of this module.
+// NewSealing returns the keys for a new database encrypted according to e, or nil for
+// an unencrypted one. It is for use within this module.
 func (e *Encryption) NewSealing() (*container.Sealing, error) { return e.sealing(seal.DefaultCost()) }
 
-// Unseal returns the key of what is encrypted and called name, as Open does with that of
-// a file. It is for the packages of this module.
+// Unseal unlocks the key of the named encrypted database, as Open does for a file. It
+// is for use within this module.
 func (e *Encryption) Unseal(name string, slots []seal.Slot) (seal.Key, error) {
 	c, err := e.credentials()
 	if err != nil {

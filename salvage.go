@@ -13,14 +13,14 @@ import (
 type SalvageOptions struct {
 	// Progress, if not nil, is called now and then, one call at a time.
 	Progress func(SalvageProgress)
-	// Logger, if not nil, gets what an operator may want to know.
+	// Logger, if not nil, receives messages for operators.
 	Logger *slog.Logger
 	// Encryption has the keys of an encrypted file. The new one gets the same.
 	Encryption *Encryption
 }
 
-// SalvageProgress says how far a salvage has come: first Read of Size bytes of
-// the damaged file, then Saved of Total bytes of content.
+// SalvageProgress reports the progress of a salvage: first Read of Size bytes of the
+// damaged file, then Saved of Total bytes of content.
 type SalvageProgress struct {
 	Read, Size   int64
 	Saved, Total int64
@@ -33,17 +33,18 @@ type SalvageReport struct {
 	Bytes              int64 // of content
 	Transactions       int64
 
-	// DamagedPages and DamagedChunks are what is damaged in the old file.
+	// DamagedPages and DamagedChunks count the damage in the old file.
 	DamagedPages, DamagedChunks int64
 	// LogWhole says that every transaction was there: the new file has the exact
 	// tree and history, except for the content that is listed as lost.
 	LogWhole bool
-	// Doubt says why the latest commits may be missing altogether; nil if none
-	// are.
+	// Doubt says why the latest commits may be missing altogether; it is nil if none
+	// are missing.
 	Doubt error
 	// LostFiles are files without all of their content. They are left out.
 	LostFiles []LostFile
-	// Incomplete are payloads that are not whole, whether a file names them or not.
+	// Incomplete lists payloads with missing parts, whether or not a file references
+	// them.
 	Incomplete []Digest
 	// Unsure are entities whose latest state is not known. They are in the
 	// directory lost+found in their last known state.
@@ -65,12 +66,12 @@ func (r *SalvageReport) Lossless() bool {
 	return r.LogWhole && r.Doubt == nil && len(r.LostFiles) == 0 && len(r.Incomplete) == 0
 }
 
-// Salvage makes a new database of everything that a damaged file still proves: by
-// the checksums of its pages and rows, wherever they are, and the digests of the
-// chunks that lie in it. Names, versions and payloads that are not proved are left
-// out, and the report lists them; an error means that there is no new file. The
-// damaged file, and the log beside it, are only read. It keeps the entities,
-// revisions and history that are left, and has an identity of its own.
+// Salvage builds a new database from everything in a damaged file that can still be
+// verified, using the checksums of its pages and rows, wherever they are, and the
+// digests of its chunks. Names, versions and payloads that cannot be verified are left
+// out and listed in the report; an error means that there is no new file. The damaged
+// file and its log are only read. The new database keeps the surviving entities,
+// revisions and history, and has its own identity.
 //
 // It takes memory in proportion to the number of files and chunks, a few hundred
 // bytes for each. The new file is written beside its path, under the name with

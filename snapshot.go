@@ -6,11 +6,11 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// Snapshot reads the tree as it was at one revision, whatever is written
-// later. Since history keeps every version it holds no resources: there is
-// nothing to close, and it lasts as long as the database is open. When
-// [DB.Forget] forgets its revision, its reads say so from then on, with
-// StatusNotFound and CodeForgotten. It may be used concurrently.
+// Snapshot reads the tree as it was at one revision, whatever is written later. Since
+// history keeps every version, a snapshot holds no resources: there is nothing to
+// close, and it lasts as long as the database is open. When [DB.Forget] forgets its
+// revision, its reads fail from then on with StatusNotFound and CodeForgotten. It may
+// be used concurrently.
 type Snapshot struct {
 	db       *DB
 	revision int64
@@ -32,9 +32,9 @@ func (db *DB) Snapshot() (*Snapshot, error) {
 	return &Snapshot{db, last}, nil
 }
 
-// AsOf returns a view of the tree as the transaction with this id left it.
-// Revision 0 is the empty tree. An id that a node took, rather than a
-// transaction, shows the state before that node's commit.
+// AsOf returns a view of the tree as the transaction with this id left it. Revision 0
+// is the empty tree. An id that belongs to a node, rather than a transaction, shows the
+// state before that node's commit.
 //
 // It returns StatusInvalidArgument when the revision is negative,
 // StatusNotFound when it is later than the last commit, and with CodeForgotten when
@@ -43,9 +43,8 @@ func (db *DB) AsOf(revision int64) (*Snapshot, error) {
 	return db.snapshotFor("as_of", revision, func(v *catalog.View) (int64, error) { return revision, v.Readable(revision) })
 }
 
-// KeptFrom returns a view of the first revision, from the given one on, that was
-// not forgotten. A version of a node, which may have begun with a forgotten
-// revision, is there as it was from then on.
+// KeptFrom returns a view of the first revision, from the given one on, that was not
+// forgotten. Use it to read a node version that may have begun in a forgotten revision.
 //
 // Its errors are those of AsOf, except CodeForgotten.
 func (db *DB) KeptFrom(revision int64) (*Snapshot, error) {
@@ -98,7 +97,7 @@ func (s *Snapshot) Revision() int64 {
 	return s.revision
 }
 
-// Tree returns the reads of files, directories and payloads at the snapshot's
+// Tree returns read access to files, directories and payloads at the snapshot's
 // revision. Its writes return StatusUnavailable.
 func (s *Snapshot) Tree() Tree {
 	if s == nil {

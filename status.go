@@ -6,14 +6,14 @@ import "strconv"
 // errors.Is(err, stardust.StatusNotFound) works on an [Error].
 type Status int
 
-// The statuses. The objects spec lists for every operation which it may return.
+// The statuses. The objects spec lists the ones that each operation may return.
 const (
 	// StatusInvalidArgument: the request is malformed or makes no sense.
 	StatusInvalidArgument Status = iota + 1
 	// StatusNotFound: what the request names does not exist.
 	StatusNotFound
-	// StatusConflict: another writer was first, a name is taken, or writes
-	// are held. Read again, decide, and repeat.
+	// StatusConflict: another writer got there first, a name is taken, or writes are
+	// held. Read again, decide, and retry.
 	StatusConflict
 	// StatusEvaluationFailed: stored bytes are damaged. Nothing wrong was
 	// returned; restore the payload or the file from a copy.

@@ -11,18 +11,17 @@ import (
 )
 
 // PluginStream is an upload that writes one payload, or a reader of a published
-// payload; see [Objects.Upload] and [Objects.Open]. An upload implements
-// io.Writer and io.ReaderFrom, and publishes with Finish. A reader implements
-// io.Reader, io.Seeker, io.ReaderAt and io.WriterTo. What a stream can't do
-// returns StatusInvalidArgument.
+// payload; see [Objects.Upload] and [Objects.Open]. An upload implements io.Writer and
+// io.ReaderFrom, and publishes with Finish. A reader implements io.Reader, io.Seeker,
+// io.ReaderAt and io.WriterTo. An unsupported operation returns StatusInvalidArgument.
 //
-// Calls on one stream are serialized, except that ReadAts run side by side;
-// separate streams run at the same time. Close it when done; after that, and
-// after the database closes, every call but Close returns StatusClosed.
+// Calls on one stream are serialized, except that ReadAts run concurrently; separate
+// streams run at the same time. Close it when done; after that, and after the database
+// closes, every call but Close returns StatusClosed.
 type PluginStream struct {
 	db *DB
-	// ctx ends with that of Objects.WithContext, whose request the stream is of,
-	// and with the database.
+	// ctx ends when the request's context (from Objects.WithContext) ends or the
+	// database closes.
 	ctx    context.Context //nolint:containedctx // see above
 	cancel func()
 	// request is the context of Objects.WithContext alone. A Finish that is under
@@ -35,7 +34,7 @@ type PluginStream struct {
 	reader *payload.Reader
 }
 
-// The interfaces that a stream is made to fit.
+// Interfaces that PluginStream implements.
 var (
 	_ io.Writer     = (*PluginStream)(nil)
 	_ io.ReaderFrom = (*PluginStream)(nil)
@@ -147,12 +146,12 @@ func (s *PluginStream) ReadFrom(r io.Reader) (n int64, err error) {
 // size and deduplicated, which says whether an equal payload was published
 // already. The upload can only be closed afterwards.
 //
-// It returns StatusConflict while the database holds writes, StatusIO when the
-// disk fails or is full, StatusCanceled when the stream's context ended, and
+// It returns StatusConflict while the database holds writes, StatusIO when the disk
+// fails or is full, StatusCanceled when the stream's context ended, and
 // StatusOutOfMemory when the memory budget has no room for the list of a very large
-// payload's chunks. Nothing is published then and nothing is lost: Finish may be
-// called again, when writes are released or there is room. Whether more may be
-// written depends on how far it came; Write says so.
+// payload's chunks. Nothing is published then and nothing is lost: Finish may be called
+// again, when writes are released or there is room. Whether more may be written depends
+// on how far Finish got; Write fails if not.
 func (s *PluginStream) Finish() (*Document, error) {
 	published, err := s.finish()
 	if err != nil {
@@ -216,8 +215,8 @@ func (s *PluginStream) Seek(offset int64, whence int) (position int64, err error
 	return position, err
 }
 
-// ReadAt reads len(p) bytes at an offset, without moving the position, as
-// io.ReaderAt has it. Any number may run at once on one stream.
+// ReadAt reads len(p) bytes at an offset, without moving the position, as io.ReaderAt
+// specifies. Any number may run at once on one stream.
 func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
 	const op = "objects.open.read"
 	if err := s.begin(); err != nil {
@@ -231,8 +230,8 @@ func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, s.readError(op, err)
 }
 
-// Size returns the payload's size in bytes: of a reader the whole, of an upload
-// what was written so far. It returns zero for a nil stream, and works after
+// Size returns the payload's size in bytes: the full size for a reader, or the bytes
+// written so far for an upload. It returns zero for a nil stream, and works after
 // Close, too.
 func (s *PluginStream) Size() int64 {
 	switch {
@@ -244,10 +243,10 @@ func (s *PluginStream) Size() int64 {
 	return s.upload.Size()
 }
 
-// Close frees what the stream uses. An unfinished upload is abandoned: nothing
-// is published and its space comes back. Close ends a call under way, except a
-// Finish, for which it waits. It may be called again, also by a reader or
-// writer that a call uses, and returns nil.
+// Close frees what the stream uses. An unfinished upload is abandoned: nothing is
+// published and its space is reclaimed. Close ends a call under way, except a Finish,
+// for which it waits. It may be called again, also by a reader or writer that a call
+// uses, and returns nil.
 func (s *PluginStream) Close() error {
 	if s != nil && s.db != nil {
 		s.shut()

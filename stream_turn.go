@@ -8,15 +8,15 @@ import (
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
-// turn lets one call of a stream at a time do its work. While that call waits
-// for its caller's own reader or writer, which may take forever, Close may go
-// ahead: whoever has a token of either kind has the stream alone.
+// turn lets one call of a stream at a time do its work. While that call waits for its
+// caller's own reader or writer, which may take forever, Close may go ahead: whoever
+// has a token of either kind has exclusive use of the stream.
 type turn struct {
-	// work holds a token while a call is under way, away one while it is with its
-	// caller's reader or writer.
+	// work holds a token while a call is under way; away holds one while the call is
+	// inside its caller's reader or writer.
 	work, away chan struct{}
-	// gone says that the database closed while the call was away. It is the
-	// call's own.
+	// gone says that the database closed while the call was away. Only that call uses
+	// it.
 	gone bool
 }
 
@@ -46,14 +46,14 @@ func (s *PluginStream) leave() {
 	}
 }
 
-// stepOut lets Close go ahead, of the stream and of the database.
+// stepOut allows the stream or the database to be closed during the call.
 func (s *PluginStream) stepOut() {
 	s.turn.away <- struct{}{}
 	s.db.calls.Done()
 }
 
-// stepIn ends that. It reports false when the database closed meanwhile; then
-// the call must return without using the database.
+// stepIn undoes stepOut. It reports false when the database closed meanwhile; then the
+// call must return without using the database.
 func (s *PluginStream) stepIn() bool {
 	<-s.turn.away
 	s.turn.gone = s.db.enter() != nil

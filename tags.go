@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// MaxTagLength is the greatest length of a tag's name, in bytes, and
-// MaxMessageLength that of a message.
+// MaxTagLength and MaxMessageLength are the maximum lengths, in bytes, of a tag name
+// and a message.
 const (
 	MaxTagLength     = tree.MaxTagLength
 	MaxMessageLength = 64 << 10
@@ -26,8 +26,8 @@ type Tag struct {
 	Time     time.Time `json:"time"` // when the tag was set
 }
 
-// SetTag gives a revision a name, and takes it from another revision that has
-// it. This is a commit of its own; history keeps where tags were.
+// SetTag tags a revision, moving the tag if another revision has it. This is a commit
+// of its own; history records earlier tag positions.
 //
 // It returns StatusInvalidArgument when the name is empty, longer than
 // MaxTagLength, holds white space or control characters, begins with "-", or is a
@@ -87,7 +87,7 @@ func (db *DB) Tags() ([]Tag, error) {
 	return tags, withOp("tags", err)
 }
 
-// TagRevision returns the revision that has a name. It returns StatusNotFound when
+// TagRevision returns the revision that a tag points to. It returns StatusNotFound when
 // there is no such tag.
 func (db *DB) TagRevision(name string) (int64, error) {
 	var tag tree.Tag
@@ -98,9 +98,9 @@ func (db *DB) TagRevision(name string) (int64, error) {
 	return tag.Revision, withOp("tags", err)
 }
 
-// RevisionAt returns the last revision that was committed at a time or before, by
-// the clock of those who wrote. It returns StatusNotFound when there is none, and
-// with CodeForgotten when it was forgotten.
+// RevisionAt returns the last revision that was committed at or before when, according
+// to the writers' clocks. It returns StatusNotFound when there is none, and with
+// CodeForgotten when it was forgotten.
 func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	var revision int64
 	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {

@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Progress says how far an import or export has come. Numbers only grow.
+// Progress reports the progress of an import or export. Numbers only grow.
 type Progress struct {
 	Directories int64 // made, or there already
 	Files       int64 // done, whatever the outcome was
@@ -16,12 +16,11 @@ type Progress struct {
 
 // Problem is a file or directory that an import or export left out.
 type Problem struct {
-	// Path is where it lies, names divided by "/". It may hold any bytes:
-	// print it with %q.
+	// Path is its slash-separated path. It may hold any bytes: print it with %q.
 	Path string
 	Err  error
-	// Skipped says that its kind is never taken, such as a socket; otherwise it
-	// failed.
+	// Skipped reports that the entry is of an unsupported kind, such as a socket;
+	// otherwise it failed.
 	Skipped bool
 }
 
@@ -34,9 +33,9 @@ type TransferReport struct {
 	Unchanged int64 // files that had the content already
 	Moved     int64 // files that an import found elsewhere, with their content
 	Removed   int64 // files and directories
-	Skipped   int64 // of a kind that is never taken
+	Skipped   int64 // of an unsupported kind
 	Failed    int64
-	// Revision is the last one when an import ended, or the one that an export
+	// Revision is the latest revision when an import ended, or the one that an export
 	// read.
 	Revision int64
 	// Problems are the first 1000 things that failed, and after them the first
@@ -58,8 +57,8 @@ const (
 // TransferChange is something that an import or export did.
 type TransferChange struct {
 	Action TransferAction
-	// Path is where it lies beneath what was transferred, names divided by "/";
-	// From is where a moved one was.
+	// Path is the slash-separated path relative to the root of the transfer; From is
+	// the old path of a moved entry.
 	Path, From string
 	Directory  bool
 }
@@ -68,7 +67,8 @@ func newTransferChange(c transfer.Change) TransferChange {
 	return TransferChange{TransferAction(c.Action), c.Path, c.From, c.Directory}
 }
 
-// newProblem gives what the tree refused its status. A file's own error stays as it is.
+// newProblem assigns a status to a refusal by the tree. A file's own error stays as it
+// is.
 func newProblem(p transfer.Problem) Problem {
 	if tree.Refused(p.Err) {
 		p.Err = asError(p.Err)
@@ -76,23 +76,23 @@ func newProblem(p transfer.Problem) Problem {
 	return Problem(p)
 }
 
-// Preserve selects what an import keeps, and an export restores, of files besides
-// their type, permissions and times; see docs/attributes.md. A file system that
-// lacks these, or does not let an export restore them, ends neither: an export
-// reports what it could not restore of a file, which is in its place all the same.
+// Preserve selects the file metadata that an import stores and an export restores,
+// beyond type, permissions and times; see docs/attributes.md. Neither operation stops
+// if the file system lacks this metadata or does not allow restoring it: an export
+// reports what it could not restore and still writes the file.
 //
-// An export restores none of it by default, since a database may come from a
-// stranger: owners, links and above all privileges are theirs to claim, and yours
-// to accept.
+// An export restores none of it by default, since a database may come from an untrusted
+// source. It can claim any owners, links and, above all, privileges; the caller decides
+// whether to accept them.
 type Preserve struct {
 	// Owner is the user and the group, by number and name. An export looks for the
-	// names first and takes the numbers where there are none of them.
+	// names first and falls back to the numbers if the names do not exist.
 	Owner bool
-	// Xattrs are extended attributes of files and directories, at most 512 KiB of
-	// a file: those whose names begin with "user.", and with Privileges all. They
-	// are known on Linux.
+	// Xattrs are extended attributes of files and directories, at most 512 KiB per
+	// file: those whose names begin with "user.", or all of them with Privileges. They
+	// are supported on Linux.
 	Xattrs bool
-	// HardLinks says which files are names of the same one. An export links those
+	// HardLinks records which files are hard links to each other. An export links those
 	// that an import noted as such and that still have the same content.
 	HardLinks bool
 	// Privileges are extended attributes of other kinds, such as capabilities and
@@ -105,7 +105,7 @@ type Preserve struct {
 // PreserveAll selects everything.
 func PreserveAll() Preserve { return Preserve(transfer.PreserveAll()) }
 
-// preserved returns a selection; nil is everything.
+// preserved converts p; nil selects everything.
 func preserved(p *Preserve) transfer.Preserve {
 	if p == nil {
 		return transfer.PreserveAll()

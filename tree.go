@@ -7,10 +7,10 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 )
 
-// Tree is the files and directories of one database, or of a [Snapshot] of it,
-// and the payloads that files name, in Go values. It has the operations of the
-// objects spec under the spec's names; [Objects] has the same ones in documents.
-// It is a small value to copy; all methods may be called concurrently.
+// Tree is the files and directories of one database, or of a [Snapshot] of it, and the
+// payloads that files name, in Go values. It has the operations of the objects spec
+// under the spec's names; [Objects] has the same ones in documents. A Tree is cheap to
+// copy; all methods may be called concurrently.
 //
 // Entity 0 is the root directory, which has no record. An expected revision,
 // taken from the record on which a program bases a write, refuses the write

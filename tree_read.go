@@ -75,16 +75,16 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 
 const opChildren = "objects.children"
 
-// Children yields the records of a directory's children in name order, in
-// bounded memory however many there are. All are of the revision of the first
-// step, whatever is written meanwhile.
+// Children yields the records of a directory's children in name order, in bounded
+// memory however many there are. All come from the revision at which iteration began,
+// whatever is written meanwhile.
 //
-// An error ends it: of StatusInvalidArgument when the parent is invalid or a
-// file, of StatusNotFound when it does not exist.
+// Iteration stops at the first error: StatusInvalidArgument if the parent is invalid or
+// a file, StatusNotFound if it does not exist.
 func (v Tree) Children(parent int64) iter.Seq2[Record, error] { return v.ChildrenAfter(parent, "") }
 
-// ChildrenAfter is [Tree.Children] from the first name greater than after, by
-// bytes. It costs no more than what is read of it.
+// ChildrenAfter is [Tree.Children] from the first name greater than after, in byte
+// order. Its cost depends only on how many records are read.
 func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		for page, err := range v.pages(parent, after, nil) {
@@ -101,7 +101,7 @@ func (v Tree) ChildrenAfter(parent int64, after string) iter.Seq2[Record, error]
 	}
 }
 
-// Described is a child of a directory with what is kept of it as a file.
+// Described is a child of a directory with its stored file metadata.
 type Described struct {
 	Record
 	// File is what [Tree.FileAttributes] returns, without Xattrs.

@@ -6,10 +6,10 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// MaxNodes is how many nodes one Create makes at most.
+// MaxNodes is the maximum number of nodes in one Create.
 const MaxNodes = 4096
 
-// MaxNameLength is the greatest length of a node's name, in bytes.
+// MaxNameLength is the maximum length of a node's name, in bytes.
 const MaxNameLength = tree.MaxNameLength
 
 // NewNode is a file or directory that [Tree.Create] makes.
@@ -25,7 +25,7 @@ type NewNode struct {
 	Under int
 	// Digest is the published payload of a file. Nil makes a directory.
 	Digest *Digest
-	// File, when not nil, is kept of the node in the same commit.
+	// File, when not nil, is stored with the node in the same commit.
 	File *FileAttributes
 }
 
@@ -66,13 +66,14 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 // [Tree.Resolve] takes it.
 //
 // It returns StatusInvalidArgument when a part of the path is not a name, and
-// StatusConflict with CodeOtherKind when one is a file's.
+// StatusConflict with CodeOtherKind when one is a file.
 func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 	const op = "objects.create"
 	if err := v.writable(); err != nil {
 		return Record{}, false, withOp(op, err)
 	}
-	// Most are there, and a write would wait for others, or ask a bucket.
+	// The path usually exists, and a write would wait for other writes or contact a
+	// bucket.
 	if last, err := v.Resolve(path); err == nil && last.Kind == KindDirectory {
 		return last, false, nil
 	}
@@ -239,7 +240,7 @@ func checkWrite(entity, expected int64) error {
 // MaxRemoval is how many nodes [Tree.RemoveAll] removes at most in its one commit.
 const MaxRemoval = 1 << 20
 
-// RemoveAll removes nodes and, of directories, everything in them, in one commit:
+// RemoveAll removes nodes and, for directories, everything in them, in one commit:
 // either all of it is gone or nothing. Other writes wait meanwhile, about a second for
 // a hundred thousand nodes. Payloads stay published and history keeps the versions.
 //
@@ -249,13 +250,12 @@ func (v Tree) RemoveAll(entities ...int64) error {
 	return v.several("objects.removeall", entities, func(p *commit.Plan) error { return p.RemoveTrees(entities, MaxRemoval) })
 }
 
-// MoveInto moves nodes into a directory in one commit, each under the name that it
-// has.
+// MoveInto moves nodes into a directory in one commit, keeping their names.
 //
 // It returns StatusInvalidArgument when an entity is invalid, the parent is a file, or
 // inside one of the nodes; StatusNotFound when one of them does not exist;
 // StatusConflict with CodeNameTaken when a name is taken there, or two of the nodes
-// have one name.
+// have the same name.
 func (v Tree) MoveInto(parent int64, entities ...int64) error {
 	const op = "objects.moveinto"
 	if err := checkParent("parent", parent); err != nil {

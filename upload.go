@@ -12,16 +12,16 @@ import (
 // StatusClosed.
 type Upload struct{ stream *PluginStream }
 
-// The interfaces that an upload is made to fit.
+// Interfaces that Upload implements.
 var (
 	_ io.WriteCloser = (*Upload)(nil)
 	_ io.ReaderFrom  = (*Upload)(nil)
 )
 
-// Upload begins the upload of one payload. Until it finishes or closes it has a
-// buffer from the memory budget, which grows with the payload from 16 KiB to 4
-// MiB. A large upload works ahead in up to three more while nobody else needs
-// the memory.
+// Upload begins the upload of one payload. Until it finishes or closes it has a buffer
+// from the memory budget, which grows with the payload from 16 KiB to 4 MiB. A large
+// upload uses up to three more buffers to work ahead while nobody else needs the
+// memory.
 //
 // It returns StatusOutOfMemory when the buffer does not fit, and StatusConflict
 // while the database holds writes.
@@ -48,7 +48,7 @@ func (v Tree) upload() (*PluginStream, error) {
 	return v.newStream(op, &PluginStream{upload: u})
 }
 
-// plugin is the stream beneath, also of a nil upload.
+// plugin returns the underlying stream; u may be nil.
 func (u *Upload) plugin() *PluginStream {
 	if u == nil {
 		return nil
@@ -68,8 +68,8 @@ func (u *Upload) Finish() (Published, error) { return u.plugin().finish() }
 // Size returns how many bytes were written so far.
 func (u *Upload) Size() int64 { return u.plugin().Size() }
 
-// Close abandons the upload unless it finished: nothing is published and its
-// space comes back. It may be called again, and returns nil.
+// Close abandons the upload unless it finished: nothing is published and its space is
+// reclaimed. It may be called again, and returns nil.
 func (u *Upload) Close() error { return u.plugin().Close() }
 
 // Published is the result of a finished upload.

@@ -14,8 +14,8 @@ import (
 // is null.
 type Value struct{ v dust.Value }
 
-// Root returns the value that the document is. Like every method of a Document
-// it fails with StatusClosed after Close.
+// Root returns the document's top-level value. Like every method of a Document it fails
+// with StatusClosed after Close.
 func (d *Document) Root() (Value, error) {
 	v, err := d.value()
 	return Value{v}, withOp("document.root", err)
@@ -48,15 +48,15 @@ func (k ValueKind) String() string {
 // Kind returns the kind of v.
 func (v Value) Kind() ValueKind { return ValueKind(v.v.Kind()) }
 
-// Bool returns the boolean that v is, and whether it is one.
+// Bool returns v as a boolean and reports whether it is one.
 func (v Value) Bool() (b, ok bool) { return v.v.Bool() }
 
-// Int64 returns the integer that v is, and whether it is one: false for every
+// Int64 returns v as an integer and reports whether it is one. It reports false for any
 // number that is not a ValueInt.
 func (v Value) Int64() (int64, bool) { return v.v.Int() }
 
-// Float64 returns the float64 that is nearest to the number v is. It returns
-// false when v is no number, or is too large for a float64.
+// Float64 returns the float64 nearest to v. It reports false if v is not a number or is
+// too large for a float64.
 func (v Value) Float64() (float64, bool) {
 	literal, ok := v.v.Literal()
 	if !ok {
@@ -66,13 +66,13 @@ func (v Value) Float64() (float64, bool) {
 	return f, err == nil
 }
 
-// Number returns the number that v is, digit for digit, and whether it is one.
+// Number returns v as a number, with all its digits, and reports whether it is one.
 func (v Value) Number() (json.Number, bool) {
 	literal, ok := v.v.Literal()
 	return json.Number(literal), ok
 }
 
-// Text returns the string that v is, and whether it is one.
+// Text returns v as a string and reports whether it is one.
 func (v Value) Text() (string, bool) { return v.v.Text() }
 
 // Len returns the number of items of an array or members of an object, and 0

@@ -7,9 +7,9 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Resolve returns the record of the node at a path of names divided by "/",
-// from the root; leading and doubled slashes don't matter. The path of the root
-// returns a record with entity 0, no name and kind directory.
+// Resolve returns the record of the node at a slash-separated path, from the root;
+// leading and doubled slashes don't matter. The path of the root returns a record with
+// entity 0, no name and kind directory.
 //
 // It returns StatusNotFound, naming the first part that does not exist, and
 // StatusInvalidArgument when a part that is not the last is a file, or is not a
@@ -42,20 +42,19 @@ func (v Tree) Resolve(path string) (Record, error) {
 
 // Entry is one step of a walk.
 type Entry struct {
-	// Path is the node's path from where the walk began, names divided by
-	// "/"; empty for the beginning itself.
+	// Path is the node's slash-separated path relative to the start of the walk; it is
+	// empty for the starting node.
 	Path   string
 	Record Record
 }
 
-// Walk yields the node of an entity and everything beneath it, a directory
-// before its children, children in name order, all of one revision. It keeps
-// one page of records a level and never recurses, so neither the depth nor the
-// width of the tree matters. Errors are those of [Tree.Get] and
-// [Tree.Children]. One of StatusEvaluationFailed comes with the path of what is
-// damaged, or of the directory that lacks something, and the walk continues
-// after it if the caller does; a directory with damage is read into memory. Any
-// other error ends it.
+// Walk yields the node of an entity and everything beneath it, a directory before its
+// children, children in name order, all at one revision. It keeps one page of records
+// per level and never recurses, so neither the depth nor the width of the tree matters.
+// Errors are those of [Tree.Get] and [Tree.Children]. A StatusEvaluationFailed error
+// comes with the path of the damaged node, or of the incomplete directory, and the walk
+// continues after it if the caller does; a directory with damage is read into memory.
+// Any other error ends it.
 func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 	const op = "objects.walk"
 	return func(yield func(Entry, error) bool) {

@@ -47,7 +47,7 @@ const (
 )
 
 // mountTree compares find and tar of Go's own source tree on the mount with those
-// on the mounts of peers. Each step mounts anew, so that no kernel's cache helps, and
+// on the mounts of peers. Each step remounts, so that no kernel's cache helps, and
 // only the work counts.
 func mountTree(b *bench) error {
 	source, err := b.goSource()

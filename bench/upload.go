@@ -109,7 +109,7 @@ func upload(b *bench) error {
 }
 
 // uploadOnce uploads to a new database and, in the last round, measures what an
-// insertion in the middle stores anew.
+// insertion in the middle adds to storage.
 func (b *bench) uploadOnce(data []byte, insert bool) (took cost, err error) {
 	path := filepath.Join(b.dir, "upload.stardust")
 	db, err := openDB(path)

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// batchesAhead is how many batches are read at a time: they are small, and each
-// request takes its time. A bundle counts for bundleWeight.
+// batchesAhead is how many batches are read at a time: they are small, and each request
+// has latency. A bundle counts as bundleWeight.
 const (
 	batchesAhead = 16
 	bundleWeight = 8
@@ -26,9 +26,8 @@ func (s *stretch) weight() int {
 	return 1
 }
 
-// batches yields the batches from one number to another. They are read ahead,
-// from bundles where there are any. A missing one is ErrDamaged. A yielded
-// error ends them.
+// batches yields the batches from first to last. They are read ahead, from bundles
+// where there are any. A missing one is ErrDamaged. A yielded error ends the iteration.
 func (b *bucket) batches(ctx context.Context, first, last int64) iter.Seq2[*link, error] {
 	return func(yield func(*link, error) bool) {
 		spans, err := b.spans(ctx, first, last)

@@ -22,15 +22,15 @@ type bucket struct {
 	identity batch.Identity
 	sizes    []int64 // of bundles
 
-	// again waits before a batch of unknown outcome is sent again, and reports
-	// whether it is; nil means that it is not.
+	// again waits before a batch of unknown outcome is sent again, and reports whether
+	// to resend it; nil means never resend.
 	again func(ctx context.Context, attempt int) bool
 
 	mu      sync.Mutex
-	problem func(error) // reports what is wrong but not needed, or nil
+	problem func(error) // reports nonfatal problems; may be nil
 }
 
-// set sets what options say.
+// set applies the options.
 func (b *bucket) set(sizes []int64, problem func(error)) {
 	if sizes != nil {
 		b.sizes = sizes
@@ -38,7 +38,7 @@ func (b *bucket) set(sizes []int64, problem func(error)) {
 	b.problem = problem
 }
 
-// tell reports something that is wrong but not needed.
+// tell reports a nonfatal problem.
 func (b *bucket) tell(err error) {
 	if b.problem != nil {
 		b.mu.Lock()
@@ -63,7 +63,7 @@ func readGenesis(ctx context.Context, store objectstore.Store) (batch.Genesis, e
 	return g, nil
 }
 
-// open opens the database that is there, or returns ErrNoDatabase.
+// open opens the existing database, or returns ErrNoDatabase.
 func open(ctx context.Context, store objectstore.Store) (*bucket, error) {
 	g, err := readGenesis(ctx, store)
 	if err == nil && g.Encrypted() {
@@ -78,8 +78,8 @@ func open(ctx context.Context, store objectstore.Store) (*bucket, error) {
 	return &bucket{store: store, identity: g.Identity, sizes: bundleSizes()}, nil
 }
 
-// openOrCreate is open, but begins a database if there is none. It refuses a
-// store that does not honor create-only writes.
+// openOrCreate is open, but creates a database if there is none. It refuses a store
+// that does not honor create-only writes.
 func openOrCreate(ctx context.Context, store objectstore.Store) (*bucket, error) {
 	b, err := open(ctx, store)
 	switch {
@@ -100,8 +100,8 @@ func openOrCreate(ctx context.Context, store objectstore.Store) (*bucket, error)
 	var g batch.Genesis
 	_, _ = rand.Read(g.Identity[:]) // it never fails
 	_, err = store.Put(ctx, genesisPath, objectstore.Bytes(g.Encode()), &objectstore.PutOptions{Mode: objectstore.Create})
-	// Whatever the answer, what is there counts: an encrypted store has an identity of its
-	// own, and somebody else may have been first.
+	// Whatever the response, use the stored object: an encrypted store has its own
+	// identity, and another writer may have gotten there first.
 	b, other := open(ctx, store)
 	switch {
 	case other == nil:
@@ -144,7 +144,7 @@ func (b *bucket) get(ctx context.Context, n int64) (*link, error) {
 	return b.decode(n, data)
 }
 
-// mustGet is get of a batch that must be there. A missing one is ErrDamaged.
+// mustGet is get for a batch that must exist. A missing one is ErrDamaged.
 func (b *bucket) mustGet(ctx context.Context, n int64) (*link, error) {
 	l, err := b.get(ctx, n)
 	if errors.Is(err, objectstore.ErrNotFound) {
@@ -166,7 +166,7 @@ func (b *bucket) decode(n int64, data []byte) (*link, error) {
 	return &link{got, data, batch.Sum(data)}, nil
 }
 
-// read returns an object of the log, which has a size that a batch can have.
+// read returns a log object, whose size must be valid for a batch.
 func (b *bucket) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	result, err := b.store.Get(ctx, path, nil)
 	if err != nil {
@@ -186,7 +186,7 @@ func (b *bucket) read(ctx context.Context, path objectstore.Path) ([]byte, error
 // head returns the last batch, or nil when there is none.
 func (b *bucket) head(ctx context.Context) (*link, error) { return b.headFrom(ctx, 0) }
 
-// headFrom is head when the log is known to have a number of batches.
+// headFrom is head when the log is known to have at least the given number of batches.
 func (b *bucket) headFrom(ctx context.Context, known int64) (*link, error) {
 	for {
 		n, err := b.headNumber(ctx, known)
@@ -286,7 +286,8 @@ func (b *bucket) put(ctx context.Context, n int64, data []byte) (bool, error) {
 	}
 }
 
-// lookBack reads what became of a batch, also for a caller who has given up waiting.
+// lookBack reads a batch back to learn the outcome of a write, even if the caller has
+// stopped waiting.
 func (b *bucket) lookBack(ctx context.Context, n int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()

@@ -17,8 +17,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// bundleSizes are how many batches a bundle may have: the largest that its
-// number is a multiple of.
+// bundleSizes returns the possible numbers of batches in a bundle. A bundle ends at a
+// batch number that is a multiple of its size.
 func bundleSizes() []int64 { return []int64{1024, 16384} }
 
 // bundlesAtOnce bounds the bundles that one push writes.
@@ -44,8 +44,8 @@ func spanOf(p objectstore.Path) (s span, ok bool) {
 	return s, errors.Join(errs[:]...) == nil && s.first > 0 && s.first < s.last && s.path() == p
 }
 
-// spans returns the bundles that may help to read some batches, by their first
-// batch. Other names are a later version's.
+// spans returns the bundles that may help to read the given batches, ordered by their
+// first batch. Other names belong to a later version.
 func (b *bucket) spans(ctx context.Context, first, last int64) ([]span, error) {
 	if last-first+1 < b.sizes[0] {
 		return nil, nil // too few
@@ -128,7 +128,7 @@ func (b *bucket) readBundle(ctx context.Context, s *span) ([]*link, error) {
 	return links, nil
 }
 
-// decodeBundle decodes a bundle, which must be the one of its name.
+// decodeBundle decodes a bundle, which must match its name.
 func (b *bucket) decodeBundle(s *span, data []byte) (*batch.Bundle, error) {
 	u, err := batch.DecodeBundle(data)
 	switch {
@@ -151,8 +151,8 @@ func (b *bucket) readBundleObject(ctx context.Context, path objectstore.Path) ([
 	return data, err
 }
 
-// bundle writes the bundles up to a batch that are not there, the earliest
-// first. A range whose batches are too large for a bundle is left out.
+// bundle writes the missing bundles up to head, the earliest first. A range whose
+// batches are too large for a bundle is left out.
 func (b *bucket) bundle(ctx context.Context, head int64) error {
 	there := make(map[span]bool)
 	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: bundlePrefix}) {
@@ -202,7 +202,7 @@ func (b *bucket) writeBundle(ctx context.Context, s span) error {
 	}
 	_, err = b.store.Put(ctx, s.path(), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
-		err = nil // of somebody else who passed the same batch, or our own, repeated
+		err = nil // written by another writer that passed this batch, or by our own retry
 	}
 	return err
 }

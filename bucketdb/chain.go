@@ -13,14 +13,14 @@ import (
 
 // transactions are those of an image of a database's tables.
 type transactions interface {
-	// Records is that of [replica.DB].
+	// Records is as in [replica.DB].
 	Records(ctx context.Context, after, last int64, limit int) ([]replica.Record, error)
 	Close() error
 }
 
 // chain rebuilds the batches of a log from their stubs and the transactions. Since each
-// batch has the digest of the one before, the digest of the last one says that all of it
-// is what the log has.
+// batch has the digest of the one before, the digest of the last one proves that the
+// whole chain matches the log.
 type chain struct {
 	identity batch.Identity
 	records  transactions
@@ -30,8 +30,8 @@ type chain struct {
 	at     replica.Position
 	counts Progress
 
-	page []replica.Record // read, and of later batches
-	read int64            // up to which transaction
+	page []replica.Record // already read, but belonging to later batches
+	read int64            // the last transaction read
 	// The last rows, which tips are made of.
 	record  replica.Record
 	chunk   replica.Chunk

@@ -20,7 +20,8 @@ const maxProblems = 1000
 // CheckOptions are the options of [Check]. A nil pointer means the zero value.
 type CheckOptions struct {
 	// Read reads every pack back, and compares every chunk with its digest, and every
-	// bundle and snapshot with the log. Otherwise only the packs' sizes are looked at, in a list.
+	// bundle and snapshot with the log. Otherwise only the packs' sizes are checked,
+	// from a listing.
 	Read bool
 	// Workers is how many packs are read at a time; zero means the number of
 	// processors. Each takes up to 80 MiB of memory.
@@ -36,21 +37,21 @@ type CheckReport struct {
 	Batches, Packs, Chunks, Payloads, Transactions int64
 	// Stored is the bytes of all packs, Bytes those of the chunks in them.
 	Stored, Bytes int64
-	// Unnamed is how many packs no batch names: an interrupted push left them.
+	// Unnamed counts the packs that no batch references: an interrupted push left them.
 	// They take space and do no harm; [GC] removes them.
 	Unnamed int64
 	// Bundles is how many bundles of batches there are, Snapshots how many snapshots.
 	Bundles, Snapshots int64
-	// Revision is the latest.
+	// Revision is the latest revision.
 	Revision int64
 	// Damaged counts the problems; Problems are the first 1000.
 	Damaged  int64
 	Problems []error
 }
 
-// Check reads the log of the database in a store, finds every pack that it
-// names, and goes on after what is wrong. The error says what ended the check
-// itself. It needs to read and to list. What is pushed meanwhile may be missed.
+// Check reads the log of the database in a store, finds every pack that it names, and
+// continues past any problems. The error says what ended the check itself. It needs
+// read and list permissions. Data pushed meanwhile may be missed.
 //
 // The report is never nil.
 func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) (*CheckReport, error) {
@@ -68,16 +69,16 @@ func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) 
 type check struct {
 	options CheckOptions
 	bucket  *bucket
-	packs   map[objectstore.Path]int64 // sizes of those that are there and not named yet
+	packs   map[objectstore.Path]int64 // sizes of existing packs not yet referenced
 	sums    []digest.Digest            // of the batches, zero for those that are damaged
-	objects []digest.Digest            // of the same with their packs
+	objects []digest.Digest            // of the batches including their packs
 
 	mu     sync.Mutex
 	report *CheckReport
 }
 
-// found notes a problem. It returns an error that is not about the bucket's
-// content, which ends the check.
+// found notes a problem. If the error is not about the bucket's content, found returns
+// it, which ends the check.
 func (c *check) found(err error) error {
 	if !errors.Is(err, ErrDamaged) {
 		return err
@@ -131,7 +132,7 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 	return err
 }
 
-// lastNumber returns the largest number in the log, wherever there are gaps.
+// lastNumber returns the largest number in the log, even if there are gaps.
 func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
 	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: logPrefix}) {
 		if err != nil {
@@ -271,7 +272,7 @@ func (c *check) snapshots(ctx context.Context) error {
 func (c *check) snapshot(ctx context.Context, n int64) error {
 	s, err := c.bucket.getSnapshot(ctx, n)
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrNewer) {
-		return nil // a gc took it meanwhile, or it is a later version's
+		return nil // deleted by a concurrent GC, or written by a later version
 	}
 	if err != nil {
 		return err

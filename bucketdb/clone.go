@@ -13,11 +13,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Clone makes a new file of the database in a store: a replica with the same
-// tree, ids, revisions and history, to which [Pull] brings what is pushed
-// later. All of it is verified. The file is written under its name with
-// ".clone" added, and gets its name once it is whole; a Clone that was
-// interrupted continues with what is there.
+// Clone creates a new file from the database in a store: a replica with the same tree,
+// ids, revisions and history, which [Pull] keeps up to date with later pushes. All of
+// it is verified. The file is written under its name with ".clone" added, and is
+// renamed once it is complete; an interrupted Clone resumes from that file.
 //
 // It returns StatusConflict when the path exists, and the errors of Pull and of
 // stardust.Open.
@@ -88,7 +87,7 @@ func (p *puller) makeFile(path string, fill func(partial string) error) error {
 	return err
 }
 
-// errForeign says that another database lies where a clone would be made.
+// errForeign reports that a different database occupies the clone's path.
 var errForeign = errors.New("it is not what an interrupted clone of this database left; move it away")
 
 // checkPartial refuses a file that is another database.
@@ -119,7 +118,8 @@ func checkNew(path string) error {
 	return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
 }
 
-// rename gives the finished file its name, for good. It never replaces another.
+// rename durably gives the finished file its final name. It never replaces another
+// file.
 func rename(from, to string) error {
 	err := newfile.NameDurably(from, to)
 	if errors.Is(err, fs.ErrExist) {

@@ -12,7 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// relation says how far a file and a bucket have come that have not diverged.
+// relation describes the relative positions of a file and a bucket that have not
+// diverged.
 type relation struct {
 	local replica.Position
 	head  *link // nil while the log is empty
@@ -22,7 +23,7 @@ type relation struct {
 	previous *link
 }
 
-// end returns how far the bucket goes.
+// end returns the bucket's last position.
 func (r *relation) end() replica.Position {
 	if r.head == nil {
 		return replica.Position{}
@@ -37,7 +38,8 @@ type comparison struct {
 	local  replica.Position
 }
 
-// compare returns how far a file and a bucket have come, or the error [Diverged].
+// compare returns the relative positions of a file and the bucket, or the error
+// [Diverged].
 func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
 	local, err := db.Position(ctx)
 	if err != nil {
@@ -90,8 +92,8 @@ func (c *comparison) join(ctx context.Context, k int64, at *link) (from int64, p
 		}
 		return k + 1, at, nil
 	}
-	// The file may end between two batches, or have parts of several: a push sends
-	// all chunks before what names them.
+	// The file may end between two batches, or have parts of several: a push sends all
+	// chunks before the rows that reference them.
 	from, _, err = c.search(ctx, k, func(l *link) (bool, error) { return !reaches(c.local, l.After), nil })
 	if err != nil {
 		return 0, nil, err
@@ -280,7 +282,7 @@ func orNone(d digest.Digest) string {
 	return d.String()
 }
 
-// told names a transaction: its number, its time, and the first name in it.
+// told describes a transaction: its number, its time, and the first name in it.
 func told(r replica.Record) string {
 	t, err := catalog.DecodeRecord(r.Bytes)
 	if err != nil {

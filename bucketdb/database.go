@@ -21,9 +21,9 @@ type database interface {
 	Extent(ctx context.Context, records []replica.Record) (replica.Position, error)
 	CheckTables(ctx context.Context, problem func(error)) error
 
-	// Sealed is that of [replica.DB]: there are no images then.
+	// Sealed is as in [replica.DB]. A sealed database has no images.
 	Sealed() bool
-	// WriteImage, LoadImage and OpenImage are those of an image of the transactions.
+	// WriteImage, LoadImage and OpenImage operate on an image of the transactions.
 	WriteImage(ctx context.Context, path string) (replica.Position, error)
 	LoadImage(ctx context.Context, path string, to replica.Position) error
 	OpenImage(path string) (transactions, error)

@@ -16,23 +16,24 @@ import (
 )
 
 // EncryptedStore is a store with an encrypted database, or with room for one. The
-// functions of this package take it like any store. Who has no key, such as the store's
-// owner, can neither read nor change what they write to it, but sees how many objects
-// there are, how large, and since when. It may be used concurrently, and needs no closing.
+// functions of this package take it like any store. Anyone without a key, such as the
+// store's owner, can neither read nor change the data, but can see the number, sizes
+// and ages of the objects. It may be used concurrently, and needs no closing.
 type EncryptedStore struct {
 	store   objectstore.Store
-	genesis batch.Genesis // as it is, or will be once the database has begun
+	genesis batch.Genesis // as stored, or as it will be once the database is created
 	key     seal.Key
-	slots   []seal.Slot // what opened the key, or will
+	slots   []seal.Slot // the slots that unlocked the key, or will
 	fresh   bool        // it had not begun
 	objects *seal.Cipher
 }
 
-// Encrypt returns the store as one whose database is encrypted: what with has opens the
-// one that is there, and with its keys a new one begins. With Optional it returns the
-// store itself when the database there is plain, or is yet to begin.
+// Encrypt wraps store for an encrypted database. The keys in with open an existing
+// database or encrypt a new one. If with.Optional is set, Encrypt returns store itself
+// when the database is unencrypted or does not exist yet.
 //
-// An encrypted file needs no call of it: its database in a bucket has the file's keys.
+// An encrypted file does not need Encrypt: its database in a bucket has the file's
+// keys.
 //
 // It returns StatusInvalidArgument with [stardust.CodeKeyRequired],
 // [stardust.CodeWrongKey] or [stardust.CodeNotEncrypted], and ErrDamaged.
@@ -67,7 +68,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	return s, nil
 }
 
-// insists reports whether what is plain is to be refused.
+// insists reports whether an unencrypted database must be rejected.
 func insists(with *stardust.Encryption) bool {
 	return with != nil && !with.Optional && (with.Like == nil || with.Like.Sealing() != nil)
 }
@@ -102,8 +103,8 @@ func wrongKey(store objectstore.Store) error {
 	}
 }
 
-// withKeysOf is Encrypt with the keys of an open file, if that is encrypted. It returns
-// ErrEncrypted when the database in the store is not, unless that may be plain.
+// withKeysOf is Encrypt with the keys of an open file, if the file is encrypted. It
+// returns ErrEncrypted when the database in the store is not, unless plain allows that.
 func withKeysOf(ctx context.Context, store objectstore.Store, db *stardust.DB, plain bool) (objectstore.Store, error) {
 	if !db.Encrypted() {
 		return store, nil
@@ -115,8 +116,8 @@ func withKeysOf(ctx context.Context, store objectstore.Store, db *stardust.DB, p
 	return encrypted, err
 }
 
-// Sealing is the database's key, and what opens it, for copies that are to have the
-// same. It is for the packages of this module.
+// Sealing returns the database's key and key slots, for copies that should share them.
+// It is for use within this module.
 func (s *EncryptedStore) Sealing() *container.Sealing {
 	return &container.Sealing{Key: s.key, Slots: s.slots[:min(len(s.slots), seal.MaxSlots)]}
 }
@@ -124,8 +125,8 @@ func (s *EncryptedStore) Sealing() *container.Sealing {
 // String implements objectstore.Store.
 func (s *EncryptedStore) String() string { return s.store.String() }
 
-// getGenesis returns the object that begins the database as that of a plain one: for
-// whoever has this store, it is no different.
+// getGenesis returns the genesis object as if the database were unencrypted, which is
+// how it appears to users of this store.
 func (s *EncryptedStore) getGenesis(ctx context.Context) (*objectstore.GetResult, error) {
 	data, meta, err := objectstore.ReadAll(ctx, s.store, genesisPath)
 	if err != nil {
@@ -139,7 +140,7 @@ func (s *EncryptedStore) getGenesis(ctx context.Context) (*objectstore.GetResult
 	return &objectstore.GetResult{Meta: meta, End: meta.Size, Body: io.NopCloser(bytes.NewReader(data))}, nil
 }
 
-// putGenesis begins the database. What opens it is there before.
+// putGenesis creates the database. Its key slots are written first.
 func (s *EncryptedStore) putGenesis(ctx context.Context, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if s.fresh {
 		if err := s.writeKeys(ctx); err != nil {

@@ -14,18 +14,19 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// An object is encrypted in blocks, so that a range of it can be read. Each has the salt
-// of the object: whoever reads a range then needs no other request.
+// An object is encrypted in blocks, so that a range of it can be read. Each block
+// carries the object's salt, so a range read needs no extra request.
 const (
-	blockSize  = 64 << 10 // of what is encrypted; the last may be shorter
+	blockSize  = 64 << 10 // plaintext bytes; the last block may be shorter
 	sealedSize = blockSize + seal.Overhead
 )
 
-// storedSize returns how large an object of a size is once it is encrypted. An empty one
+// storedSize returns the encrypted size of an object of the given size. An empty one
 // has a block, too.
 func storedSize(size int64) int64 { return size + blocks(size, blockSize)*seal.Overhead }
 
-// plainSize is the reverse of storedSize. It is negative for what nobody has encrypted.
+// plainSize is the reverse of storedSize. It is negative for a size that no encrypted
+// object can have.
 func plainSize(stored int64) int64 {
 	if last := stored % sealedSize; stored <= 0 || last > 0 && last < seal.Overhead {
 		return -1
@@ -35,14 +36,14 @@ func plainSize(stored int64) int64 {
 
 func blocks(size, each int64) int64 { return max(1, (size+each-1)/each) }
 
-// inTheOpen reports whether an object is not encrypted: what opens the key, and what only
-// tries the store.
+// inTheOpen reports whether an object is stored unencrypted, as key slots and objects
+// that only probe the store are.
 func inTheOpen(path objectstore.Path) bool {
 	return strings.HasPrefix(string(path), keyPrefix) || strings.HasPrefix(string(path), probePrefix)
 }
 
-// blockContext is what a block is bound to beside its number: the name of the object, and
-// whether the object ends there.
+// blockContext returns the data that a block is bound to besides its number: the name
+// of the object, and whether the object ends there.
 func blockContext(path objectstore.Path, last bool) []byte {
 	if last {
 		return []byte("\x01" + path)
@@ -50,7 +51,8 @@ func blockContext(path objectstore.Path, last bool) []byte {
 	return []byte("\x00" + path)
 }
 
-// Get implements objectstore.Store. Of ranges it takes those with both ends.
+// Get implements objectstore.Store. It supports only ranges with both a start and an
+// end.
 func (s *EncryptedStore) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	switch {
 	case path == genesisPath:
@@ -90,7 +92,8 @@ func closeBody(r *objectstore.GetResult) error {
 	return r.Body.Close()
 }
 
-// open makes the result of a request for whole blocks that of a request for a range.
+// open converts the result of a request for whole blocks into the result for the
+// requested range.
 func (s *EncryptedStore) open(r *objectstore.GetResult, path objectstore.Path, asked *objectstore.Range) error {
 	stored := r.Meta.Size
 	if r.Meta.Size = plainSize(stored); r.Meta.Size < 0 {
@@ -132,7 +135,7 @@ type openedBody struct {
 	next, last uint32 // numbers of blocks
 	size       int64  // of the whole object, encrypted
 	skip       int    // bytes of the next block that were not asked for
-	left       int64  // bytes that were, and are yet to be read
+	left       int64  // requested bytes not yet read
 
 	buffer []byte // of a block
 	ready  []byte // what is left of it
@@ -206,9 +209,9 @@ func (s *EncryptedStore) Put(ctx context.Context, path objectstore.Path, body ob
 	return s.store.Put(ctx, path, objectstore.ReaderAt(sealed, storedSize(body.Size())), options)
 }
 
-// sealedBody encrypts what is read of it, each time to the same bytes: drivers read a body
-// more than once, for its checksum and when a request is repeated. The body must not
-// change meanwhile: one nonce would then have encrypted two messages.
+// sealedBody encrypts a body as it is read, always to the same bytes: drivers read a
+// body more than once, for its checksum and when a request is repeated. The body must
+// not change meanwhile: one nonce would then have encrypted two messages.
 type sealedBody struct {
 	body io.ReaderAt
 	size int64
@@ -278,7 +281,7 @@ func (s *EncryptedStore) List(ctx context.Context, options *objectstore.ListOpti
 	}
 }
 
-// What a database does not need is not there for an encrypted one.
+// An encrypted store does not support operations that a database does not need.
 
 // PutMultipart implements objectstore.Store. It returns ErrUnsupported.
 func (s *EncryptedStore) PutMultipart(_ context.Context, path objectstore.Path, _ *objectstore.MultipartOptions) (objectstore.Upload, error) {

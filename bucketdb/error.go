@@ -19,7 +19,7 @@ var (
 	ErrOtherDatabase = errors.New("the file is a replica of another database")
 	// ErrEncrypted: the file is encrypted, and the database in the bucket is not.
 	ErrEncrypted = errors.New("the database is encrypted, and its copy there would not be")
-	// ErrBehind: the bucket has what the file lacks. Pull first.
+	// ErrBehind: the bucket has data that the file lacks. Pull first.
 	ErrBehind = errors.New("the bucket is ahead of the file; pull first")
 	// ErrDiverged: each has something that the other lacks; see [Diverged].
 	ErrDiverged = errors.New("the file and the bucket have diverged")
@@ -38,7 +38,7 @@ var (
 // Diverged is the error of a file and a bucket that have diverged. It wraps
 // ErrDiverged.
 type Diverged struct {
-	// Revision is the last that both have.
+	// Revision is the last revision that both have.
 	Revision int64
 	// What describes the first difference.
 	What string
@@ -57,14 +57,14 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrDamaged}, args...)...)
 }
 
-// What an operation needs to be allowed, for those who are told that they are not.
+// The permissions that each operation needs, for use in access-denied errors.
 const (
 	pushRights = "a push needs the rights to read, list and create objects"
 	pullRights = "this needs the rights to read and list objects"
 	gcRights   = "gc needs the rights to read, list and create objects, and to delete them under packs/, snapshots/ and probe-*"
 )
 
-// advise adds to an error what to do about it.
+// advise adds advice on how to fix the problem to an error.
 func advise(err error, rights string) error {
 	switch {
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):

@@ -77,8 +77,7 @@ func (p *puller) enclosed(ctx context.Context, packs []packFetch) error {
 	return nil
 }
 
-// packFetch is the chunks to read from one pack, in the order in which they lie
-// there.
+// packFetch is the chunks to read from one pack, in pack order.
 type packFetch struct {
 	number int64 // of the batch that names the pack, or zero
 	pack   batch.PackRef
@@ -99,7 +98,7 @@ func (f *packFetch) run(ctx context.Context) error {
 		if !errors.Is(err, ErrDamaged) {
 			return err
 		}
-		// It came with a bundle, which may be wrong: the log counts.
+		// It came with a bundle, which may be wrong: the log is authoritative.
 		f.bucket.tell(err)
 	}
 	path := packPath(f.pack.Name)
@@ -124,8 +123,8 @@ func (f *packFetch) run(ctx context.Context) error {
 	return f.take(ctx, at, result.Body)
 }
 
-// take hands the chunks over that lie in a pack from an offset on, as far as that was not
-// done.
+// take hands over the pack's chunks starting at an offset, skipping those already
+// delivered.
 func (f *packFetch) take(ctx context.Context, at int64, from io.Reader) error {
 	path := packPath(f.pack.Name)
 	var stored, plain []byte

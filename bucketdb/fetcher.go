@@ -18,9 +18,9 @@ import (
 // to 8 MiB of memory beside the database's budget.
 const getsTogether = 8
 
-// Fetcher lets reads of an open database go to a bucket for what its file lacks, or has
-// damaged. What was fetched stays in the file, unless that is open read-only or keeps
-// less; see [Keep]. Close it before the database.
+// Fetcher lets reads of an open database fall back to a bucket for content that is
+// missing or damaged in its file. Fetched content stays in the file, unless the file is
+// open read-only or keeps less; see [Keep]. Close it before the database.
 type Fetcher struct {
 	file    rowsOfContent
 	keep    Keep
@@ -51,14 +51,13 @@ type rowsOfContent interface {
 type FetchOptions struct {
 	// Timeout is how long to wait for the next chunk of a request; zero means a minute.
 	Timeout time.Duration
-	// Problem is called for what is wrong but not needed, such as a full disk that has
-	// no room for fetched content, one call at a time.
+	// Problem is called for nonfatal problems, such as a full disk that has no room for
+	// fetched content, one call at a time.
 	Problem func(error)
 }
 
-// Fetch begins a Fetcher for an open database and the bucket of which it is a
-// replica. It opens the store and makes requests only once something is
-// missing.
+// Fetch starts a Fetcher for an open database and the bucket that it replicates. It
+// opens the store and makes requests only once something is missing.
 func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *FetchOptions) (*Fetcher, error) {
 	var o FetchOptions
 	if options != nil {
@@ -133,8 +132,8 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 	return nil
 }
 
-// Close ends what is under way, and stores what was fetched. Reads of what is
-// not in the file fail from then on.
+// Close cancels requests in progress and stores the fetched content. After that, reads
+// of content that is not in the file fail.
 func (f *Fetcher) Close() {
 	if f == nil {
 		return
@@ -176,7 +175,8 @@ func (r remote) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	if f.keep == KeepAll || f.coming(chunks[0].Chunk) {
 		return
 	}
-	// Most are there: then the others can wait until they are reached.
+	// Most chunks are local; if the first is, the others can wait until they are
+	// reached.
 	first, err := f.file.Whereabouts(ctx, chunks[:1])
 	if err != nil || first[0].Chunk.Local() {
 		return // the read itself will come across the error
@@ -187,7 +187,7 @@ func (r remote) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	}
 }
 
-// coming reports whether a chunk is on its way, or has come.
+// coming reports whether a chunk is being fetched or has arrived.
 func (f *Fetcher) coming(row int64) bool {
 	f.mu.Lock()
 	_, flying := f.flights[row]
@@ -227,7 +227,8 @@ func (r remote) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	return explainFetch(ctx, f.wait(ctx, l, w))
 }
 
-// search finds out from the log where a chunk is: only partial files have that.
+// search finds out from the log where a chunk is: only partial files record chunk
+// locations.
 func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places, error) {
 	b, err := f.bucket()
 	if err != nil {
@@ -257,7 +258,7 @@ func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places
 // errNotThere: neither the file nor the bucket has a chunk.
 var errNotThere = errors.New("the bucket does not have it, either")
 
-// explainFetch gives the error of a fetch the form of the database's.
+// explainFetch converts a fetch error to a database error.
 func explainFetch(ctx context.Context, err error) error {
 	switch {
 	case err == nil, ctx.Err() != nil && errors.Is(err, ctx.Err()):

@@ -10,14 +10,14 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// Copy is [Push] from one file to another without a bucket in between: it
-// applies to the file to whatever from has, when the call begins, and to lacks.
-// Chunks and payloads are verified on the way. from may be open read-only.
+// Copy is [Push] from one file to another without a bucket in between. It applies
+// everything that the source has when the call begins and the destination lacks. Chunks
+// and payloads are verified on the way. The source may be open read-only.
 //
-// It returns [Diverged] when the two have diverged, and ErrBehind when to has
-// what from lacks; and ErrEncrypted when from is encrypted and to is not, unless the
-// options allow it. What was applied by then stays, and the next Copy goes on
-// there.
+// It returns [Diverged] when the two have diverged, ErrBehind when the destination has
+// data that the source lacks, and ErrEncrypted when the source is encrypted and the
+// destination is not, unless the options allow it. Changes applied before an error are
+// kept, and the next Copy resumes from there.
 //
 // The report is never nil.
 func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Report, error) {
@@ -130,7 +130,7 @@ func (c *copier) parted(ctx context.Context) error {
 	return d
 }
 
-// step applies the next rows: chunks first, then what names them.
+// step applies the next rows: chunks first, then the rows that reference them.
 func (c *copier) step(ctx context.Context) error {
 	const stepBytes = 64 << 20
 	var rows replica.Rows

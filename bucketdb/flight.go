@@ -25,10 +25,11 @@ type flight struct {
 	err    error
 }
 
-// want is the memory of somebody who waits for a chunk.
+// want is the buffer of a caller waiting for a chunk.
 type want struct{ data []byte }
 
-// join returns the flight of a chunk if there is one, with a place on it.
+// join returns the flight of a chunk if there is one, and registers the caller as a
+// waiter.
 func (f *Fetcher) join(row int64, data []byte) (*flight, *want) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,7 +40,7 @@ func (f *Fetcher) join(row int64, data []byte) (*flight, *want) {
 	return l, l.join(data)
 }
 
-// join gives somebody a place. The Fetcher's mu is held.
+// join registers a waiter. The Fetcher's mu is held.
 func (l *flight) join(data []byte) *want {
 	w := &want{data}
 	l.wants[w] = struct{}{}
@@ -55,7 +56,7 @@ func (f *Fetcher) wait(ctx context.Context, l *flight, w *want) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if l.landed { // its bytes may just be being copied to where w wants them
+	if l.landed { // its bytes may be being copied into w's buffer right now
 		<-l.done
 		return l.err
 	}
@@ -63,9 +64,9 @@ func (f *Fetcher) wait(ctx context.Context, l *flight, w *want) error {
 	return ctx.Err()
 }
 
-// launch begins to fetch those of some chunks that lie near the first one that is not on
-// its way yet, in one request. With data it returns the flight of the very first, with a
-// place on it, or nil when that has just come.
+// launch starts one request for the first chunk that is not yet in flight and the given
+// chunks near it. If data is set, it registers a waiter on the very first chunk's
+// flight and returns that flight, or nil if the chunk has just arrived.
 func (f *Fetcher) launch(there []replica.Whereabouts, data []byte) (*flight, *want) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -77,7 +78,7 @@ func (f *Fetcher) launch(there []replica.Whereabouts, data []byte) (*flight, *wa
 	return l, l.join(data)
 }
 
-// takeOff is launch without a place for anybody. f.mu is held.
+// takeOff is launch without registering a waiter. f.mu is held.
 func (f *Fetcher) takeOff(there []replica.Whereabouts) {
 	if f.closed {
 		return
@@ -127,7 +128,7 @@ func (f *Fetcher) fly(all *packFetch, flights []*flight) {
 	f.landAll(flights, err)
 }
 
-// try fetches what has not come yet.
+// try fetches the chunks that have not arrived yet.
 func (f *Fetcher) try(all *packFetch, flights []*flight) error {
 	select {
 	case f.gets <- struct{}{}:

@@ -18,8 +18,7 @@ type FollowOptions struct {
 	// Every is how often to look for something new; zero means a second. Looking
 	// costs no request.
 	Every time.Duration
-	// Backoff says how long to wait after a push that failed for a reason that may
-	// pass.
+	// Backoff says how long to wait after a push fails with a transient error.
 	Backoff objectstore.Backoff
 	// Status is called when a push begins and when it ends, also when it failed.
 	Status func(Status)
@@ -31,23 +30,22 @@ type FollowOptions struct {
 type Status struct {
 	// Pushed is the latest revision that the bucket has, as far as is known.
 	Pushed int64
-	// Local is the file's.
+	// Local is the file's latest revision.
 	Local int64
 	// Since is when the bucket was first seen to lack something; zero if it lacks
 	// nothing.
 	Since time.Time
 	// Report says what the push did; it is nil when one begins.
 	Report *Report
-	// Err is why it failed, or nil. Again says that the push is made again.
+	// Err is why the push failed, or nil. Again reports that it will be retried.
 	Err   error
 	Again bool
 }
 
-// Follow pushes what is committed to a file until ctx ends, and returns its
-// error. The file may be open read-only while another process writes it.
-// Passing failures, of the network above all, are waited out. It returns those
-// that last: the two have diverged, somebody else pushed, an object is damaged,
-// or the store refuses.
+// Follow pushes a file's commits until ctx ends, and returns ctx's error. The file may
+// be open read-only while another process writes it. Follow retries after transient
+// failures, mainly network errors. It returns permanent ones: the two have diverged,
+// somebody else pushed, an object is damaged, or the store refuses.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
 	var o FollowOptions
 	if options != nil {

@@ -20,18 +20,18 @@ import (
 
 // GCOptions are the options of [GC]. A nil pointer means the zero value.
 type GCOptions struct {
-	// Grace is how old a pack must be, by the store's clock, before it goes. It only
-	// saves slow pushes from sending packs again: any value is safe. Zero means a day,
-	// less than zero none.
+	// Grace is how old a pack must be, by the store's clock, before it is deleted. It
+	// only saves slow pushes from sending packs again: any value is safe. Zero means a
+	// day; a negative value means no grace period.
 	Grace time.Duration
-	// DryRun finds what would go, and writes and deletes nothing. Ages are then by the
-	// clock Now.
+	// DryRun reports what would be deleted without writing or deleting anything. Ages
+	// are then measured with Now.
 	DryRun bool
 	// Workers is how many packs are deleted at a time; zero means 8.
 	Workers int
 	// Problem is as in PullOptions.
 	Problem func(error)
-	// Now is the clock for the informative time of a batch. Nil means time.Now.
+	// Now is the clock for the informational timestamp of a batch. Nil means time.Now.
 	Now func() time.Time
 
 	sizes  []int64 // of bundles, for tests
@@ -56,29 +56,29 @@ func (o *GCOptions) normal() GCOptions {
 
 // GCReport says what a [GC] did, or with DryRun would do.
 type GCReport struct {
-	// Packs is how many packs were deleted, Bytes what they had.
+	// Packs is how many packs were deleted, and Bytes is their total size.
 	Packs, Bytes int64
-	// Young is how many packs nothing names that are not old enough: a push may be
-	// under way that needs them.
+	// Young counts unreferenced packs that are too recent to delete: a push in progress
+	// may need them.
 	Young int64
-	// Named is how many packs the log names, which stay.
+	// Named counts the packs that the log references, which are kept.
 	Named int64
 	// Snapshots is how many old snapshots were deleted. The newest three stay.
 	Snapshots int64
 }
 
-// GC deletes the packs of the database in a store that no batch names: what pushes
-// left that were interrupted, or came too late. It may run beside pushes, pulls and
-// other GCs, on any machine with any clock, and be interrupted: before it deletes
-// anything, it writes a batch with a horizon. From then on no batch may name a pack
-// whose name is not later, so a push that has sent such packs, however slow it is,
-// sends them again under new names. Of the snapshots, which only save time, the newest
-// three stay. It needs to read, list and create, and to delete under packs/ and
-// snapshots/, and an object of its own under the prefix.
+// GC deletes the packs that no batch references from the database in a store: leftovers
+// of pushes that were interrupted or came too late. It may run alongside pushes, pulls
+// and other GCs, on any machine with any clock, and be interrupted: before it deletes
+// anything, it writes a batch with a horizon. From then on no batch may reference a
+// pack whose name is not after the horizon, so a push that has sent such packs, however
+// slow it is, sends them again under new names. GC keeps the newest three snapshots,
+// which only save time. It needs permission to read, list and create, and to delete
+// under packs/ and snapshots/ as well as an object of its own under the prefix.
 //
-// It returns ErrNoDatabase, ErrDamaged when the log is, since what it names is not
-// known then, and ErrUnknown when an answer was lost; nothing that is named is deleted
-// in any case.
+// It returns ErrNoDatabase; ErrDamaged if the log is damaged, since the referenced
+// packs are then unknown; and ErrUnknown if a response was lost. It never deletes a
+// referenced pack.
 //
 // The report is never nil.
 func GC(ctx context.Context, store objectstore.Store, options *GCOptions) (*GCReport, error) {
@@ -94,11 +94,11 @@ type collection struct {
 
 	log     puller // its last batch is the last that was read
 	named   map[batch.Name]bool
-	garbage map[batch.Name]int64 // sizes of the packs that are to go
+	garbage map[batch.Name]int64 // sizes of the packs to delete
 }
 
-// lastTime is the largest time of a name that is taken for one: that of nobody's
-// clock, so that a horizon always leaves room for later names.
+// lastTime is the largest timestamp accepted in a pack name. It is beyond any real
+// clock, and ensures that a horizon always leaves room for later names.
 const lastTime = 1 << 47
 
 func (c *collection) run(ctx context.Context, store objectstore.Store) (err error) {
@@ -108,7 +108,7 @@ func (c *collection) run(ctx context.Context, store objectstore.Store) (err erro
 	c.bucket.set(c.options.sizes, c.options.Problem)
 	c.log.bucket = c.bucket
 	if !c.options.DryRun {
-		// The horizon is worth as much as the store's word that it replaces nothing.
+		// The horizon is only reliable if the store honors create-only writes.
 		if err := c.bucket.recreate(ctx); err != nil {
 			return err
 		}
@@ -158,7 +158,8 @@ func (c *collection) snapshots(ctx context.Context) error {
 	return nil
 }
 
-// forbid makes sure that no later batch names what is garbage, whatever comes in between.
+// forbid makes sure that no later batch references a garbage pack, whatever comes in
+// between.
 func (c *collection) forbid(ctx context.Context) error {
 	for len(c.garbage) > 0 {
 		if written, err := c.writeHorizon(ctx); written || err != nil {
@@ -171,7 +172,7 @@ func (c *collection) forbid(ctx context.Context) error {
 	return nil
 }
 
-// read takes note of what the log names that was not read yet.
+// read records the packs referenced by the part of the log not yet read.
 func (c *collection) read(ctx context.Context) error {
 	head, err := c.bucket.head(ctx)
 	if err != nil || head == nil {
@@ -209,7 +210,7 @@ func (c *collection) find(ctx context.Context) error {
 		}
 		name, ok := packName(meta.Path)
 		if !ok || c.named[name] {
-			continue // named, or nothing of ours
+			continue // referenced, or not ours
 		}
 		if timeOf(name) >= lastTime {
 			c.report.Young++
@@ -236,8 +237,8 @@ func (c *collection) find(ctx context.Context) error {
 	return nil
 }
 
-// storeTime returns the store's time, by an object that is made for it, and removes
-// such objects, and those of first pushes, that were left a day ago.
+// storeTime returns the store's time by creating a probe object. It also removes
+// day-old leftover probes, including those of first pushes.
 func (c *collection) storeTime(ctx context.Context) (now time.Time, err error) {
 	store := c.bucket.store
 	var id [16]byte
@@ -273,8 +274,8 @@ func (c *collection) delete(ctx context.Context, path objectstore.Path) error {
 	return err
 }
 
-// writeHorizon makes sure that no later batch names what is garbage now. It returns
-// false when somebody else's batch came in between.
+// writeHorizon makes sure that no later batch references a pack that is garbage now. It
+// returns false when somebody else's batch came in between.
 func (c *collection) writeHorizon(ctx context.Context) (written bool, err error) {
 	b := &batch.Batch{Identity: c.bucket.identity, Number: 1, Time: c.options.Now().UTC().Truncate(time.Millisecond)}
 	if l := c.log.last; l != nil {
@@ -299,7 +300,7 @@ func (c *collection) writeHorizon(ctx context.Context) (written bool, err error)
 	return written, err
 }
 
-// remove deletes what is garbage, the earliest first.
+// remove deletes the garbage packs, oldest first.
 func (c *collection) remove(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.options.Workers)
@@ -331,6 +332,6 @@ func packName(p objectstore.Path) (name batch.Name, ok bool) {
 	return name, found && err == nil && packPath(name) == p
 }
 
-// timeOf returns the time that is in a name, in milliseconds. Nothing but the horizon
-// goes by it.
+// timeOf returns the time that is in a name, in milliseconds. Only the horizon depends
+// on it.
 func timeOf(name batch.Name) int64 { return int64(ulid.ULID(name).Time()) }

@@ -4,7 +4,7 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// groupBytes bounds a group: chunks and rows, about.
+// groupBytes is the approximate size limit of a group's chunks and rows.
 const groupBytes = 64 << 20
 
 // group is batches on their way into a file. They are applied in one commit: pushes
@@ -28,8 +28,8 @@ func (p *puller) full() bool {
 	return g.batches >= p.options.groupBatches || bytes >= groupBytes
 }
 
-// gather adds what the file lacks of a batch to the group: its rows, and where the
-// bytes of the chunks are.
+// gather adds the part of a batch that the file lacks to the group: its rows, and where
+// the bytes of the chunks are.
 func (p *puller) gather(l *link) {
 	g := &p.group
 	for i, c := range l.Rows.Chunks {

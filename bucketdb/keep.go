@@ -10,18 +10,18 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// Keep says how much of its content a file holds, of a database that is in a bucket. The
-// tree, the history and the lists of chunks are always complete. Zero leaves it as it is,
-// which is KeepAll for a new file; a positive number is KeepRead with a bound: about so
-// many bytes. Beyond it, what was read longest ago leaves the file. What the bucket does
-// not have always stays.
+// Keep sets how much of a bucket database's content a file holds locally. The tree, the
+// history and the chunk lists are always complete. Zero keeps the current setting,
+// which is KeepAll for a new file. A positive number means KeepRead with a limit of
+// about that many bytes, beyond which the least recently read content is evicted.
+// Content that the bucket lacks is never evicted.
 type Keep int64
 
 const (
 	// KeepAll holds all content, so that every read is local.
 	KeepAll Keep = -1
-	// KeepRead holds what was written to the file and what was read once. The rest is read
-	// from the bucket when it is needed.
+	// KeepRead holds content that was written to the file or has been read. The rest is
+	// read from the bucket when it is needed.
 	KeepRead Keep = -2
 )
 
@@ -34,7 +34,7 @@ func (k Keep) setting() string {
 	return keepRead
 }
 
-// keepOf returns what a file keeps.
+// keepOf returns a file's Keep setting.
 func keepOf(ctx context.Context, file partialRows) (Keep, error) {
 	setting, partial, err := file.Keep(ctx)
 	if err != nil || !partial {
@@ -49,7 +49,7 @@ func keepOf(ctx context.Context, file partialRows) (Keep, error) {
 // Kept returns how much of its content a file keeps; never zero.
 func Kept(ctx context.Context, db *stardust.DB) (Keep, error) { return keepOf(ctx, rowsOfFile(db)) }
 
-// partialRows are those of a file, which may lack content.
+// partialRows are the rows of a file, which may lack content.
 type partialRows interface {
 	Keep(ctx context.Context) (setting string, partial bool, err error)
 	SetKeep(ctx context.Context, setting string) error
@@ -82,7 +82,7 @@ func (p *puller) settleKeep(ctx context.Context) (err error) {
 	return nil
 }
 
-// setKeep makes the file a partial one if it is to be.
+// setKeep makes the file partial if requested.
 func (p *puller) setKeep(ctx context.Context, file partialRows) error {
 	if p.keep == p.kept || p.keep == KeepAll {
 		return nil
@@ -94,8 +94,8 @@ func (p *puller) setKeep(ctx context.Context, file partialRows) error {
 // placedTogether is how many places are noted in one commit.
 const placedTogether = 1 << 16
 
-// learn notes where in the bucket the chunks are that this file has pushed, as
-// far as that is not known yet.
+// learn records the bucket locations of chunks that this file has pushed, unless they
+// are already known.
 func (p *puller) learn(ctx context.Context, r *relation) error {
 	if !p.partial {
 		return nil
@@ -136,7 +136,7 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 	return file.PutPlaces(ctx, placesOf(g.packs))
 }
 
-// placesOf returns where chunks are that would be fetched.
+// placesOf returns the locations of the chunks that would be fetched.
 func placesOf(packs []packFetch) []replica.Places {
 	all := make([]replica.Places, len(packs))
 	for i := range packs {
@@ -150,7 +150,7 @@ func placesOf(packs []packFetch) []replica.Places {
 	return all
 }
 
-// content brings what a partial file is to keep, and takes away what it is not.
+// content fetches the content that a partial file should keep and evicts the rest.
 func (p *puller) content(ctx context.Context) error {
 	if !p.partial || p.keep == KeepRead {
 		return nil
@@ -200,7 +200,7 @@ func (p *puller) fill(ctx context.Context, file partialRows, keeper *replica.Kee
 	}
 }
 
-// kept puts chunks into the file that were missing there.
+// kept stores missing chunks in the file.
 type kept struct {
 	file   partialRows
 	keeper *replica.Keeper
@@ -214,8 +214,9 @@ func (k *kept) Add(ctx context.Context, c replica.Chunk, data []byte) error {
 // isPartial reports whether the file need not have all content.
 func (f *Fetcher) isPartial() bool { return f != nil && f.keep != KeepAll }
 
-// place notes where the chunks are of a batch that was written from within a transaction,
-// so that they may leave the file. What cannot be noted stays.
+// place records, from within a transaction, the locations of a written batch's chunks,
+// so that they can be evicted. Chunks whose location cannot be recorded stay in the
+// file.
 func (f *Fetcher) place(tx *catalog.Tx, last *link) {
 	if !f.isPartial() {
 		return

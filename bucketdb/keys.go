@@ -12,13 +12,13 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// keyPath is where one of the keys lies that open a database. Two that begin at the same
-// time have keys of different names, and don't meet.
+// keyPath returns the path of one of a database's key slots. Two databases created at
+// the same time have different key names, so they don't collide.
 func keyPath(of batch.KeyName, number byte) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%s/%03d", keyPrefix, of, number))
 }
 
-// readKeys reads what opens the database.
+// readKeys reads the database's key slots.
 func (s *EncryptedStore) readKeys(ctx context.Context) (slots stardust.Slots, err error) {
 	prefix := keyPrefix + s.genesis.Key.String() + "/"
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
@@ -44,7 +44,7 @@ func (s *EncryptedStore) readKeys(ctx context.Context) (slots stardust.Slots, er
 	return slots, nil
 }
 
-// writeKeys writes what opens a database that is about to begin.
+// writeKeys writes the key slots of a database that is about to be created.
 func (s *EncryptedStore) writeKeys(ctx context.Context) error {
 	for _, slot := range s.slots {
 		if err := s.writeKey(ctx, &slot); err != nil {
@@ -54,7 +54,7 @@ func (s *EncryptedStore) writeKeys(ctx context.Context) error {
 	return nil
 }
 
-// writeKey writes one more. If its number is taken, it gets the next one.
+// writeKey writes one more key slot. If its number is taken, it gets the next one.
 func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 	for {
 		path, data := keyPath(s.genesis.Key, slot.Number), batch.EncodeKey(slot)
@@ -76,7 +76,7 @@ func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 	}
 }
 
-// Keys returns what opens the database, like [stardust.DB.Keys].
+// Keys returns the keys that open the database, like [stardust.DB.Keys].
 func (s *EncryptedStore) Keys(ctx context.Context) ([]stardust.Key, error) {
 	slots, err := s.readKeys(ctx)
 	if err != nil {
@@ -85,13 +85,13 @@ func (s *EncryptedStore) Keys(ctx context.Context) ([]stardust.Key, error) {
 	return slots.Keys(s.key), nil
 }
 
-// AddPassphrase adds a passphrase that opens the database in the bucket, and no file. See
-// [stardust.DB.AddPassphrase].
+// AddPassphrase adds a passphrase that opens the database in the bucket, but not any
+// local file. See [stardust.DB.AddPassphrase].
 func (s *EncryptedStore) AddPassphrase(ctx context.Context, passphrase, label string) (stardust.Key, error) {
 	return s.add(ctx, func() (seal.Slot, error) { return seal.NewPassphraseSlot(s.key, passphrase, label, seal.DefaultCost()) })
 }
 
-// AddRecipient adds a recipient of age, "age1…", whose identity opens the database.
+// AddRecipient adds an age recipient, "age1…", whose identity opens the database.
 func (s *EncryptedStore) AddRecipient(ctx context.Context, recipient string) (stardust.Key, error) {
 	return s.add(ctx, func() (seal.Slot, error) { return seal.NewAgeSlot(s.key, recipient) })
 }
@@ -116,11 +116,12 @@ func (s *EncryptedStore) add(ctx context.Context, newSlot func() (seal.Slot, err
 	return added.Keys(s.key)[0], err
 }
 
-// RemoveKey removes the key with a number, which takes the right to delete under keys/.
-// Whoever had it may have kept the database's own key, to which all others lead: only a
-// new database, pushed to another place, locks them out.
+// RemoveKey removes the key with the given number, which requires permission to delete
+// under keys/. Whoever had it may have kept the database's own key, which all other
+// keys unlock: only a new database, pushed to another place, locks them out.
 //
-// It returns StatusNotFound, and StatusConflict for the last one.
+// It returns StatusNotFound if there is no such key, and StatusConflict if it is the
+// only one left.
 func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	slots, err := s.readKeys(ctx)
 	if err != nil {

@@ -20,38 +20,39 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Codes of the errors of writes to a [DB], beside those of the stardust package.
+// Error codes for writes to a [DB], in addition to those of the stardust package.
 const (
-	// CodeUnknownOutcome, of StatusIO: whether the write took place is not known, since
-	// the bucket does not answer. It may have, and then shows as soon as the bucket answers.
+	// CodeUnknownOutcome, with StatusIO: the bucket is not responding, so the write's
+	// outcome is unknown. If it succeeded, it becomes visible once the bucket responds.
 	CodeUnknownOutcome = "unknown_outcome"
-	// CodeNotWritten, of StatusIO: the bucket did not take the write, and never will.
+	// CodeNotWritten, with StatusIO: the bucket did not accept the write, and never
+	// will.
 	CodeNotWritten = "not_written"
-	// CodeNotHere, of StatusIO: the write took place, and others see it, but this
-	// file could not take it, for instance on a full disk. It arrives later, as
+	// CodeNotHere, with StatusIO: the write took place, and others see it, but this
+	// file could not store it, for instance on a full disk. It arrives later, as
 	// others' writes do.
 	CodeNotHere = "not_here"
 )
 
 // LiveOptions are the options of [Open]. A nil pointer means the zero value.
 type LiveOptions struct {
-	// Database are those of the file, which cannot be read-only.
+	// Database holds the options for the file, which cannot be read-only.
 	Database *stardust.Options
-	// URL is noted in a new file as where it came from, when not empty.
+	// URL, if not empty, is recorded in a new file as its origin.
 	URL string
 	// Keep is how much of the content the file holds from now on.
 	Keep Keep
-	// Every is how often to look for what others wrote; zero means a second. While
-	// there is nothing, it doubles up to ten times as long.
+	// Every is how often to poll for other writers' commits; zero means a second. While
+	// there are none, the interval doubles, up to ten times Every.
 	Every time.Duration
-	// Changed is called when something came from others, with the latest revision,
+	// Changed is called when other writers' commits arrive, with the latest revision,
 	// one call at a time.
 	Changed func(revision int64)
 	// Timeout is how long a write waits for the bucket; zero means a minute.
 	Timeout time.Duration
 	// Linger is how long a write waits for others to share its batch, so that fewer and
-	// larger ones are written. Those that come while a batch is on its way always share
-	// the next; zero adds no wait.
+	// larger batches are written. Writes that arrive while a batch is in flight always
+	// share the next; zero adds no wait.
 	Linger time.Duration
 	// Plain, Problem and Now are as in PushOptions.
 	Plain   bool
@@ -63,20 +64,21 @@ type LiveOptions struct {
 	sizes []int64 // of bundles, for tests
 }
 
-// push returns the options of what is pushed.
+// push returns the options for pushes.
 func (o *LiveOptions) push() PushOptions {
 	return (&PushOptions{Workers: 2, Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normal()
 }
 
-// pull returns the options of what is pulled.
+// pull returns the options for pulls.
 func (o *LiveOptions) pull() PullOptions {
 	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes}).normal()
 }
 
-// DB is a database of which the bucket has every commit before the write that made it
-// returns. Others may write to the same bucket: each write sees what all before it
-// left, as if there were one database. Reads are of the file, which has everything
-// unless Keep says otherwise, and show what others wrote once it has come; see [DB.Sync].
+// DB is a database that stores every commit in the bucket before the write returns.
+// Others may write to the same bucket: each write sees the effects of all earlier ones,
+// as if there were one database. Reads use the local file, which has everything unless
+// Keep says otherwise, and show other writers' commits once they have arrived; see
+// [DB.Sync].
 type DB struct {
 	*stardust.DB
 	live *live
@@ -84,17 +86,17 @@ type DB struct {
 	work sync.WaitGroup
 }
 
-// Open opens the database in a store for reading and writing, with a file that is a
-// replica of it: one that is missing is cloned, or begins the database when there is
-// none in the store. What only one of the two has is brought to the other first. The
-// file is an ordinary one, which opens without the bucket, too; what is written to it
-// then is pushed by the next Open, unless others have written.
+// Open opens the database in a store for reading and writing, using the file at path as
+// its replica. A missing file is cloned; if the store has no database, the file starts
+// one. Open first syncs the file and the bucket. The file is an ordinary database that
+// also opens without the bucket; the next Open pushes any writes made that way, unless
+// others have written in the meantime.
 //
 // A write returns once the bucket has it. Writes that wait at the same time share a
-// batch. A write that comes after somebody else's is repeated on top of it, and may
-// then be refused, as by an expected revision. Errors of StatusIO with CodeNotWritten
-// and CodeUnknownOutcome say what became of a write that the bucket did not answer
-// for.
+// batch. A write that comes after somebody else's is retried on top of it, and may then
+// be refused, for example because of an expected revision. Errors of StatusIO with
+// CodeNotWritten and CodeUnknownOutcome say what became of a write that the bucket did
+// not acknowledge.
 //
 // It returns the errors of Clone, Pull and Push: ErrDiverged when each has something
 // that the other lacks. Close it when done.
@@ -153,16 +155,16 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 	pull := o.pull()
 	_, err := Clone(ctx, store, path, &pull)
 	if errors.Is(err, ErrNoDatabase) {
-		return nil // it begins with this file
+		return nil // this file starts the database
 	}
 	return err
 }
 
-// Sync brings what others wrote until now, so that reads show it.
+// Sync fetches other writers' commits so far, making them visible to reads.
 func (db *DB) Sync(ctx context.Context) error { return db.live.file.Follow(ctx) }
 
-// Close ends the database as that of the stardust package does. Every write that
-// returned is in the bucket.
+// Close closes the database like [stardust.DB.Close]. Every write that returned is in
+// the bucket.
 func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
@@ -170,7 +172,7 @@ func (db *DB) Close() error {
 	return db.DB.Close()
 }
 
-// committing is a database that an upstream decides about: an open file or, in
+// committing is a database whose commits an upstream decides: an open file or, in
 // simulations, rows in memory.
 type committing interface {
 	database
@@ -195,13 +197,13 @@ type live struct {
 
 	last    *link            // the last batch that the file has; the queue's goroutine uses it
 	number  atomic.Int64     // of that
-	bundled int64            // up to which bundles were looked after; of poll alone
-	at      replica.Position // up to which snapshots were; of keepSnapshots alone
+	bundled int64            // bundles are handled up to here; used only by poll
+	at      replica.Position // likewise for snapshots; used only by keepSnapshots
 	looked  chan struct{}    // poll has
 
 	// These say when to write; the queue's goroutine uses them.
 	turns turns
-	trip  time.Duration // that a batch takes, about
+	trip  time.Duration // approximate round trip of a batch
 	lost  int           // races since the last batch of its own
 }
 
@@ -209,7 +211,7 @@ func newLive(file committing, o *LiveOptions) *live {
 	return &live{file: file, options: o, push: o.push(), pull: o.pull(), looked: make(chan struct{}, 1)}
 }
 
-// attach makes the file and the bucket equal, and has commits go there.
+// attach syncs the file and the bucket, and routes commits to the bucket.
 func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	_, _ = io.ReadFull(l.push.random, l.writer[:]) // it never fails
 	for {
@@ -222,7 +224,8 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		if err != nil && !errors.Is(err, ErrBehind) {
 			return err
 		}
-		// Others may have written since the pull, and go on: the file follows them later.
+		// Others may have written since the pull, and may keep writing: the file
+		// follows them later.
 		behind := err != nil
 		l.bucket = push.bucket
 		if !behind {
@@ -244,7 +247,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	}
 }
 
-// again waits before a batch is sent again, until the caller's patience ends.
+// again waits before a batch is sent again, until the caller's context ends.
 func again(ctx context.Context, attempt int) bool {
 	return clock.Sleep(ctx, min(50*time.Millisecond<<min(attempt, 10), 5*time.Second)) == nil
 }

@@ -217,8 +217,8 @@ func TestAWriteIsMadeAnewOnWhatOthersWrote(t *testing.T) {
 	mustEqual(t, one.DB, two.DB)
 }
 
-// TestALookThatIsCutOffIsRepeated: another's batch is there first, and the answer to what
-// is there is lost once. The write is made anew on it.
+// TestALookThatIsCutOffIsRepeated: another writer's batch gets there first, and the
+// response to reading it is lost once. The write is retried on top of it.
 func TestALookThatIsCutOffIsRepeated(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)

@@ -9,12 +9,12 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// Progress tells how far a Push, Pull or Clone has come. All numbers only grow,
-// the totals included.
+// Progress reports the progress of a Push, Pull or Clone. All numbers only grow, the
+// totals included.
 type Progress struct {
 	Batches      int64 // written or applied
 	Chunks       int64 // sent or received
-	TotalChunks  int64 // at most so many in total
+	TotalChunks  int64 // upper bound on the total
 	Bytes        int64 // of these chunks
 	Transactions int64
 }
@@ -27,7 +27,7 @@ type Report struct {
 	// Stored is how many bytes of packs were sent or received; chunks may be
 	// compressed.
 	Stored int64
-	// Revision is the latest that both have now.
+	// Revision is the latest revision that both sides have now.
 	Revision int64
 	// Identity names the database in the bucket, in hexadecimal digits.
 	Identity string
@@ -41,20 +41,20 @@ type PushOptions struct {
 	// Workers is how many packs are sent at a time; zero means 4. Each takes up to
 	// 40 MiB of memory.
 	Workers int
-	// Plain lets an encrypted file be pushed to where it is not encrypted. Otherwise a
+	// Plain lets an encrypted file be pushed to an unencrypted database. Otherwise a
 	// new database gets the file's keys; see [Encrypt].
 	Plain bool
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
-	// Problem is called for what is wrong but not needed, such as a bundle of
-	// batches that is damaged or could not be written, one call at a time.
+	// Problem is called for nonfatal problems, such as a bundle of batches that is
+	// damaged or could not be written, one call at a time.
 	Problem func(error)
-	// Now is the clock for the names of packs and the informative times of
+	// Now is the clock for the names of packs and the informational timestamps of
 	// batches. Nil means time.Now. Nothing is ordered by it.
 	Now func() time.Time
 
-	// batchChunks and packSize, for tests, make batches and packs smaller. inBatch is how
-	// large a pack may be that lies in its batch's object; negative means none.
+	// batchChunks and packSize, for tests, make batches and packs smaller. inBatch is
+	// the maximum size of a pack embedded in its batch's object; negative means none.
 	batchChunks, packSize, inBatch int
 	// sizes are those of bundles; nil means bundleSizes.
 	sizes []int64
@@ -62,8 +62,8 @@ type PushOptions struct {
 	random io.Reader
 }
 
-// mostInBatch is how large a pack in a batch's object may be: so many fit into a bundle of
-// 1,024 batches, and files that leave content in the bucket read them in vain.
+// mostInBatch is the maximum size of a pack embedded in a batch's object. Such packs
+// must fit into a bundle of 1,024 batches, and partial files read them needlessly.
 const mostInBatch = 30 << 10
 
 func (o *PushOptions) normal() PushOptions {
@@ -105,13 +105,13 @@ type PullOptions struct {
 	URL string
 	// Keep is how much of the content the file holds from now on.
 	Keep Keep
-	// Encryption is that of a new file, by Clone and CloneFile. Nil makes it plain, or,
-	// when it is a clone of what is encrypted, one with the same keys.
+	// Encryption applies to the new file that Clone or CloneFile creates. If it is nil,
+	// the file gets the keys of an encrypted source and is otherwise unencrypted.
 	Encryption *stardust.Encryption
-	// Plain lets what is encrypted in one place be plain in the other.
+	// Plain allows an unencrypted copy of an encrypted database.
 	Plain bool
-	// Problem is called, one call at a time, for what is wrong with the bucket but
-	// not needed, such as a damaged bundle of batches: the log has them.
+	// Problem is called, one call at a time, for nonfatal problems with the bucket,
+	// such as a damaged bundle, whose batches are still in the log.
 	Problem func(error)
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)

@@ -99,7 +99,7 @@ func (k *packer) add(ctx context.Context, c replica.Chunk) error {
 }
 
 // enclose puts the pack, unless it is empty, into the batch's own object: a commit with
-// little content takes one request then, and so do those who read it.
+// little content then takes one request to write and one to read.
 func (k *packer) enclose() {
 	if k.pack.Len() == 0 {
 		return
@@ -129,8 +129,8 @@ func (k *packer) send(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// putPack writes a pack. Its name is random: whatever lies there is ours, and it can be
-// sent again.
+// putPack writes a pack. Its name is random, so any object with that name is ours, and
+// the pack can be sent again.
 func (b *bucket) putPack(ctx context.Context, name batch.Name, data []byte) error {
 	for attempt := 0; ; attempt++ {
 		err := b.tryPack(ctx, packPath(name), data)

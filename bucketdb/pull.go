@@ -12,15 +12,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Pull applies to a file what the database in a store has and the file lacks,
-// several batches in one durable commit. Every chunk and every payload is
-// compared with its digest before anything names it. Meanwhile nothing else may
-// write to the file.
+// Pull applies the batches that a file lacks from the database in a store, several per
+// durable commit. Every chunk and payload is verified against its digest before
+// anything references it. Nothing else may write to the file during the pull.
 //
-// It returns [Diverged] when the two have diverged; ErrDamaged, naming the
-// object, when one is missing or not what was written; ErrNoDatabase;
-// ErrOtherDatabase; and StatusNotFound when the database has no revision At.
-// What was applied by then stays, and the next Pull goes on there.
+// It returns [Diverged] when the two have diverged; ErrDamaged, naming the object, when
+// one is missing or not what was written; ErrNoDatabase; ErrOtherDatabase; and
+// StatusNotFound when the database has no revision At. Changes applied before an error
+// are kept, and the next Pull resumes from there.
 //
 // The report is never nil.
 func Pull(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PullOptions) (*Report, error) {
@@ -102,7 +101,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	return p.batches(ctx, r)
 }
 
-// batches applies what the file lacks of the log.
+// batches applies the batches that the file lacks.
 func (p *puller) batches(ctx context.Context, r *relation) error {
 	p.report.TotalChunks = r.end().Chunk - p.local.Chunk
 	p.next = p.local
@@ -153,7 +152,7 @@ func (p *puller) noteOrigin(ctx context.Context, identity [16]byte) error {
 	return p.db.SetOrigin(ctx, replica.Origin{URL: p.options.URL, Identity: identity})
 }
 
-// apply brings the chunks of the batches that were gathered, and applies them in one
+// apply fetches the chunks of the batches that were gathered, and applies them in one
 // commit.
 func (p *puller) apply(ctx context.Context) error {
 	g := p.group

@@ -13,22 +13,21 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// batchBytes is how many bytes of rows a batch gets, about.
+// batchBytes is the approximate size of the rows in one batch.
 const batchBytes = 8 << 20
 
-// Push writes what a file has and the database in a store lacks, as the file is
-// when the call begins. The first push creates that database. The file may be open
-// read-only, also while another process writes it.
+// Push uploads everything that a file has when the call begins and the database in a
+// store lacks. The first push creates that database. The file may be open read-only,
+// even while another process writes it.
 //
-// It returns [Diverged] when the two have diverged, which the slower of two
-// that push different things at the same time also gets; ErrBehind when the
-// store has what the file lacks; ErrUnknown when an answer was lost and asking
-// again failed; and objectstore.ErrUnsupported when the store does not honor
-// create-only writes; and ErrEncrypted for an encrypted file unless the options allow
-// it. What was written by then stays, and the next push goes on
-// there; only the packs of an unwritten batch are sent again. StatusNotFound
-// says that the file has no revision At, StatusConflict that the store is
-// beyond it.
+// It returns [Diverged] when the two have diverged, including when a concurrent push of
+// different data wins; ErrBehind when the store has data that the file lacks;
+// ErrUnknown when an answer was lost and asking again failed;
+// objectstore.ErrUnsupported when the store does not honor create-only writes; and
+// ErrEncrypted for an encrypted file unless the options allow it. Data written before
+// an error is kept, and the next push resumes from there; only the packs of an
+// unwritten batch are sent again. StatusNotFound means that the file has no revision
+// At, StatusConflict that the store is beyond it.
 //
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
@@ -95,9 +94,8 @@ func (p *pusher) snapshot(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// bundles writes bundles, which shorten the log for those who read it, once its
-// length has passed a multiple of a bundle's. Their failure does not fail the
-// push.
+// bundles writes bundles, which shorten the log for readers, once its length has passed
+// a multiple of the bundle size. Their failure does not fail the push.
 func (p *pusher) bundles(ctx context.Context) error {
 	if p.report.Batches == 0 {
 		return nil
@@ -169,7 +167,7 @@ func (p *pusher) batch(ctx context.Context, from replica.Position) (replica.Posi
 	if err != nil {
 		return from, err
 	}
-	// What names chunks waits until all of these are there.
+	// Rows that reference chunks wait until all chunks have been written.
 	if end.Chunk == p.goal.Chunk {
 		if b.Rows.Payloads, b.Rows.Records, end, err = names(ctx, p.db, end, p.goal); err != nil {
 			return from, err

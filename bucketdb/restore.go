@@ -96,7 +96,7 @@ func (p *puller) restore(ctx context.Context, l *link) error {
 	return nil
 }
 
-// contents brings the chunks and payloads of all batches of a snapshot, which an
+// contents fetches the chunks and payloads of all batches of a snapshot, which an
 // interrupted clone may have in part.
 func (p *puller) contents(ctx context.Context, s *snapshot) error {
 	had := comparison{p.bucket, p.db, p.local}
@@ -129,7 +129,7 @@ func (p *puller) contents(ctx context.Context, s *snapshot) error {
 	return p.apply(ctx)
 }
 
-// snapshot is one that is being read.
+// snapshot is a snapshot being read.
 type snapshot struct {
 	*batch.Snapshot
 	bucket *bucket
@@ -140,8 +140,8 @@ type snapshot struct {
 	file   *os.File // the stubs, compressed
 }
 
-// getSnapshot begins to read the snapshot of a batch: its stubs are there. The caller
-// closes it. An error after which the log can be read instead wraps errBundle.
+// getSnapshot begins to read the snapshot of a batch, up to the end of its stubs. The
+// caller closes it. An error after which the log can be read instead wraps errBundle.
 func (b *bucket) getSnapshot(ctx context.Context, n int64) (*snapshot, error) {
 	s := &snapshot{bucket: b, path: snapshotPath(n)}
 	result, err := b.store.Get(ctx, s.path, nil)
@@ -191,7 +191,8 @@ func (s *snapshot) fill() error {
 		return s.noRoom(err)
 	}
 	defer file.Close()
-	// Tables get a few times smaller; what gets a thousand times larger is no image.
+	// Tables compress by a small factor; data that expands a thousandfold is not an
+	// image.
 	most := 1000*s.size + 1<<20
 	return s.copy(file, io.LimitReader(frame, most), -1)
 }
@@ -212,7 +213,7 @@ func (s *snapshot) copy(to io.Writer, from io.Reader, want int64) error {
 	return nil
 }
 
-// errorWriter remembers its error, which tells it from one of the reader.
+// errorWriter records write errors, to distinguish them from read errors.
 type errorWriter struct {
 	io.Writer
 	err error
@@ -223,8 +224,7 @@ func (w *errorWriter) Write(p []byte) (n int, err error) {
 	return n, w.err
 }
 
-// errorReader remembers the error of the store, which tells it from what is wrong with
-// the bytes.
+// errorReader records store errors, to distinguish them from corrupt data.
 type errorReader struct {
 	io.ReadCloser
 	err error
@@ -242,7 +242,7 @@ func (s *snapshot) image() string { return filepath.Join(s.dir, "image") }
 
 func (s *snapshot) stubs() io.Reader { return io.NewSectionReader(s.file, 0, s.Stubs) }
 
-// Close ends the use of a snapshot and removes what it took.
+// Close closes the snapshot and removes its temporary files.
 func (s *snapshot) Close() error {
 	err := s.body.Close()
 	if s.file != nil {
@@ -277,12 +277,12 @@ func (s *snapshot) verify(ctx context.Context, db database, n int64, sum digest.
 	return chain.counts, nil
 }
 
-// wrong is the error of a snapshot that the log replaces.
+// wrong returns the error for a bad snapshot, in which case the log is read instead.
 func (s *snapshot) wrong(what string) error {
 	return fmt.Errorf("%w; %w", damaged("%q in %s %s", s.path, s.bucket.store, what), errBundle)
 }
 
-// noRoom is the error of a disk that could not store it.
+// noRoom returns the error for a snapshot that could not be stored on disk.
 func (s *snapshot) noRoom(err error) error {
 	return fmt.Errorf("%q in %s needs room for a while in %s: %w; %w", s.path, s.bucket.store, os.TempDir(), err, errBundle)
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// snapshotRows is how many rows the log must have, and have more than at the last
-// snapshot, for the next: replaying them takes a second or two.
+// snapshotRows is the minimum number of rows, in total and since the last snapshot,
+// before another snapshot is due. Replaying that many takes a second or two.
 func (b *bucket) snapshotRows() int64 { return 4 * b.sizes[len(b.sizes)-1] }
 
 func snapshotPath(n int64) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%020d", snapshotPrefix, n))
 }
 
-// snapshots returns the numbers of the batches of which there are snapshots,
-// the newest first. Other names are a later version's.
+// snapshots returns the numbers of the batches that have snapshots, the newest first.
+// Other names belong to a later version.
 func (b *bucket) snapshots(ctx context.Context) (numbers []int64, err error) {
 	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: snapshotPrefix}) {
 		if err != nil {
@@ -47,9 +47,9 @@ func (b *bucket) passes(from, to replica.Position) bool {
 	return rowsUpTo(to)/b.snapshotRows() > rowsUpTo(from)/b.snapshotRows()
 }
 
-// due reports whether the log has grown by half since the last snapshot, and returns the
-// number of that or zero. So all snapshots together have a few times the bytes of the
-// last, and at most a third of the log is replayed.
+// due reports whether the log has grown by half since the last snapshot, and returns
+// that snapshot's number, or zero. So all snapshots together have a few times the bytes
+// of the last, and at most a third of the log is replayed.
 func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due bool, err error) {
 	numbers, err := b.snapshots(ctx)
 	if err != nil || len(numbers) == 0 {
@@ -63,8 +63,8 @@ func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due 
 	return numbers[0], rowsUpTo(at)-then >= max(b.snapshotRows(), then/2), nil
 }
 
-// snapshot writes one of a database as it is now, when that is due. reach returns the
-// batch with which the log is there, or nil when there is none.
+// snapshot writes a snapshot of the database's current state if one is due. reach
+// returns the batch at which the log reaches that state, or nil if there is none.
 func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.Context, replica.Position) (*link, error)) error {
 	at, err := db.Position(ctx)
 	if err != nil || db.Sealed() {
@@ -138,14 +138,14 @@ func (w *snapshotWriter) write(ctx context.Context, last int64) error {
 	}
 	_, err = w.bucket.store.Put(ctx, snapshotPath(w.of.Number), objectstore.ReaderAt(w.file, size), &objectstore.PutOptions{Mode: objectstore.Create})
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
-		err = nil // of somebody else who has the same, or our own, repeated
+		err = nil // written by another writer with the same state, or by our own retry
 	}
 	return err
 }
 
-// stubs writes those of all batches after the header, and returns their size.
-// On the way it rebuilds the batches from them and the image and compares them
-// with the log, so that no wrong snapshot is written.
+// stubs writes the stubs of all batches after the header, and returns their size. On
+// the way it rebuilds the batches from them and the image and compares them with the
+// log, so that no wrong snapshot is written.
 func (w *snapshotWriter) stubs(ctx context.Context, last int64) (int64, error) {
 	const start = int64(batch.SnapshotHeader)
 	if err := w.file.Truncate(start); err != nil {

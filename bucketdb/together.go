@@ -23,9 +23,9 @@ type located struct {
 	first bool
 }
 
-// together divides chunks into those that one request reads, the first one and those that
-// lie near it in the same pack, and the rest. There are none when it is not known where
-// the first one is.
+// together splits chunks into near, which one request reads (the first chunk and those
+// close to it in the same pack), and the rest. near is empty if the first chunk's
+// location is unknown.
 func together(there []replica.Whereabouts) (near []located, rest []replica.Whereabouts) {
 	if len(there) == 0 || there[0].Places == nil {
 		return nil, there
@@ -61,7 +61,7 @@ func together(there []replica.Whereabouts) (near []located, rest []replica.Where
 
 func (l *located) end() int64 { return l.at.Offset + l.at.Stored }
 
-// request returns what reads chunks that lie together.
+// request returns the fetch for a group of nearby chunks.
 func request(near []located) packFetch {
 	places := near[0].Places
 	f := packFetch{pack: batch.PackRef{Name: places.Pack, Size: places.Size}}

@@ -10,26 +10,25 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 )
 
-// leastTurn is how long a writer waits at least for another whose turn it is, and who
-// may be farther from the bucket.
+// leastTurn is the minimum wait for the writer whose turn it is, which may be farther
+// from the bucket.
 const leastTurn = 100 * time.Millisecond
 
-// longestTrip bounds what is taken for a batch's way to the bucket: one that took longer
-// was repeated, or had large packs.
+// longestTrip bounds the estimate of a batch's round trip to the bucket: one that took
+// longer was retried, or had large packs.
 const longestTrip = time.Second
 
-// turns says whose turn it is to write: among those who keep writing, the one who
-// wrote longest ago. Everybody reads that in the same log, so nobody needs to be
-// asked. It only decides who waits for whom, and how long; that nobody overwrites
-// anybody is the store's work.
+// turns tracks whose turn it is to write: the active writer that wrote least recently.
+// All writers derive this from the same log, so they need not communicate. It only
+// decides who waits for whom, and how long; the store is what prevents overwrites.
 type turns struct {
-	order []batch.Nonce // of those who always write, it seems
-	// passed are those who let their turn pass. Nobody waits for them until they have
-	// written twice.
+	order []batch.Nonce // writers that seem to write continuously
+	// passed lists the writers that let their turn pass. Nobody waits for them until
+	// they have written twice.
 	passed []batch.Nonce
 }
 
-// mostPassed bounds how many who let their turn pass are remembered.
+// mostPassed bounds the length of turns.passed.
 const mostPassed = 64
 
 // wrote takes note of a batch's writer.
@@ -74,9 +73,9 @@ func (l *live) Turn(apply func(plan func(*commit.Plan) error) error) {
 	}
 }
 
-// returning is how long those whose writes shared the last batch get to send
-// their next ones: a write that just misses a trip waits for two, so a fiftieth
-// of a trip is well spent.
+// returning is how long callers whose writes shared the last batch get to send their
+// next ones: a write that just misses a trip waits for two, so a fiftieth of a trip is
+// well spent.
 func (l *live) returning() time.Duration {
 	if l.last == nil || l.last.Writer != l.writer || len(l.last.Rows.Records) < 2 {
 		return 0
@@ -84,7 +83,7 @@ func (l *live) returning() time.Duration {
 	return min(l.trip/50, 2*time.Millisecond)
 }
 
-// watch waits for another's batch and applies it. It gives up with ctx, and when
+// watch waits for another writer's batch and applies it. It gives up when ctx ends or
 // something goes wrong, which the write will find, too.
 func (l *live) watch(ctx context.Context, apply func(plan func(*commit.Plan) error) error) bool {
 	f, err := l.follower(ctx, apply)

@@ -208,8 +208,8 @@ func (f fileRows) behind(apply func(plan func(*commit.Plan) error) error) databa
 	return rowsBehind{f, apply}
 }
 
-// rowsWithin is a file as a transaction under way sees it. It takes no memory of the
-// database's budget: those who wait for the commit may have all of it.
+// rowsWithin is a file as a transaction under way sees it. It uses no memory from the
+// database's budget, since the callers waiting for the commit may hold all of it.
 type rowsWithin struct{ fileRows }
 
 func (r rowsWithin) read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {

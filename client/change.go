@@ -33,8 +33,8 @@ type Commit struct {
 	More     int // changes that were left out
 }
 
-// Commits returns what commits did beneath a path before a revision (zero:
-// now), newest first. It looks at limit commits (zero: 100).
+// Commits returns the changes committed beneath a path before a revision (zero: now),
+// newest first. It looks at limit commits (zero: 100).
 func (c *Client) Commits(ctx context.Context, path string, before int64, limit int) (commits []Commit, err error) {
 	query := url.Values{}
 	setRevision(query, "before", before)
@@ -75,9 +75,9 @@ func (c *Client) Transactions(ctx context.Context, from int64, limit int) (trans
 // maxEvent bounds the size of one event, in bytes.
 const maxEvent = 16 << 20
 
-// Changes yields what commits do beneath a path, from a revision on (zero: the
-// next), until ctx ends. An error ends it, also when the connection breaks:
-// continue from the last commit's revision plus one.
+// Changes yields the changes committed beneath a path, from a revision on (zero: the
+// next), until ctx ends. Any error, including a broken connection, ends the iteration;
+// resume from the last commit's revision plus one.
 func (c *Client) Changes(ctx context.Context, path string, from int64) iter.Seq2[Commit, error] {
 	return func(yield func(Commit, error) bool) {
 		query := url.Values{}

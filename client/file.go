@@ -14,9 +14,9 @@ import (
 // pageSize is how many records one request of a listing asks for.
 const pageSize = 1000
 
-// List yields the records of a directory's children in name order. When at is
-// zero it reads the present, page by page, so concurrent writes may show. An
-// error ends it.
+// List yields the records of a directory's children in name order. When at is zero it
+// reads the latest state, page by page, so concurrent writes may show. An error ends
+// the iteration.
 func (c *Client) List(ctx context.Context, path string, at int64) iter.Seq2[stardust.Record, error] {
 	return func(yield func(stardust.Record, error) bool) {
 		query := url.Values{"limit": {strconv.Itoa(pageSize)}}
@@ -92,7 +92,7 @@ type WriteOptions struct {
 	Replaces *stardust.Digest
 }
 
-// header returns the conditions as HTTP has them.
+// header returns the conditions as HTTP headers.
 func (o *WriteOptions) header() http.Header {
 	header := http.Header{}
 	if o != nil && o.New {
@@ -123,7 +123,7 @@ func (c *Client) Remove(ctx context.Context, path string, recursive bool) error 
 	return c.call(ctx, &request{method: http.MethodDelete, path: under("files", path), query: query}, nil)
 }
 
-// MakeDirectory makes a directory and those that are missing on the way.
+// MakeDirectory makes a directory and any missing parents.
 func (c *Client) MakeDirectory(ctx context.Context, path string) (record stardust.Record, err error) {
 	err = c.call(ctx, &request{method: http.MethodPut, path: under("directories", path)}, &record)
 	return record, err
@@ -141,7 +141,7 @@ func (c *Client) Copy(ctx context.Context, from string, at int64, to string, rep
 	return record, err
 }
 
-// History returns the versions of what is at a path, the oldest first.
+// History returns the versions of the node at a path, the oldest first.
 func (c *Client) History(ctx context.Context, path string) (versions []Version, err error) {
 	err = c.call(ctx, &request{method: http.MethodGet, path: under("history", path)}, &versions)
 	return versions, err

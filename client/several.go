@@ -13,22 +13,22 @@ func (c *Client) RemoveAll(ctx context.Context, paths ...string) error {
 	return c.post(ctx, "/v1/remove", map[string]any{"paths": paths, "recursive": true}, nil)
 }
 
-// MoveInto moves files and directories into a directory in one commit, under the
-// names that they have.
+// MoveInto moves files and directories into a directory in one commit, keeping their
+// names.
 func (c *Client) MoveInto(ctx context.Context, into string, paths ...string) error {
 	return c.post(ctx, "/v1/move-into", map[string]any{"paths": paths, "into": into}, nil)
 }
 
 // Outline says how much is in a directory and where its pages begin.
 type Outline struct {
-	Revision int64    `json:"revision"` // the latest of the database, to which it belongs
+	Revision int64    `json:"revision"` // the database's latest revision, which the outline describes
 	Count    int      `json:"count"`
 	Bytes    int64    `json:"bytes"` // of the files among the children
 	Step     int      `json:"step"`  // how many children a page has
 	After    []string `json:"after"` // the name after which each page but the first begins
 }
 
-// Outline returns the outline of a directory; zero is the present.
+// Outline returns the outline of a directory at a revision; zero means the latest.
 func (c *Client) Outline(ctx context.Context, path string, at int64) (outline Outline, err error) {
 	query := url.Values{}
 	setRevision(query, "at", at)
@@ -53,7 +53,7 @@ type GrowthPoint struct {
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time"`
 	Files    int64     `json:"files"`
-	Bytes    int64     `json:"bytes"`   // of the files that there were
+	Bytes    int64     `json:"bytes"`   // total size of the files at that point
 	Written  int64     `json:"written"` // of all versions up to then
 }
 

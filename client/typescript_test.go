@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// updateVariable asks to write the OpenAPI document and the TypeScript types anew.
+// updateVariable asks to regenerate the OpenAPI document and the TypeScript types.
 const updateVariable = "STARDUST_UPDATE_TYPESCRIPT"
 
 // longVariable asks for what takes long.

@@ -26,9 +26,8 @@ type Unfinished struct {
 	Expires time.Time `json:"expires"` // when it ends unless more bytes come
 }
 
-// BeginUpload begins an upload, of a file of a known size, that can be resumed
-// after a break, and returns its id. The conditions are checked when the upload
-// ends.
+// BeginUpload starts a resumable upload of a file of known size and returns its id. The
+// conditions are checked when the upload ends.
 func (c *Client) BeginUpload(ctx context.Context, path string, size int64, options *WriteOptions) (id string, err error) {
 	header := options.header()
 	header.Set("Tus-Resumable", tusVersion)
@@ -43,9 +42,9 @@ func (c *Client) BeginUpload(ctx context.Context, path string, size int64, optio
 	return location[strings.LastIndexByte(location, '/')+1:], nil
 }
 
-// ContinueUpload sends what an upload lacks, from the beginning or after a
-// break, and returns once the file is written. After an error it may be called
-// again: what arrived is not sent again. The upload of an empty file ends when
+// ContinueUpload sends an upload's remaining bytes, from the beginning or after an
+// interruption, and returns once the file is written. After an error it may be called
+// again: bytes that arrived are not sent again. The upload of an empty file ends when
 // it begins.
 func (c *Client) ContinueUpload(ctx context.Context, id string, from io.ReaderAt) error {
 	path := "/v1/uploads/" + url.PathEscape(id)

@@ -8,8 +8,7 @@
 //     decides how objects are kept locally.
 //   - A [Policy] decides which objects are kept: it picks a route for every
 //     call. [KeepAll], [Rules] and [LRU] are policies for general use.
-//   - A [Handle] is what a policy works the mirror with: fetch, prefetch,
-//     evict.
+//   - A [Handle] is a policy's interface to the mirror: fetch, prefetch, evict.
 //   - A [Fetch] is a request to have objects local, with its place in line.
 //   - [Open] opens a directory as a Mirror.
 //

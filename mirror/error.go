@@ -100,7 +100,7 @@ func (e *InvalidConfig) Is(target error) bool { return target == objectstore.Err
 type WarmError struct {
 	// Failed is the number of objects.
 	Failed int
-	// First are the errors of the first of them.
+	// First holds the errors of the first objects that failed.
 	First []error
 }
 

@@ -8,12 +8,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Evict removes the local copies of the paths, each in its turn, and returns how
-// many there were when all are gone. It never touches the remote. A copy whose
-// eviction a later operation cancels stays and doesn't count. The error is
-// ctx's when that ends first; the evictions happen all the same. It is a [Local]
-// when files could not be removed: their copies are not served, and the removal
-// is tried again.
+// Evict removes the local copies of the paths, each in its turn, and returns their
+// number once all are gone. It never touches the remote. A copy whose eviction a later
+// operation cancels stays and doesn't count. The error is ctx's when that ends first;
+// the evictions happen all the same. It is a [Local] when files could not be removed:
+// their copies are not served, and the removal is tried again.
 func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed int, err error) {
 	if m.closed.Load() {
 		return 0, m.fail("evict", "", objectstore.ErrClosed)

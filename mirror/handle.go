@@ -7,9 +7,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Handle is what a policy works its Mirror with. It may be copied and used
-// concurrently. After Close, its methods do nothing or return
-// objectstore.ErrClosed.
+// A Handle is a policy's interface to its Mirror. It may be copied and used
+// concurrently. After Close, its methods do nothing or return objectstore.ErrClosed.
 type Handle struct {
 	m *Mirror
 }
@@ -28,8 +27,8 @@ func (h Handle) Evict(paths ...objectstore.Path) { h.m.evict(paths) }
 // Contains reports whether there is a local copy of path now.
 func (h Handle) Contains(path objectstore.Path) bool { return h.m.contains(path) }
 
-// Entries yields the local copies, in no particular order. Those that come or
-// go meanwhile may be missing or not.
+// Entries yields the local copies, in no particular order. Copies added or removed
+// meanwhile may or may not be included.
 func (h Handle) Entries() iter.Seq[objectstore.ObjectMeta] { return h.m.entries() }
 
 // Remote returns the wrapped store. Calls made there skip the policy.

@@ -18,7 +18,7 @@ type KeepAll struct {
 	BasePolicy
 	// Prefix is a plain string prefix of the paths to keep.
 	Prefix string
-	// WithoutWarming leaves the remote's objects to the first read of each.
+	// WithoutWarming defers downloading each object until it is first read.
 	WithoutWarming bool
 }
 
@@ -54,11 +54,10 @@ func (k *KeepAll) Run(ctx context.Context, mirror Handle) error {
 	return Warm(ctx, mirror, k.Prefix)
 }
 
-// Warm downloads every object under a plain string prefix that isn't local, and
-// returns when all are. It skips objects that can't be downloaded and returns a
-// [WarmError] about them in the end. A failure of the local disk, an ended ctx
-// and a list that fails end it at once. An object that is deleted meanwhile is
-// no error.
+// Warm downloads every object under a plain string prefix that isn't local, and returns
+// when all are. It skips objects that can't be downloaded and returns a [WarmError]
+// about them at the end. A failure of the local disk, an ended ctx and a list that
+// fails end it at once. An object that is deleted meanwhile is not an error.
 func Warm(ctx context.Context, mirror Handle, prefix string) error {
 	w := warming{ctx: ctx, mirror: mirror}
 	for object, err := range mirror.m.list(ctx, objectstore.ListOptions{Prefix: prefix}) {

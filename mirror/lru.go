@@ -55,7 +55,7 @@ func (l *LRU) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (ReadR
 	return ReadThrough, nil
 }
 
-// Admit implements Admitter: what could never stay gets no copy.
+// Admit implements Admitter: an object that could never be kept gets no copy.
 func (l *LRU) Admit(path objectstore.Path, size int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

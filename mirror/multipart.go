@@ -8,10 +8,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// PutMultipart implements objectstore.Store: the policy's MultipartRoute says
-// where to. With [MultipartMirror], a local failure in a part or in Complete
-// aborts the upload and is returned as a [Local]; one after the remote has
-// completed it as a [WriteCommitted].
+// PutMultipart implements objectstore.Store: the policy's MultipartRoute picks the
+// destination. With [MultipartMirror], a local failure in a part or in Complete aborts
+// the upload and is returned as a [Local]; one after the remote has completed it as a
+// [WriteCommitted].
 func (m *Mirror) PutMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (objectstore.Upload, error) {
 	if options == nil {
 		options = &objectstore.MultipartOptions{}

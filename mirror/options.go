@@ -25,9 +25,9 @@ const (
 type Options struct {
 	// VFS is the file system for local I/O (with_vfs); nil means vfs.OS.
 	VFS vfs.FS
-	// DownloadConcurrency is the greatest number of concurrent remote GETs of
-	// fetches, prefetches and refetches (with_download_concurrency); zero
-	// means 8. A large object uses several when they are free.
+	// DownloadConcurrency is the maximum number of concurrent remote GETs of fetches,
+	// prefetches and refetches (with_download_concurrency); zero means 8. A large
+	// object uses several when they are free.
 	DownloadConcurrency int
 	// RemoteScanInterval is the time between remote scans, which remove local
 	// copies of objects deleted remotely (with_remote_scan_interval); zero
@@ -39,15 +39,13 @@ type Options struct {
 	// Clock is the clock of waits, scans and the last-modified time of
 	// mirrored writes (with_system_clock); nil means [SystemClock].
 	Clock Clock
-	// MaxRetries is how often the mirror repeats a remote call of its own
-	// that failed for a passing reason: fetches, prefetches, refetches and
-	// Handle.GetRemote (with_max_retries). Zero means forever, as in the RFC;
-	// objectstore.NoRetries repeats none. Progress of a download starts the
-	// count again.
+	// MaxRetries is how often the mirror repeats a remote call of its own that failed
+	// for a transient reason: fetches, prefetches, refetches and Handle.GetRemote
+	// (with_max_retries). Zero means forever, as in the RFC; objectstore.NoRetries
+	// repeats none. Progress of a download starts the count again.
 	MaxRetries objectstore.Retries
-	// Backoff is the wait before those repetitions. Its default Max is one second,
-	// as in SlateDB's RetryingObjectStore, so that a remote that comes back is
-	// noticed soon.
+	// Backoff is the wait before those retries. Its default Max is one second, as in
+	// SlateDB's RetryingObjectStore, so that a remote that comes back is noticed soon.
 	Backoff objectstore.Backoff
 	// StallTimeout is how long the mirror waits for the next bytes of a remote
 	// read of its own, or for a remote's answer to one, before it makes the

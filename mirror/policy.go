@@ -102,8 +102,8 @@ func (r MultipartRoute) String() string {
 // An error from a route or Observe reaches the caller as a [PolicyError], or as
 // a [WriteCommitted] if the write was done already.
 type Policy interface {
-	// ReadRoute runs on every Get; options.Head tells a HEAD. The options are
-	// never nil and must not be changed. It must be cheap.
+	// ReadRoute runs on every Get; options.Head indicates a HEAD request. The options
+	// are never nil and must not be changed. It must be cheap.
 	ReadRoute(path objectstore.Path, options *objectstore.GetOptions) (ReadRoute, error)
 
 	// PutRoute runs on every Put. The options are never nil and must not be

@@ -14,9 +14,9 @@ import (
 // evicted before it could open it.
 const maxReadTries = 8
 
-// Get implements objectstore.Store: the policy's route says where from (RFC
-// 0034, Reads). The Body of a local read is an io.ReaderAt and io.ReadSeeker,
-// and without verification an objectstore.FileBody.
+// Get implements objectstore.Store: the policy's route picks the source (RFC 0034,
+// Reads). The Body of a local read is an io.ReaderAt and io.ReadSeeker, and without
+// verification an objectstore.FileBody.
 func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options == nil {
 		options = &objectstore.GetOptions{}

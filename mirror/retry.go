@@ -17,11 +17,11 @@ type retrier struct {
 	random  func() float64
 	max     objectstore.Retries
 	shrink  func(n int) int // gives up idle open files
-	retried func(err error) // called before every repetition
+	retried func(err error) // called before every retry
 }
 
-// wait waits before repetition number *n of a call that failed with err, and
-// counts it. It returns the error to report instead when there is to be none.
+// wait waits before retry number *n of a call that failed with err, and counts it. It
+// returns the error to report instead when there is to be none.
 func (r *retrier) wait(ctx context.Context, n *int, err error) error {
 	if ended := ctx.Err(); ended != nil {
 		return ended

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A Rule gives routes to the paths that it matches: those that have the
-// Prefix, the Suffix and match the Glob, each where it is not empty.
+// A Rule gives routes to the paths that it matches: those that have the Prefix, the
+// Suffix and match the Glob, ignoring any of these that is empty.
 type Rule struct {
 	// Prefix and Suffix are plain strings.
 	Prefix, Suffix string
@@ -38,8 +38,8 @@ type Rules struct {
 	rules []Rule
 }
 
-// NewRules checks the rules; the error is an [InvalidConfig] that names the one
-// that can't be.
+// NewRules checks the rules; the error is an [InvalidConfig] that names the invalid
+// rule.
 func NewRules(rules ...Rule) (*Rules, error) {
 	for i, rule := range rules {
 		if err := rule.validate(); err != nil {

@@ -28,7 +28,7 @@ type DownloadProgress struct {
 	Size int64
 	// Done is how many bytes are in the temporary file.
 	Done int64
-	// Retries counts the repetitions after transient errors.
+	// Retries counts the retries after transient errors.
 	Retries int
 }
 

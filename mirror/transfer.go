@@ -73,7 +73,7 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 	}
 }
 
-// pause waits before the repetition of a remote call that failed with err.
+// pause waits before the retry of a remote call that failed with err.
 func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err error) error {
 	if err := d.retry.wait(ctx, retries, err); err != nil {
 		return err

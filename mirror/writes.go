@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Put implements objectstore.Store: the policy's route says where to (RFC
-// 0034, Writes). Conditions pass through to the remote unchanged.
+// Put implements objectstore.Store: the policy's route picks the destination (RFC 0034,
+// Writes). Conditions pass through to the remote unchanged.
 func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if options == nil {
 		options = &objectstore.PutOptions{}

@@ -65,9 +65,9 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// NonRetryable marks err as one that no repetition can mend. The retry
-// decorator, and every other retry loop over stores, gives up at once when it
-// finds the mark anywhere in an error's chain. NonRetryable(nil) is nil.
+// NonRetryable marks err as one that no retry can fix. The retry decorator, and every
+// other retry loop over stores, gives up at once when it finds the mark anywhere in an
+// error's chain. NonRetryable(nil) is nil.
 func NonRetryable(err error) error {
 	if err == nil {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxPathLength is the greatest length of a Path in bytes, S3's limit for keys.
+// MaxPathLength is the maximum length of a Path in bytes, S3's limit for keys.
 const MaxPathLength = 1024
 
 // Path is the validated name of an object: segments divided by "/". Make one

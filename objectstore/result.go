@@ -34,7 +34,7 @@ func (a Attributes) Clone() Attributes {
 	return a
 }
 
-// WithMetadata returns a copy to whose metadata more was added.
+// WithMetadata returns a copy of a with more added to its metadata.
 func (a Attributes) WithMetadata(more map[string]string) Attributes {
 	if len(more) == 0 {
 		return a

@@ -2,21 +2,20 @@ package objectstore
 
 import "strconv"
 
-// Retries says how often a call that failed for a passing reason is repeated: a
-// positive number is the greatest number of repetitions; zero is the default of
-// the options that it is in.
+// Retries says how many times a call that failed for a transient reason is retried: a
+// positive number is the maximum number of retries; zero selects the default of the
+// enclosing options.
 type Retries int
 
 const (
-	// RetryForever repeats until the call succeeds, fails for good, or its
-	// context ends.
+	// RetryForever retries until the call succeeds, fails permanently, or its context
+	// ends.
 	RetryForever Retries = -1
-	// NoRetries repeats nothing.
+	// NoRetries disables retries.
 	NoRetries Retries = -2
 )
 
-// Valid reports whether r is a number of repetitions, [RetryForever],
-// [NoRetries] or zero.
+// Valid reports whether r is a number of retries, [RetryForever], [NoRetries] or zero.
 func (r Retries) Valid() bool { return r >= NoRetries }
 
 // Or returns r, or byDefault when r is zero.
@@ -27,8 +26,8 @@ func (r Retries) Or(byDefault Retries) Retries {
 	return r
 }
 
-// Allow reports whether a call may be repeated that has been repeated done
-// times. Zero allows nothing; see [Retries.Or].
+// Allow reports whether a call may be retried after done retries. Zero allows nothing;
+// see [Retries.Or].
 func (r Retries) Allow(done int) bool {
 	return r == RetryForever || r > 0 && done < int(r)
 }

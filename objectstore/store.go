@@ -8,9 +8,8 @@ import (
 // A Store keeps objects under paths. Every method may be called concurrently
 // with every other, and returns an [*Error] when it fails.
 //
-// A Store is strongly consistent: what a returned write stored, a later read
-// or list sees. A conditional write succeeds for at most one of several racing
-// callers.
+// A Store is strongly consistent: once a write returns, later reads and lists see it. A
+// conditional write succeeds for at most one of several racing callers.
 type Store interface {
 	// Get reads an object, a range of it, or with options.Head only its
 	// metadata. The caller closes the result's Body when there is one.
@@ -124,7 +123,7 @@ type TagReader interface {
 }
 
 // VersionedStore is an optional interface of a Store that keeps the versions of its
-// objects, also of deleted ones. GetOptions.Version reads them.
+// objects, including those of deleted ones. GetOptions.Version reads them.
 type VersionedStore interface {
 	// Versions yields the versions of each path that has had an object, the latest
 	// first. Paths are selected and ordered as by List.
@@ -145,7 +144,7 @@ type ObjectVersion struct {
 // only while it is the one that the caller knows.
 type ConditionalDeleter interface {
 	// DeleteMatching deletes the object if its ETag is etag, or is one of a
-	// comma-separated list, or etag is "*". It returns ErrPrecondition when the
-	// object is another, and ErrNotFound when there is none.
+	// comma-separated list, or etag is "*". It returns ErrPrecondition when the ETag
+	// does not match, and ErrNotFound when there is none.
 	DeleteMatching(ctx context.Context, path Path, etag string) error
 }

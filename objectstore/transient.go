@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Transient marks err as one that a repetition of the same call may mend, such
-// as a server's "slow down". after is the least time to wait before it, as the
-// server asked for, or zero. Transient(nil, d) is nil.
+// Transient marks err as one that a retry of the same call may fix, such as a server's
+// "slow down". after is the minimum time to wait before it, as the server asked for, or
+// zero. Transient(nil, d) is nil.
 func Transient(err error, after time.Duration) error {
 	if err == nil {
 		return nil
@@ -27,15 +27,15 @@ type transient struct {
 func (t *transient) Error() string { return t.err.Error() }
 func (t *transient) Unwrap() error { return t.err }
 
-// IsTransient reports whether a repetition of the call that failed with err may
-// succeed. It is the one rule that every retry loop over Stores goes by:
+// IsTransient reports whether a retry of the call that failed with err may succeed. It
+// is the one rule that every retry loop over Stores goes by:
 //
 //   - never, when the chain carries [NonRetryable];
 //   - yes, when it carries [Transient];
 //   - never, for the sentinels of this package and for a canceled context;
 //   - yes, for a connection that broke, was refused or timed out, and for a
 //     body cut short (io.ErrUnexpectedEOF);
-//   - no, for everything else: only what is known to pass is retried.
+//   - no, for everything else: only errors known to be transient are retried.
 //
 // An error does not say whose deadline passed: dials, headers and whole
 // requests that time out look like an ended context. So every time-out counts,

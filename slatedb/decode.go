@@ -32,7 +32,7 @@ type DecodeError struct {
 	Field string
 	// Offset is where it is in the object, in bytes.
 	Offset int
-	// Err is the reason. It wraps ErrUnsupportedVersion when that is it.
+	// Err is the reason. It wraps ErrUnsupportedVersion if the version is the problem.
 	Err error
 }
 

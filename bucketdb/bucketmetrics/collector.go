@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 )
 
-// Collector is a prometheus.Collector of one Follow, to whose statuses it listens.
-// It may be used concurrently.
+// Collector is a prometheus.Collector for the status updates of one Follow. It may be
+// used concurrently.
 type Collector struct {
 	now   func() time.Time
 	descs [len(names)]*prometheus.Desc

@@ -101,7 +101,7 @@ func TestWatchImportsWhatChanges(t *testing.T) {
 }
 
 // A backup that is put in the database's place lacks what came after it; a database
-// that is gone is not begun anew with the next change.
+// that is gone is not recreated by the next change.
 func TestWatchNoticesAnotherDatabase(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "src"), 0o777); err != nil {

@@ -60,7 +60,7 @@ func TestARealSlateDBReadsItsSSTsFromTheSidecar(t *testing.T) {
 	writer.do("flush", nil)
 	writer.do("scan", args{"generation": 1, "size": size}).check(t, "after the first flush", rows)
 
-	// Written anew, so that compaction has something to drop and the collector
+	// Written again, so that compaction has something to drop and the collector
 	// something to delete.
 	writer.do("put", args{"from": 0, "to": rows, "generation": 2, "size": size})
 	writer.do("flush", nil)

@@ -16,8 +16,8 @@ import (
 // would separate those who wait for the lock from newcomers.
 const lockSuffix = ".lock"
 
-// change rewrites the file, whole or not at all. No other process changes it
-// between what edit sees and what it leaves.
+// change rewrites the file atomically. No other process can change it between edit's
+// read and the write.
 func (f *File) change(edit func(*content) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package accounts keeps who may use a server: users with passwords, tokens of
+// Package accounts records who may use a server: users with passwords, tokens for
 // programs, and the key that signs share links, all in one small file.
 //
-// There are four nouns. A [File] is that file, read again when it changes. A [User]
-// has a name and a password, of which the file has an argon2id hash. A [Token] is a
-// random secret, of which it has a SHA-256. A [Link] is signed and kept nowhere.
-// Each leads to a [grant.Grant].
+// There are four nouns. A [File] is that file, read again when it changes. A [User] has
+// a name and a password, stored as an argon2id hash. A [Token] is a random secret,
+// stored as a SHA-256 hash. A [Link] is signed and not stored. Each yields a
+// [grant.Grant].
 package accounts

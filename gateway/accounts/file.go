@@ -18,10 +18,10 @@ type User struct {
 	Name     string `json:"name"`
 	Password string `json:"password"` // an argon2id hash
 	Write    bool   `json:"write,omitempty"`
-	Root     string `json:"root,omitempty"` // the directory that bounds it; empty is all
+	Root     string `json:"root,omitempty"` // the directory the user is confined to; empty means all
 }
 
-// Token lets a program in.
+// Token authenticates a program.
 type Token struct {
 	Name   string `json:"name"`
 	SHA256 string `json:"sha256"` // of the secret, in hexadecimal digits
@@ -39,9 +39,9 @@ type content struct {
 	LinkKey []byte  `json:"linkKey,omitempty"`
 }
 
-// File is a file of accounts. It may be used concurrently, also by several processes:
-// each sees a change of another within a second, and their own changes wait for each
-// other and lose nothing.
+// File is a file of accounts. It may be used concurrently, even by several processes:
+// each sees the others' changes within a second, and changes are serialized so that
+// none is lost.
 type File struct {
 	path string
 
@@ -54,7 +54,7 @@ type File struct {
 // Open reads a file of accounts. With create, a missing one counts as empty, and
 // the first change makes it.
 func Open(path string, create bool) (*File, error) {
-	// A link to the file stays one, and users of the link wait for the same lock.
+	// Resolve symlinks, so that a link stays a link and its users share the same lock.
 	if linked, err := filepath.EvalSymlinks(path); err == nil {
 		path = linked
 	}
@@ -88,8 +88,8 @@ func (f *File) read() error {
 	return nil
 }
 
-// current returns what the file has now. If it cannot be read, what it had
-// before stays in force.
+// current returns the file's current content. If the file cannot be read, the previous
+// content stays in effect.
 func (f *File) current(now time.Time) *content {
 	f.mu.Lock()
 	defer f.mu.Unlock()

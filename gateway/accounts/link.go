@@ -41,7 +41,7 @@ func (f *File) Sign(l *Link) (string, error) {
 	return encoded + "." + base64.RawURLEncoding.EncodeToString(signature(key, encoded)), nil
 }
 
-// linkKey returns the key that signs links, and makes it before the first.
+// linkKey returns the key that signs links, creating it on first use.
 func (f *File) linkKey() ([]byte, error) {
 	if key := f.current(time.Time{}).LinkKey; len(key) == sha256.Size {
 		return key, nil
@@ -58,7 +58,7 @@ func (f *File) linkKey() ([]byte, error) {
 	return key, err
 }
 
-// Revoke ends every link by changing the key that signs them.
+// Revoke invalidates every link by changing the key that signs them.
 func (f *File) Revoke() error {
 	return f.change(func(c *content) error {
 		c.LinkKey = nil

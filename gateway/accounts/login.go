@@ -19,9 +19,9 @@ const (
 	parallelHashes = 2
 )
 
-// Logins checks passwords. A right one is remembered for some minutes, under a
-// key that only this process has, since a hash costs tens of milliseconds and
-// some clients send the password with every request.
+// Logins checks passwords. A correct password is remembered for a few minutes, under a
+// key that only this process has, since a hash costs tens of milliseconds and some
+// clients send the password with every request.
 type Logins struct {
 	file  *File
 	key   [32]byte
@@ -90,7 +90,7 @@ func (l *Logins) user(name string, now time.Time) (User, bool) {
 	return User{}, false
 }
 
-// Grant returns what a user may do now, nil when it is gone.
+// Grant returns what a user may do now, or nil if the user no longer exists.
 func (l *Logins) Grant(name string, now time.Time) *grant.Grant {
 	if u, ok := l.user(name, now); ok {
 		return u.grant()

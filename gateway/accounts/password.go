@@ -29,7 +29,7 @@ const (
 	maxLanes  = 16
 )
 
-// MinPassword is the least length of a password, in bytes.
+// MinPassword is the minimum length of a password, in bytes.
 const MinPassword = 8
 
 var errHash = errors.New("the password's hash is malformed")
@@ -43,7 +43,7 @@ func hashPassword(password string) string {
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(key))
 }
 
-// checkPassword reports whether a hash is of a password.
+// checkPassword reports whether password matches hash.
 func checkPassword(hash, password string) (bool, error) {
 	parts := strings.Split(hash, "$")
 	if len(parts) != 6 || parts[0] != "" || parts[1] != "argon2id" {

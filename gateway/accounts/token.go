@@ -49,7 +49,7 @@ func (f *File) RemoveToken(name string) error {
 	})
 }
 
-// CheckToken returns what the token of a secret grants, nil when there is none.
+// CheckToken returns the grant of the token with this secret, or nil if there is none.
 func (f *File) CheckToken(secret string, now time.Time) *grant.Grant {
 	want := digest(secret) // of 128 random bits: a plain digest and comparison leak nothing
 	for _, t := range f.current(now).Tokens {
@@ -77,8 +77,7 @@ func digest(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Keys returns the secret keys by access key of the tokens that S3 clients sign
-// with.
+// Keys maps access keys to secret keys for the tokens that S3 clients sign with.
 func (f *File) Keys() map[string]string {
 	keys := make(map[string]string)
 	for _, t := range f.Tokens() {

@@ -14,7 +14,7 @@ import (
 )
 
 // How often the stream of changes looks for new ones, and how often it sends a
-// sign of life.
+// keepalive.
 const (
 	changePoll = 250 * time.Millisecond
 	keepAlive  = 15 * time.Second
@@ -51,7 +51,7 @@ func revisionOf(r *http.Request, name string) (int64, error) {
 	return revision, nil
 }
 
-// changes sends commits as they are made, until the client goes.
+// changes sends commits as they are made, until the client disconnects.
 func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 	next, err := h.firstChange(r)
 	if err != nil {
@@ -111,8 +111,8 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	return now.Revision() + 1, nil
 }
 
-// sendChanges sends what was committed from a revision on, and returns the
-// revision to go on with. gone is the error of a client that has gone.
+// sendChanges sends what was committed from a revision on, and returns the revision to
+// continue from. gone is the error of a client that has disconnected.
 func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64) (next int64, err, gone error) {
 	root := trim(pathOf(r))
 	for t, err := range h.db.Transactions(from) {

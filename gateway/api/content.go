@@ -18,9 +18,9 @@ func disposition(kind, name string) string {
 // binaryType is the type of files that are only saved.
 const binaryType = "application/octet-stream"
 
-// shown returns the type as which a browser may show a file, going by its name:
-// none that it would run, whatever is stored. Files of other types are only
-// saved.
+// shown returns the content type for displaying a file in a browser, based on its name.
+// It is never a type that the browser would execute, whatever the content. Files of
+// other types are download-only.
 func shown(name string) string {
 	switch strings.ToLower(path.Ext(name)) {
 	case ".png":

@@ -34,7 +34,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 		return record, err
 	}
 	if in.Replace && from.Kind == stardust.KindFile {
-		// Whatever file is there by then, or none: the caller means any.
+		// Replace whatever file exists by then, if any.
 		return tree.PutPublished(grant.From(ctx).Path(in.To), from.Digest, &stardust.PutOptions{File: &file})
 	}
 	c := copier{past: past.Tree(), tree: tree, made: make(map[string]int64), positions: make(map[string]int)}

@@ -63,7 +63,7 @@ func writeDocument(w http.ResponseWriter, r *http.Request, status int, d *stardu
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(status)
-	_, _ = w.Write(text) // the client has gone, then
+	_, _ = w.Write(text) // fails only if the client is gone
 }
 
 // writeValue answers with a value that marshals as JSON, in the format that the
@@ -83,10 +83,10 @@ func writeValue(w http.ResponseWriter, r *http.Request, status int, v any) {
 	}
 	w.Header().Set("Content-Type", typeJSON)
 	w.WriteHeader(status)
-	_, _ = w.Write(text) // the client has gone, then
+	_, _ = w.Write(text) // fails only if the client is gone
 }
 
-// fresh serves what a function returns, and has caches ask for it again.
+// fresh serves what a function returns, and tells caches to revalidate it.
 func fresh[T any](find func(*http.Request) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		found, err := find(r)

@@ -38,7 +38,7 @@ type growth struct {
 	mu     sync.Mutex
 	now    GrowthPoint
 	points []GrowthPoint
-	every  int // a point is kept of so many commits
+	every  int // commits per point kept
 	since  int // commits since the last
 }
 

@@ -17,9 +17,9 @@ import (
 // defaultMaxDocument bounds a request's document, in bytes.
 const defaultMaxDocument = 16 << 20
 
-// The policies of what is sent: browsers run none of it, and only this server's
-// own pages embed it. A sandbox would keep a browser from showing a PDF, since
-// the viewer is not part of this server's origin.
+// Content security policies for responses: browsers execute none of the content, and
+// only this server's own pages embed it. A sandbox would keep a browser from showing a
+// PDF, since the viewer is not part of this server's origin.
 const (
 	contentPolicy  = "default-src 'none'; frame-ancestors 'self'; sandbox"
 	documentPolicy = "default-src 'none'; frame-ancestors 'self'; style-src 'unsafe-inline'"
@@ -33,9 +33,8 @@ type Options struct {
 	// MaxUpload bounds the body of one payload or file, in bytes; zero sets no
 	// bound.
 	MaxUpload int64
-	// Uploads is a directory for the bytes of uploads that take several requests,
-	// until they are whole, such as one beside the database. Empty means that there
-	// are no such uploads.
+	// Uploads is a directory, for example beside the database, that holds resumable
+	// uploads until they are complete. Empty disables resumable uploads.
 	Uploads string
 	// KeepUploads is how long an unfinished upload waits for more bytes; zero means
 	// 24 hours.
@@ -43,7 +42,7 @@ type Options struct {
 	// Closing, once closed, ends the streams of changes, which would otherwise
 	// keep a server from shutting down. Nil never does.
 	Closing <-chan struct{}
-	// Logger gets errors that come too late for an answer; nil means none.
+	// Logger gets errors that occur too late to be sent in a response; nil means none.
 	Logger *slog.Logger
 }
 
@@ -118,5 +117,5 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // OpenAPI returns the description of the interface, in JSON.
 func (h *Handler) OpenAPI() ([]byte, error) { return h.api.OpenAPI().MarshalJSON() }
 
-// Document returns the same as a value.
+// Document returns the OpenAPI description as a value.
 func (h *Handler) Document() *huma.OpenAPI { return h.api.OpenAPI() }

@@ -144,7 +144,7 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	return versions, nil
 }
 
-// inside reports whether a version of a node lay where the grant may look.
+// inside reports whether a version of a node was within the grant's scope.
 func (h *Handler) inside(ctx context.Context, v *stardust.Version, g *grant.Grant) (bool, error) {
 	root := g.Path("")
 	if root == "" {

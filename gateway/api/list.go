@@ -141,7 +141,7 @@ func (l *listWriter) end() {
 	if l.n == 0 {
 		end = "[]"
 	}
-	_, _ = l.w.Write([]byte(end)) // the client has gone, then
+	_, _ = l.w.Write([]byte(end)) // fails only if the client is gone
 }
 
 // brokenOff reports an error in the middle of an answer: as an error if nothing

@@ -25,8 +25,8 @@ const outlineStep = 1000
 // maxOutlines bounds how many outlines are remembered.
 const maxOutlines = 8
 
-// outlines remembers those of the directories asked for last: clients ask again
-// when they scroll, and a million children take a second.
+// outlines caches the outlines of the most recently requested directories: clients ask
+// again when they scroll, and a million children take a second.
 type outlines struct {
 	mu   sync.Mutex
 	keys []outlineKey // the oldest first

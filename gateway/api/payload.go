@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
-// immutable is the caching of addresses that always mean the same bytes.
+// immutable is the Cache-Control value for URLs whose content never changes.
 const immutable = "private, max-age=31536000, immutable"
 
 func (h *Handler) addPayloads() {
@@ -81,7 +81,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	}
 }
 
-// rangeProblem gives a refused range the form of all errors.
+// rangeProblem turns a rejected range into a problem document.
 type rangeProblem struct {
 	http.ResponseWriter
 

@@ -15,8 +15,8 @@ import (
 
 const typeProblem = "application/problem+json"
 
-// Problem is the document of an error. Its status is the spec's word; HTTP's
-// status is in the answer's first line.
+// Problem is an error document. Its status is the spec's status name; the HTTP status
+// is in the response's status line.
 type Problem struct {
 	Status  string `json:"status" example:"not_found" doc:"The status of the objects spec."`
 	Code    string `json:"code,omitempty" example:"name_taken" doc:"What the status means here, where it has several meanings."`
@@ -34,7 +34,7 @@ func (p *Problem) Error() string { return p.Message }
 // GetStatus returns the HTTP status.
 func (p *Problem) GetStatus() int { return p.http }
 
-// ContentType returns that of problem documents.
+// ContentType returns the content type of problem documents.
 func (p *Problem) ContentType(string) string { return typeProblem }
 
 func newProblem(status stardust.Status, code, message string, httpStatus int) *Problem {
@@ -96,7 +96,7 @@ func httpStatus(e *stardust.Error) int {
 	return http.StatusInternalServerError
 }
 
-// problemTransformer gives the router's own errors the form of all others.
+// problemTransformer turns the router's own errors into problem documents.
 func problemTransformer(_ huma.Context, _ string, v any) (any, error) {
 	model, ok := v.(*huma.ErrorModel)
 	if !ok {
@@ -124,6 +124,6 @@ func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
 	header.Set("Content-Type", p.ContentType(""))
 	w.WriteHeader(p.http)
 	if r.Method != http.MethodHead {
-		_ = json.NewEncoder(w).Encode(p) // the client has gone, then
+		_ = json.NewEncoder(w).Encode(p) // fails only if the client is gone
 	}
 }

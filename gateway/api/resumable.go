@@ -19,8 +19,8 @@ import (
 // uploadsPath is where uploads that take several requests are begun.
 const uploadsPath = "/v1/uploads"
 
-// tusGrace is how long the protocol's handler goes on after its client has gone.
-// What was sent is kept without it, since that takes no heed of the client.
+// tusGrace is how long the protocol's handler keeps running after its client has gone.
+// Received bytes are kept regardless, since storing them does not depend on the client.
 const tusGrace = 100 * time.Millisecond
 
 // Unfinished is an upload that waits for more bytes.
@@ -34,8 +34,7 @@ type Unfinished struct {
 	Expires  time.Time         `json:"expires" doc:"When it ends unless more bytes come."`
 }
 
-// addUploads adds uploads that take several requests, when there is a place for
-// them.
+// addUploads adds the routes for resumable uploads, if a directory is configured.
 func (h *Handler) addUploads() {
 	if h.options.Uploads == "" {
 		return

@@ -16,10 +16,10 @@ const (
 	codeForbidden   = "forbidden"    // the request may read only
 	codeStaleDigest = "stale_digest" // the file has another digest than a condition names
 	codeBody        = "body"         // the body did not arrive whole
-	codeTooLarge    = "too_large"    // the body is larger than is taken
+	codeTooLarge    = "too_large"    // the body exceeds the limit
 )
 
-// mayWrite refuses a change to a request that may only read.
+// mayWrite refuses a change if the request is read-only.
 func mayWrite(ctx context.Context) error {
 	if !grant.From(ctx).Write {
 		return newProblem(stardust.StatusUnavailable, codeForbidden, "this user, token or link may read only", http.StatusForbidden)
@@ -65,7 +65,7 @@ func (h *Handler) view(ctx context.Context, asked int64) (stardust.Objects, erro
 	return snapshot.Objects().WithContext(ctx), nil
 }
 
-// now returns the present of the tree, for writes.
+// now returns the current tree, for writes.
 func (h *Handler) now(ctx context.Context) stardust.Tree { return h.db.Tree().WithContext(ctx) }
 
 // at returns the tree at the revision that a request asks for.

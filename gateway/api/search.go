@@ -78,8 +78,8 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	return result, err
 }
 
-// walk visits a node and what is beneath it, for as long as a search may take
-// or until see has seen enough. It reports whether that was all.
+// walk visits a node and what is beneath it, for as long as a search may take or until
+// see has seen enough. It reports whether it visited everything.
 func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, maxSearch)
 	defer cancel()

@@ -16,8 +16,8 @@ const (
 	tusVersion = "1.0.0"
 )
 
-// tusAnswer gives the answers of the protocol's handler what all others have: a
-// Location that holds beneath any prefix, the time at which an upload expires, and
+// tusAnswer makes the tus handler's responses consistent with the rest of the API: a
+// Location that works under any prefix, the time at which an upload expires, and
 // problem documents.
 type tusAnswer struct {
 	http.ResponseWriter

@@ -17,27 +17,27 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/staging"
 )
 
-// Codes of problems that only uploads in several requests have.
+// Problem codes specific to resumable uploads.
 const (
 	codeTooMany = "too_many_uploads"
 	codeBusy    = "busy"
 )
 
-// What accept tells NewUpload of a request's headers.
+// Keys under which accept passes request headers to NewUpload.
 const (
 	storedNew      = "new"
 	storedReplaces = "replaces"
 	storedPromised = "promised"
 )
 
-// tusStore is what the protocol's handler keeps uploads in: an area until they are
-// whole, and then the database.
+// tusStore stores uploads for the tus handler: in a staging area until they are
+// complete, then in the database.
 type tusStore struct {
 	h    *Handler
 	area *staging.Area
 }
 
-// accept looks at what an upload is to be before it begins.
+// accept validates an upload before it begins.
 func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handler.FileInfoChanges, error) {
 	changes := handler.FileInfoChanges{Storage: map[string]string{}}
 	err := func() error {
@@ -78,7 +78,7 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 	return handler.HTTPResponse{}, changes, tusError(err)
 }
 
-// tusPath returns the path in the tree that an upload is to be.
+// tusPath returns an upload's destination path in the tree.
 func tusPath(ctx context.Context, metadata handler.MetaData) (string, error) {
 	path := metadata["path"]
 	if path == "" {
@@ -107,7 +107,8 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 	return &tusUpload{s, u.ID}, nil
 }
 
-// GetUpload implements handler.DataStore: an upload of somebody else is not there.
+// GetUpload implements handler.DataStore: another user's upload is reported as not
+// found.
 func (s *tusStore) GetUpload(ctx context.Context, id string) (handler.Upload, error) {
 	u, err := s.area.Get(id)
 	if err != nil || !owns(grant.From(ctx), &u) {
@@ -121,7 +122,7 @@ func (s *tusStore) AsTerminatableUpload(u handler.Upload) handler.TerminatableUp
 	return u.(*tusUpload) //nolint:forcetypeassert // the store makes no others
 }
 
-// tell adds to the last answer what has become of the file.
+// tell adds information about the stored file to the final response.
 func (s *tusStore) tell(event handler.HookEvent) (handler.HTTPResponse, error) {
 	path, err := tusPath(event.Context, event.Upload.MetaData)
 	if err != nil {
@@ -155,8 +156,8 @@ func (u *tusUpload) WriteChunk(_ context.Context, offset int64, from io.Reader) 
 	if whole, err := u.store.area.Get(u.id); err != nil || whole.Offset < whole.Size {
 		return n, tusError(err)
 	}
-	// A body that has more, or breaks off before it says that it has not, is not what
-	// was promised: without its last byte the upload does not end.
+	// A body that is too long, or breaks off before EOF, is not what was promised.
+	// Without its last byte, the upload stays incomplete.
 	var more [1]byte
 	if _, err := from.Read(more[:]); err != io.EOF {
 		return n - 1, handler.ErrSizeExceeded
@@ -174,7 +175,7 @@ func (u *tusUpload) Terminate(context.Context) error { return tusError(u.store.a
 
 // FinishUpload implements handler.Upload: the file is written in one commit.
 func (u *tusUpload) FinishUpload(ctx context.Context) error {
-	// All bytes are here: a client that goes now need not send any again.
+	// All bytes are here: a client that disconnects now need not send any again.
 	tree := u.store.h.now(context.WithoutCancel(ctx))
 	return tusError(u.store.area.Finish(u.id, func(whole *staging.Upload, from io.Reader) error {
 		options, err := tusOptions(tree, whole)
@@ -208,7 +209,7 @@ func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, er
 	return options, nil
 }
 
-// tusCondition gives an error that a condition caused HTTP's status for it.
+// tusCondition gives a failed precondition the matching HTTP status.
 func tusCondition(u *staging.Upload, err error) error {
 	if err == nil || !u.New && u.Replaces == "" {
 		return err

@@ -122,8 +122,8 @@ func expected(tree stardust.Tree, r *http.Request) (int64, error) {
 	return 0, staleDigest()
 }
 
-// preconditionFailed gives a conflict caused by a condition of the request
-// HTTP's status for it.
+// preconditionFailed gives a conflict caused by a request precondition the matching
+// HTTP status.
 func preconditionFailed(r *http.Request, err error) error {
 	if err == nil || r.Header.Get("If-Match") == "" && r.Header.Get("If-None-Match") == "" {
 		return err

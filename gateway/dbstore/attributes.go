@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// kept is what attributes of the database say of an object, as docs/attributes.md
-// has them. Null and empty ones are removed.
+// kept is an object's metadata as stored in database attributes; see
+// docs/attributes.md. Null and empty ones are removed.
 type kept struct {
 	HTTP     *http             `json:"stardust/http"`
 	Metadata map[string]string `json:"stardust/metadata"`
@@ -60,7 +60,7 @@ func attribute(tree stardust.Tree, entity int64, name string) (value stardust.Va
 	return value, ok, nil
 }
 
-// attributes reads what is kept of a record.
+// attributes reads a record's stored attributes and tags.
 func attributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes, tags map[string]string, err error) {
 	d, err := tree.Attributes(r.Entity)
 	if err != nil {

@@ -20,19 +20,18 @@ const (
 	opDeleteBucket = "delete bucket"
 )
 
-// NewHandler serves a database over S3: every directory in the tree's root
-// whose name can be a bucket's is a bucket, also if another program makes it
-// later. Creating a bucket makes a directory, and deleting an empty one removes
-// it.
+// NewHandler serves a database over S3: every directory in the tree's root whose name
+// is a valid bucket name is a bucket, even if another program makes it later. Creating
+// a bucket makes a directory, and deleting an empty one removes it.
 //
-// Of the options only credentials (or Anonymous) are needed. Options.Bucket and
-// Buckets must be empty, and OpenBucket, ListBuckets, CreateBucket, DeleteBucket,
-// LoadCORS, SaveCORS and Versioned are this function's to set. Authorize bounds what each access key may do. On a
-// database that is open for reading alone, writes are AccessDenied.
+// Of the options only credentials (or Anonymous) are needed. Options.Bucket and Buckets
+// must be empty, and OpenBucket, ListBuckets, CreateBucket, DeleteBucket, LoadCORS,
+// SaveCORS and Versioned are set by this function. Authorize bounds what each access
+// key may do. On a read-only database, writes are AccessDenied.
 //
 // The handler must see the request's path as the client sent it (not behind an
-// http.ServeMux, which redirects "a//b"), at the root of its host. Close it after
-// the server has shut down, and then the database, which stays the caller's.
+// http.ServeMux, which redirects "a//b"), at the root of its host. Close it after the
+// server has shut down, and then the database, which the caller still owns.
 func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	if options.Bucket != "" || len(options.Buckets) > 0 {
 		return nil, errors.New("dbstore: Options.Bucket and Options.Buckets must be empty: the buckets are the directories of the database")

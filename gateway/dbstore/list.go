@@ -96,7 +96,7 @@ func (l *lister) run() error {
 	return l.directory(record, base)
 }
 
-// directory yields what is in one, or itself when nothing is.
+// directory yields a directory's contents, or the directory itself if it is empty.
 func (l *lister) directory(record stardust.Record, base string) error {
 	if l.wantsObject(base) {
 		empty := true

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// check returns ErrInvalidPath for a key that no path in a tree can be, and the
-// error of an ended context.
+// check returns ErrInvalidPath for a key that cannot be a tree path, and the error of
+// an ended context.
 func check(ctx context.Context, paths ...objectstore.Path) error {
 	return objectstore.CheckPaths(ctx, checkPath, paths...)
 }
@@ -40,8 +40,8 @@ func (s *Store) in(path objectstore.Path) string {
 	return s.dir + "/" + p
 }
 
-// find returns the record of an object: of a file, or for a path that ends in "/"
-// of a directory in which nothing is. It returns ErrNotFound when there is none.
+// find returns the record of an object: a file or, for a path that ends in "/", an
+// empty directory. It returns ErrNotFound when there is none.
 func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record, error) {
 	record, err := tree.Resolve(s.in(path))
 	switch {

@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Versions implements objectstore.VersionedStore, from the history of each path: whatever
-// took a file away from it left a delete marker, also a move by another program. An empty
-// directory has one version, and none once it is gone.
+// Versions implements objectstore.VersionedStore, from the history of each path:
+// anything that removed a file from the path leaves a delete marker, including a move
+// by another program. An empty directory has one version, and none once it is gone.
 func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[[]objectstore.ObjectVersion, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}
@@ -157,7 +157,7 @@ func (l *versionLister) emit(list []objectstore.ObjectVersion) error {
 	return nil
 }
 
-// history returns that of a key.
+// history returns the history of a key.
 func (s *Store) history(tree stardust.Tree, path objectstore.Path) (stardust.PathHistory, error) {
 	root, err := s.root(tree)
 	if err != nil {

@@ -9,15 +9,15 @@ import (
 
 // Grant is what a request may do. It must not change once a request has it.
 type Grant struct {
-	// Name is who asks, for the log; empty when nobody said.
+	// Name identifies the requester in the log; it is empty if unknown.
 	Name string
 	// Write allows changes.
 	Write bool
-	// Root bounds the request to a directory or file: paths of the request begin
-	// there. Names divided by "/"; empty is the whole tree.
+	// Root confines the request to a directory or file, to which its paths are
+	// relative. It is slash-separated; empty means the whole tree.
 	Root string
-	// At shows the tree as it was at this revision and nothing else. Zero is the
-	// present, and any revision that the request asks for.
+	// At shows the tree as it was at this revision and nothing else. Zero allows the
+	// latest state and any revision that the request asks for.
 	At int64
 }
 
@@ -40,8 +40,8 @@ func From(ctx context.Context) *Grant {
 // Bounded reports whether the grant shows less than the whole database.
 func (g *Grant) Bounded() bool { return strings.Trim(g.Root, "/") != "" || g.At != 0 }
 
-// Path returns the path in the tree of a path of the request. Names of a tree are
-// never ".." (the database refuses such paths), so that none leads out.
+// Path maps a request path to a tree path. No path can escape Root, since the database
+// rejects ".." as a name.
 func (g *Grant) Path(path string) string {
 	root := strings.Trim(g.Root, "/")
 	if root == "" {

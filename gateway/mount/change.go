@@ -57,8 +57,8 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	return d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out), newHandle(f, flags), 0, 0
 }
 
-// createFile makes an empty file and opens it. The kernel makes one of a directory's
-// names at a time.
+// createFile makes an empty file and opens it. The kernel serializes creates within a
+// directory.
 func (d *directory) createFile(name string, mode uint32) (*file, syscall.Errno) {
 	if errno := d.mayMake(name); errno != 0 {
 		return nil, errno
@@ -130,7 +130,8 @@ func (d *directory) Link(context.Context, fs.InodeEmbedder, string, *fuse.EntryO
 	return nil, syscall.EPERM
 }
 
-// Unlink implements fs.NodeUnlinker. Who has the file open keeps it.
+// Unlink implements fs.NodeUnlinker. Programs that have the file open can keep using
+// it.
 func (d *directory) Unlink(_ context.Context, name string) syscall.Errno {
 	return d.remove(name, false)
 }
@@ -195,8 +196,8 @@ func (v *view) describe(entity int64) {
 	}
 }
 
-// discard gives up what could not be committed of a file that nobody has open,
-// and reports whether there was anything.
+// discard drops the uncommittable changes of a file that nobody has open, and reports
+// whether there were any.
 func (v *view) discard(entity int64) bool {
 	f := v.openFile(entity)
 	if f == nil {
@@ -234,7 +235,7 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 		return errno
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {
-		// It gets its first name, and then the other one.
+		// Commit it under its original name first, then rename it.
 		if err := f.commit(); err != nil {
 			return errnoOf(err)
 		}

@@ -10,9 +10,9 @@ import (
 )
 
 // flush is commit for a program that closes a descriptor, unless more is to come.
-// Shells open a file for a command, duplicate the descriptor and close the first
-// one: a file that was only made or emptied waits for the last one. Programs that
-// start others close their descriptors in those.
+// Shells open a file for a command, duplicate the descriptor and close the first one: a
+// file that was only made or emptied waits for the last close. Child processes also
+// close the descriptors they inherit.
 func (f *file) flush(thread uint32) error {
 	f.mu.RLock()
 	edited, unsaved, writer := f.edited, f.unsaved(), f.writer
@@ -23,8 +23,8 @@ func (f *file) flush(thread uint32) error {
 	return f.commit()
 }
 
-// commit brings everything that was not committed into the database, in one
-// commit. After an error it is all still here.
+// commit writes all pending changes to the database in one commit. After an error they
+// remain pending.
 func (f *file) commit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -92,7 +92,7 @@ func (f *file) settle(base *stardust.Reader) {
 	f.draft.rebase(f.stored())
 }
 
-// stored is what was committed, nil when that is nothing. The caller holds mu.
+// stored returns the committed content, or nil if there is none. The caller holds mu.
 func (f *file) stored() io.ReaderAt {
 	if f.base == nil {
 		return nil // of the interface
@@ -112,10 +112,10 @@ func (f *file) upload() (stardust.Published, error) {
 	return upload.Finish()
 }
 
-// release ends what open began. The last one commits what is left; no program
-// learns the outcome. What could not be committed stays, for fsync, the next
-// close, or unmount to try again; but not when the disk is full: programs were
-// told, and what they wrote would take the room from all others.
+// release undoes open. The last release commits any pending changes; no program sees
+// the result. Changes that fail to commit are kept for fsync, the next close, or
+// unmount to retry, except when the disk is full: programs already got the error, and
+// their data would take space from all others.
 func (f *file) release() {
 	f.view.mu.Lock()
 	f.opens--
@@ -125,7 +125,7 @@ func (f *file) release() {
 		return
 	}
 	f.mu.RLock()
-	err := f.failed // which whoever closed it was told
+	err := f.failed // already reported by close
 	f.mu.RUnlock()
 	if err == nil {
 		err = f.commit()
@@ -141,7 +141,7 @@ func (f *file) release() {
 	f.end()
 }
 
-// giveUp resets a file to what the database has of it, if anything.
+// giveUp resets a file to its committed state, if any.
 func (f *file) giveUp() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// isOther reports whether the thread of a program that closes a descriptor belongs to
-// another process than the one that wrote, which lives on. Where that can't be seen it
-// says no.
+// isOther reports whether the closing thread belongs to a different process than the
+// writer, and the writer is still running. It reports false if it cannot tell.
 func isOther(closer, writer uint32) bool {
 	if closer == writer || closer == 0 || writer == 0 {
 		return false
@@ -25,9 +24,8 @@ func isOther(closer, writer uint32) bool {
 	return err == nil
 }
 
-// hasOther reports whether the process of a thread has another descriptor of the file with an
-// inode number than the one that it closes right now. Where that can't be seen it
-// says no.
+// hasOther reports whether a thread's process has another descriptor for inode ino,
+// besides the one it is closing. It reports false if it cannot tell.
 func hasOther(thread uint32, ino uint64) bool {
 	dir := filepath.Join("/proc", fmt.Sprint(thread), "fdinfo")
 	entries, err := os.ReadDir(dir)

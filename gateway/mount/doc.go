@@ -1,11 +1,10 @@
 //go:build linux
 
-// Package mount shows a database as a file system of the operating system, by
-// FUSE. There are only a few nouns:
+// Package mount exposes a database as a FUSE file system. There are only a few nouns:
 //
 //   - A Mount is a mounted database, until Unmount.
-//   - A view is the tree that nodes are of: the latest state, which may be
-//     written, or one at a revision, which may not.
+//   - A view is the tree that nodes belong to: the latest state, which may be written,
+//     or one at a revision, which may not.
 //   - A directory, a regular file and a link are nodes, as the kernel knows them;
 //     they have a view and an entity, and no state.
 //   - A file is the state of a file that is open or was not committed yet. What

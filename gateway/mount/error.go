@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// errnoOf returns what the operating system calls an error of the database.
+// errnoOf maps a database error to an errno.
 func errnoOf(err error) syscall.Errno {
 	if err == nil {
 		return 0

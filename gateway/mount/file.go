@@ -20,7 +20,7 @@ import (
 type file struct {
 	view *view
 	who  *identity
-	// parent and name are where an unborn file is to be.
+	// parent and name are where an unborn file will be created.
 	parent int64
 	name   string
 
@@ -34,7 +34,7 @@ type file struct {
 	written bool   // the content is not committed
 	// described says that meta has the mode and the time that are kept.
 	described bool
-	pending   change // what else is not: mode and mtime
+	pending   change // other uncommitted changes: mode and mtime
 	edited    bool   // written to since the last commit, not only opened
 	writer    uint32 // the thread that did it last, or made or emptied the file
 	failed    error  // of the last commit, until there is something new
@@ -185,8 +185,8 @@ func (f *file) writeAt(p []byte, offset int64, thread uint32) (int, error) {
 	return n, err
 }
 
-// maxSize is how long a file may become, as on ext4. A commit reads all of it, zeros
-// too: with no limit, a slip in a program's arithmetic would keep it busy for years.
+// maxSize is the maximum file size, as on ext4. A commit reads all of it, zeros too:
+// with no limit, a slip in a program's arithmetic would keep it busy for years.
 const maxSize = 16 << 40
 
 func (f *file) truncate(size int64) error {

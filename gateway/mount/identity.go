@@ -4,9 +4,9 @@ package mount
 
 import "sync/atomic"
 
-// identity is how the kernel and the database know a file. A file that a
-// program makes is in the database only once it is committed, and keeps the number
-// that it had before: programs would take another one for another file.
+// identity is how the kernel and the database know a file. A file that a program makes
+// is in the database only once it is committed, and keeps the number that it had
+// before: programs would take a new number to mean a different file.
 type identity struct {
 	// number is the entity, or less than zero for a file that this mount made.
 	number int64

@@ -23,16 +23,16 @@ import (
 type Options struct {
 	// Snapshot shows the tree as it was, read-only. Nil is the latest state.
 	Snapshot *stardust.Snapshot
-	// ReadOnly lets nobody write.
+	// ReadOnly rejects all writes.
 	ReadOnly bool
-	// AllowOther lets other users in, where /etc/fuse.conf says user_allow_other
-	// or the user is root. Permissions bind them.
+	// AllowOther gives other users access, if /etc/fuse.conf says user_allow_other or
+	// the user is root. File permissions still apply.
 	AllowOther bool
-	// Drafts is the directory for what is written and not committed yet; it takes
-	// as much room as programs write between two commits of a file. The files have
-	// no names and end with the process. Empty is the database's own directory.
+	// Drafts is the directory for uncommitted writes; it takes as much room as programs
+	// write between two commits of a file. The files have no names and end with the
+	// process. Empty means the database's own directory.
 	Drafts string
-	// Log gets errors that no program can be told. Nil drops them.
+	// Log receives errors that cannot be returned to a program. Nil discards them.
 	Log *slog.Logger
 	// Now is the clock for the times of new and written files; nil means time.Now.
 	Now func() time.Time
@@ -45,11 +45,10 @@ type Mount struct {
 }
 
 // New mounts a database on a directory. It returns once programs can use it. The
-// database must stay open until Unmount returned or Wait did.
+// database must stay open until Unmount or Wait returns.
 //
-// It returns an error when the directory can't be mounted on: it is missing or no
-// directory, /dev/fuse or the program fusermount3 is missing, or the system
-// refuses.
+// It returns an error when the directory can't be mounted on: it is missing or not a
+// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
 func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if options == nil {
 		options = new(Options)
@@ -86,9 +85,8 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	return &Mount{s, m}, nil
 }
 
-// Wait returns once the directory is unmounted, by Unmount or by the system's
-// umount, and everything that can be committed is. The error says what could
-// not be.
+// Wait returns once the directory is unmounted, by Unmount or by the system's umount,
+// and everything that can be committed has been. The error reports any failed commits.
 func (m *Mount) Wait() error {
 	m.mount.Wait()
 	return m.shared.commitAll()
@@ -112,7 +110,7 @@ type shared struct {
 	drafts   string
 	uid, gid uint32
 	now      func() time.Time
-	started  time.Time // stands for times that nothing is known of
+	started  time.Time // used for unknown timestamps
 	log      *slog.Logger
 
 	changes atomic.Int64 // commits of this mount

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// The database's only time of a directory is its attribute. While mounted, the
-// time at which entries were added, removed or renamed takes precedence; it
-// becomes the attribute when the mount ends, not with each change, which would
-// then change two nodes.
+// The database stores a directory's time only as an attribute. While mounted, the time
+// at which entries were added, removed or renamed takes precedence; it becomes the
+// attribute when the mount ends, not with each change, which would then change two
+// nodes.
 
 // touch says that entries of a directory changed.
 func (v *view) touch(directory int64) {
@@ -32,7 +32,7 @@ func (s *shared) untouch(directory int64) {
 	delete(s.moved, directory)
 }
 
-// movedAt returns when entries of a directory changed, or else what is kept.
+// movedAt returns when entries of a directory changed, or else its stored time.
 func (v *view) movedAt(directory int64, kept time.Time) time.Time {
 	if !v.live {
 		return kept
@@ -45,7 +45,7 @@ func (v *view) movedAt(directory int64, kept time.Time) time.Time {
 	return kept
 }
 
-// keepMoved makes the times of directories attributes. The root has none.
+// keepMoved stores directory times as attributes. The root has none.
 func (s *shared) keepMoved() error {
 	s.mu.Lock()
 	all := maps.Clone(s.moved)

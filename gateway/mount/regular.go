@@ -107,7 +107,7 @@ func (r *regular) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
 	return errnoOf(opened.file.flush(threadOf(ctx)))
 }
 
-// threadOf returns the number of the thread whose call a request is.
+// threadOf returns the number of the thread that made a request.
 func threadOf(ctx context.Context) uint32 {
 	if caller, ok := fuse.FromContext(ctx); ok {
 		return caller.Pid
@@ -175,7 +175,7 @@ func (r *regular) Setattr(_ context.Context, h fs.FileHandle, in *fuse.SetAttrIn
 		f.setTime(t)
 	}
 	if h == nil && !f.awaitsClose() {
-		// For a change by name nothing else comes.
+		// No close follows a change made by path, so commit now.
 		if err := f.commit(); err != nil {
 			return errnoOf(err)
 		}
@@ -213,10 +213,10 @@ func (v *view) mayChange(in *fuse.SetAttrIn) syscall.Errno {
 	return 0
 }
 
-// timeOf returns the time that a change sets the content's to.
+// timeOf returns the modification time that a change sets.
 func timeOf(in *fuse.SetAttrIn) (time.Time, bool) {
 	t, ok := in.GetMTime()
-	// What attributes can't write is left as it is.
+	// Ignore times that the attribute cannot represent.
 	return t, ok && t.UTC().Year() >= 0 && t.UTC().Year() <= 9999
 }
 

@@ -93,8 +93,8 @@ func (f *file) bear(digest *stardust.Digest) error {
 	return nil
 }
 
-// unbornRemoved removes a file that is not in the database yet, and returns
-// false if it has got there.
+// unbornRemoved removes a file that is not in the database yet, and returns false if it
+// has been committed in the meantime.
 func (f *file) unbornRemoved() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

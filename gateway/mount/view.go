@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// view is a tree that nodes are of.
+// view is a tree that nodes belong to.
 type view struct {
 	*shared
 	tree     stardust.Tree
@@ -42,13 +42,13 @@ type meta struct {
 	removed   bool
 }
 
-// metaOf returns what the tree has of a node.
+// metaOf returns a node's stored metadata.
 func (v *view) metaOf(record *stardust.Record) (meta, error) {
 	kept, err := v.tree.FileAttributes(record.Entity)
 	return v.metaWith(record, &kept), err
 }
 
-// metaWith returns what the tree has of a node whose attributes are known.
+// metaWith returns the metadata of a node whose attributes are known.
 func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) meta {
 	m := meta{directory: record.Kind == stardust.KindDirectory, size: record.Size, digest: record.Digest, mode: 0o644, mtime: v.started}
 	if m.directory {
@@ -67,12 +67,12 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	return m
 }
 
-// kept returns what the tree is to keep of a node.
+// kept returns the attributes to store for a node.
 func (m *meta) kept() *stardust.FileAttributes {
 	return &stardust.FileAttributes{HasMode: !m.symlink, Mode: attributes.FileMode(m.mode), ModTime: m.mtime, Symlink: m.symlink}
 }
 
-// stat returns what the tree has of a directory or link.
+// stat returns the stored metadata of a directory or link.
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
 		return meta{directory: true, mode: 0o755, mtime: v.movedAt(0, v.started)}, nil
@@ -84,8 +84,7 @@ func (v *view) stat(entity int64) (meta, error) {
 	return v.metaOf(&record)
 }
 
-// statFile returns what is known of a file: of one that is open what was written to
-// it, otherwise what the tree has.
+// statFile returns a file's metadata, including uncommitted writes if it is open.
 func (v *view) statFile(who *identity) (meta, error) {
 	if v.live {
 		v.mu.Lock()
@@ -112,9 +111,9 @@ func (v *view) openFile(entity int64) *file {
 	return v.files[entity]
 }
 
-// number is the inode number of an entity, or of a file that the mount made. Those
-// of the past have others, since programs take two directories of one number for a
-// loop.
+// number is the inode number of an entity, or of a file that the mount made. Nodes of
+// past revisions get different numbers, since programs treat two directories with the
+// same number as a loop.
 func number(entity, revision int64) uint64 {
 	switch {
 	case revision == 0 && entity >= 0:
@@ -141,7 +140,7 @@ func (m *meta) kind() uint32 {
 	return syscall.S_IFREG
 }
 
-// fill tells the kernel.
+// fill fills in the attributes for the kernel.
 func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
 	out.Ino = number(entity, v.revision)
 	out.Mode = m.kind() | m.mode
@@ -179,7 +178,7 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 	return parent.NewInode(ctx, ops, stable)
 }
 
-// change is what one commit changes of a node. What is nil stays.
+// change holds one commit's changes to a node. Nil fields are left unchanged.
 type change struct {
 	digest *stardust.Digest
 	mode   *uint32

@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// aheadLeast is how long a body is that is read and sent at the same time: what is
-// read is checked on the way, which takes as long as to send it.
+// aheadLeast is the minimum size of a body that is read and sent concurrently.
+// Verifying the data as it is read takes as long as sending it.
 const aheadLeast = 4 << 20
 
 // aheadBuffer is the size of each of its two buffers: stores check several blocks

@@ -19,7 +19,7 @@ func (x *exchange) openPayload(limit int64) (*auth.Payload, error) {
 	return x.openPayloadWith(limit, x.lookup)
 }
 
-// openPayloadWith is openPayload with the headers that lookup shows of checksums.
+// openPayloadWith is openPayload with checksum headers taken from lookup.
 func (x *exchange) openPayloadWith(limit int64, lookup func(string) (string, bool)) (*auth.Payload, error) {
 	p, err := x.identity.Payload(x.r, x.raw(), lookup)
 	if err != nil {

@@ -88,7 +88,7 @@ func noSuchBucket(name string) *Failure {
 	return s3err.NoSuchBucket.New().With("BucketName", name)
 }
 
-// add adds a bucket. There is none of its name.
+// add adds a bucket. Its name must be unused.
 func (s *bucketSet) add(b *bucket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

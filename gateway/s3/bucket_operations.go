@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxBuckets is the most entries of a page of ListBuckets.
+// maxBuckets is the maximum number of entries in a page of ListBuckets.
 const maxBuckets = 10000
 
 // buckets are the operations on buckets themselves.
@@ -86,7 +86,7 @@ func (x buckets) create() error {
 	if err := x.checkLocation(); err != nil {
 		return err
 	}
-	// One at a time, so that two of a name don't both make a Store.
+	// One at a time, so that two requests for the same name don't both make a Store.
 	x.h.creating.Lock()
 	defer x.h.creating.Unlock()
 	if exists, err := x.exists(); err != nil {

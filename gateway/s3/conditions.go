@@ -119,8 +119,8 @@ func parseRange(header string) *objectstore.Range {
 	return nil
 }
 
-// parseDigits parses a number of decimal digits alone. Values too great for
-// any object are cut to a great one, as ranges allow.
+// parseDigits parses a number of decimal digits alone. Values too large for any object
+// are clamped, as ranges allow.
 func parseDigits(s string) (int64, bool) {
 	const great = 1 << 60
 	if s == "" {

@@ -78,7 +78,7 @@ func (x *exchange) allowPage() error {
 	}
 	c, err := x.configuration()
 	if errors.Is(err, objectstore.ErrNoBucket) {
-		return nil // that is told to those who may know
+		return nil // only authorized requests are told about that
 	}
 	if err != nil {
 		return err

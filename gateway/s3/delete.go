@@ -21,7 +21,7 @@ const maxDeletes = 1000
 // deletes remove objects.
 type deletes struct{ *exchange }
 
-// one serves DeleteObject. That there was no object is a success.
+// one serves DeleteObject. Deleting a missing object succeeds.
 func (x deletes) one() error {
 	if err := checkVersion(x.query.Get("versionId")); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxKeys is the most entries of a page of a list.
+	// maxKeys is the maximum number of entries in a page of a list.
 	maxKeys = 1000
 	// maxRune sorts after every other character of a key.
 	maxRune = "\U0010FFFF"

@@ -27,7 +27,7 @@ func (q *request) listParameters(most string) (l listing, encode func(string) st
 	return l, encode, err
 }
 
-// limit reads the parameter that bounds a page; S3's most is 1000.
+// limit reads the parameter that bounds a page; S3's maximum is 1000.
 func (q *request) limit(name string) (int, error) {
 	value := q.query.Get(name)
 	if value == "" {

@@ -77,8 +77,8 @@ func (x lists) versions() error {
 	return x.writeDocument(http.StatusOK, d)
 }
 
-// addChecksum tells of a version's checksum, where that takes no request to another
-// server for each.
+// addChecksum adds a version's checksum, unless that takes a request to another server
+// per version.
 func (x lists) addChecksum(to *document.Version, meta objectstore.ObjectMeta) error {
 	if !x.options.Versioned {
 		return nil

@@ -39,10 +39,10 @@ type Options struct {
 	// may read and write every bucket that has no CORS configuration of its own,
 	// with the keys that they have. None means that pages of other sites cannot.
 	CORSOrigins []string
-	// SaveCORS keeps the CORS configuration that a client gives to a bucket, a
-	// document that LoadCORS returns, or none if it is nil. Nil refuses to set
-	// any. LoadCORS is called for every request of a page of another site, and
-	// must be set when SaveCORS is. Both may be called concurrently.
+	// SaveCORS stores the CORS configuration that a client sets on a bucket, or removes
+	// it if document is nil; LoadCORS returns it. If SaveCORS is nil, clients cannot
+	// set one. LoadCORS is called for every cross-origin request, and must be set when
+	// SaveCORS is. Both may be called concurrently.
 	SaveCORS func(ctx context.Context, bucket string, document []byte) error
 	LoadCORS func(ctx context.Context, bucket string) ([]byte, error)
 	// Versioned says that the stores keep every version of every object
@@ -52,49 +52,49 @@ type Options struct {
 	// Credentials are the secret keys by access key. Each key may do
 	// everything.
 	Credentials map[string]string
-	// Authorize decides what an access key may do, "" being that of an anonymous
-	// request: to read or write a bucket, or the object with the key in it. The
-	// bucket is "" for the list of buckets, and the key is for what concerns a
-	// bucket; for a list the key is its prefix. A refused request gets
-	// AccessDenied. Nil allows everything to every key. It may be called
-	// concurrently.
+	// Authorize decides whether an access key ("" for an anonymous request) may read or
+	// write a bucket or an object in it. The bucket is "" when listing buckets, and the
+	// key is "" for operations on a bucket; for a listing, the key is the prefix. A
+	// refused request gets AccessDenied. Nil allows everything to every key. It may be
+	// called concurrently.
 	Authorize func(ctx context.Context, access Access) bool
 	// Anonymous serves requests without a signature as well.
 	Anonymous bool
-	// Region is the region that signatures must name; "us-east-1".
+	// Region is the region that signatures must name; the default is "us-east-1".
 	Region string
 	// Domain turns virtual-host style on: a request to the host
 	// <bucket>.<Domain> is for that bucket. Path style works always.
 	Domain string
 
-	// MaxConcurrentRequests bounds the requests served at a time; 512. More
-	// are answered SlowDown, which clients repeat.
+	// MaxConcurrentRequests bounds the requests served at a time; the default is 512.
+	// Further requests get SlowDown, which clients retry.
 	MaxConcurrentRequests int
-	// BufferSize is the greatest body in bytes that is read and verified
-	// whole before the Store sees it, so that the Store can repeat it; 256
-	// KiB. Larger ones stream.
+	// BufferSize is the largest body in bytes that is read and verified whole before
+	// the Store sees it, so that the Store can retry the write; the default is 256 KiB.
+	// Larger ones stream.
 	BufferSize int64
-	// MaxBufferedBytes bounds all such bodies together, and large XML bodies; 64
-	// MiB. What doesn't fit streams, or gets SlowDown if it is XML.
+	// MaxBufferedBytes bounds all such bodies together, and large XML bodies; the
+	// default is 64 MiB. What doesn't fit streams, or gets SlowDown if it is XML.
 	MaxBufferedBytes int64
-	// MaxPutSize is the greatest body of one request in bytes; 5 GiB.
+	// MaxPutSize is the largest body of one request in bytes; the default is 5 GiB.
 	MaxPutSize int64
-	// MinPartSize is the least size in bytes of every part of a multipart
-	// upload but the last; 5 MiB. Negative means none.
+	// MinPartSize is the minimum size in bytes of every part of a multipart upload but
+	// the last; the default is 5 MiB. Negative means none.
 	MinPartSize int64
-	// MaxUploads bounds the multipart uploads in progress per bucket on a
-	// Store that is not an [objectstore.MultipartStore]; 1000. UploadTTL is how
-	// long such an upload may rest before a new one may take its place; a day.
+	// MaxUploads bounds the multipart uploads in progress per bucket on a Store that is
+	// not an [objectstore.MultipartStore]; the default is 1000. UploadTTL is how long
+	// such an upload may be idle before a new one may take its place; the default is a
+	// day.
 	MaxUploads int
 	UploadTTL  time.Duration
-	// StallTimeout ends a request whose client sends or takes no bytes for so
-	// long; a minute. Negative means never.
+	// StallTimeout ends a request whose client sends or reads no bytes for this long;
+	// the default is a minute. Negative means never.
 	StallTimeout time.Duration
 
-	// Clock tells the time; time.Now.
+	// Clock tells the time; the default is time.Now.
 	Clock func() time.Time
-	// Logger gets one debug record a request and an error for each that
-	// failed on our side. Nil discards.
+	// Logger gets one debug record per request and an error for each that failed on our
+	// side. Nil discards.
 	Logger *slog.Logger
 	// Extensions returns what to attach to the options of the Store's calls,
 	// such as the tags a mirror's policy routes by. The path is empty for
@@ -103,8 +103,8 @@ type Options struct {
 	// Observe is called after the end of every request. It may be called
 	// concurrently and must not block.
 	Observe func(Observation)
-	// Failure chooses what the client sees for an error of the Store; nil
-	// means the usual. It may be called concurrently.
+	// Failure chooses what the client sees for an error of the Store; nil means the
+	// default mapping. It may be called concurrently.
 	Failure func(err error) *Failure
 }
 

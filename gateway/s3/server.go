@@ -15,16 +15,17 @@ import (
 type ServerOptions struct {
 	// TLS turns TLS on, and HTTP/2 with it; it must hold a certificate.
 	TLS *tls.Config
-	// ReadHeaderTimeout bounds the time to read a request's header; 10 s.
+	// ReadHeaderTimeout bounds the time to read a request's header; the default is 10
+	// s.
 	ReadHeaderTimeout time.Duration
-	// IdleTimeout closes connections between requests; two minutes.
+	// IdleTimeout closes connections between requests; the default is two minutes.
 	IdleTimeout time.Duration
-	// MaxHeaderBytes bounds a request's header; 32 KiB.
+	// MaxHeaderBytes bounds a request's header; the default is 32 KiB.
 	MaxHeaderBytes int
-	// ShutdownTimeout bounds the wait for requests in progress when Serve's
-	// context ends; 30 s.
+	// ShutdownTimeout bounds the wait for requests in progress when Serve's context
+	// ends; the default is 30 s.
 	ShutdownTimeout time.Duration
-	// Logger gets what net/http reports of connections. Nil discards.
+	// Logger gets net/http's connection errors. Nil discards.
 	Logger *slog.Logger
 }
 

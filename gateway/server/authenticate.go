@@ -24,7 +24,7 @@ func (s *Site) refuse(w http.ResponseWriter, _ *http.Request, status int, code, 
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{ // the client has gone, then
+	_ = json.NewEncoder(w).Encode(map[string]string{ // fails only if the client is gone
 		"status": word.String(), "code": code, "message": message,
 		"type": "about:blank", "title": http.StatusText(status), "detail": message,
 	})
@@ -102,7 +102,7 @@ func client(r *http.Request) string {
 	return host
 }
 
-// How many wrong guesses an address has in a minute.
+// The number of failed attempts allowed per address per minute.
 const (
 	maxFailures  = 20
 	failureSpan  = time.Minute

@@ -20,5 +20,5 @@ func (s *Server) index(w http.ResponseWriter) {
 	page.WriteString("</ul></html>\n")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-	_, _ = w.Write([]byte(page.String())) // the client has gone, then
+	_, _ = w.Write([]byte(page.String())) // fails only if the client is gone
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics are a server's, in a registry of its own.
+// metrics holds a server's metrics in their own registry.
 type metrics struct {
 	handler  http.Handler
 	active   prometheus.Gauge

@@ -25,7 +25,7 @@ func noteOf(ctx context.Context) *note {
 	return new(note)
 }
 
-// counted counts what is sent and stops sending to a client that takes nothing.
+// counted counts what is sent and stops sending to a client that has stopped reading.
 type counted struct {
 	http.ResponseWriter
 
@@ -73,8 +73,8 @@ func (b *watched) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
 	b.bytes += int64(n)
 	if err == io.EOF {
-		// net/http's watch for a client that goes must not mistake the deadline for
-		// that.
+		// Clear the deadline, so that net/http does not mistake it for a client
+		// disconnect.
 		_ = b.control.SetReadDeadline(time.Time{})
 	}
 	return n, err
@@ -82,7 +82,8 @@ func (b *watched) Read(p []byte) (int, error) {
 
 func (b *watched) Close() error { return b.body.Close() }
 
-// logRequest writes one line. It has no query and no header, where secrets are.
+// logRequest writes one line. It omits the query and headers, which may contain
+// secrets.
 func logRequest(log *slog.Logger, r *http.Request, n *note, c *counted, took time.Duration) {
 	path := r.URL.Path
 	if n.path != "" {

@@ -20,27 +20,28 @@ import (
 type ServerOptions struct { //nolint:revive // Options are the site's
 	// TLS turns TLS on, and HTTP/2 with it; it must hold a certificate.
 	TLS *tls.Config
-	// Hosts are names that requests may be sent to besides addresses and
-	// localhost. They matter to a server without accounts, which no page of a
-	// foreign name that resolves to this machine may reach.
+	// Hosts lists the host names accepted in addition to IP addresses and localhost. It
+	// matters for a server without accounts, which must not be reachable from a page
+	// whose foreign host name resolves to this machine.
 	Hosts []string
-	// MaxConnections bounds the connections of one client's address; 256.
+	// MaxConnections limits the connections per client address; the default is 256.
 	MaxConnections int
-	// MaxRequests bounds the requests under way; 1024.
+	// MaxRequests limits concurrent requests; the default is 1024.
 	MaxRequests int
-	// Stall ends a request whose client sends or takes nothing for so long; a
-	// minute.
+	// Stall ends a request whose client sends or reads nothing for this long; the
+	// default is a minute.
 	Stall time.Duration
-	// HeaderTimeout ends a connection whose request's header does not come whole in
-	// so long; 10 s.
+	// HeaderTimeout closes a connection whose request header is not complete within
+	// this time; the default is 10 s.
 	HeaderTimeout time.Duration
-	// ShutdownTimeout bounds the wait for requests under way at the end; 30 s.
+	// ShutdownTimeout limits the wait for active requests at shutdown; the default is
+	// 30 s.
 	ShutdownTimeout time.Duration
 	// Logger gets a line for every request and what goes wrong; nil means none.
 	Logger *slog.Logger
 }
 
-// Server serves sites. It serves once.
+// Server serves sites. It cannot be reused.
 type Server struct {
 	sites    []*Site
 	options  ServerOptions
@@ -50,7 +51,8 @@ type Server struct {
 	closing  atomic.Bool
 }
 
-// NewServer returns a server of sites. If there are several, their names differ.
+// NewServer returns a server for the sites. If there are several, their names must
+// differ.
 func NewServer(sites []*Site, options *ServerOptions) *Server {
 	s := &Server{sites: sites, metrics: newMetrics()}
 	if options != nil {
@@ -205,7 +207,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 	s.sites[0].refuse(w, r, http.StatusNotFound, "", "there is no database of this name")
 }
 
-// site returns the site that a path is of.
+// site returns the site that a path belongs to.
 func (s *Server) site(path string) *Site {
 	for _, site := range s.sites {
 		if site.prefix == "" || path == site.prefix || strings.HasPrefix(path, site.prefix+"/") {
@@ -218,5 +220,5 @@ func (s *Server) site(path string) *Site {
 func plain(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte(text + "\n")) // the client has gone, then
+	_, _ = w.Write([]byte(text + "\n")) // fails only if the client is gone
 }

@@ -21,7 +21,7 @@ type session struct {
 	expires time.Time
 }
 
-// sessions are those who are logged in by the page. They end with the process.
+// sessions holds the logins made through the web page. They end with the process.
 type sessions struct {
 	mu   sync.Mutex
 	byID map[string]session

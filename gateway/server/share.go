@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 )
 
-// The life of a link.
+// Link lifetimes.
 const (
 	defaultLink = 7 * 24 * time.Hour
 	maxLinkLife = 365 * 24 * time.Hour
@@ -80,5 +80,5 @@ func (s *Site) share(w http.ResponseWriter, r *http.Request, g *grant.Grant) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusCreated)
-	_ = json.NewEncoder(w).Encode(map[string]any{"path": s.prefix + linkPath + text + "/", "expires": expires}) // the client has gone, then
+	_ = json.NewEncoder(w).Encode(map[string]any{"path": s.prefix + linkPath + text + "/", "expires": expires}) // fails only if the client is gone
 }

@@ -21,7 +21,7 @@ type Options struct {
 	// Name is the database's name, where a server has several: its paths begin
 	// with /NAME/ then.
 	Name string
-	// Accounts are those who may use it; nil lets everybody in.
+	// Accounts lists who may use the site; nil allows everyone.
 	Accounts *accounts.File
 	// ReadOnly refuses every change.
 	ReadOnly bool
@@ -34,17 +34,17 @@ type Options struct {
 	S3 http.Handler
 	// MaxUpload bounds one body, in bytes; zero sets no bound.
 	MaxUpload int64
-	// Uploads is a directory for unfinished uploads, which KeepUploads ends when no
-	// more bytes come for so long; see [api.Options].
+	// Uploads is a directory for unfinished uploads, which expire after KeepUploads
+	// without new bytes; see [api.Options].
 	Uploads     string
 	KeepUploads time.Duration
 	// Locks is a file for the locks of WebDAV clients; see [webdav.Options].
 	Locks string
-	// Secure says that clients come by TLS, so that cookies are sent by TLS alone.
+	// Secure indicates that clients connect over TLS, so cookies are restricted to TLS.
 	Secure bool
 	// Closing ends streams of changes when it is closed.
 	Closing <-chan struct{}
-	// Logger gets errors that come too late for an answer; nil means none.
+	// Logger gets errors that occur too late to be sent in a response; nil means none.
 	Logger *slog.Logger
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -113,8 +113,8 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, s.prefix+"/", http.StatusTemporaryRedirect)
 		return
 	}
-	// What is signed needs no login of the browser's, so that a page of another
-	// site may send it if the bucket's CORS configuration lets it.
+	// A signed request does not rely on the browser's login, so a cross-origin page may
+	// send it if the bucket's CORS configuration allows.
 	if s.options.S3 != nil && (signed(r) || asksToSign(r)) {
 		note.service = "s3"
 		s.options.S3.ServeHTTP(w, r)
@@ -170,7 +170,7 @@ func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *gra
 	}
 }
 
-// context returns that of a request with its grant.
+// context returns a request's context with its grant attached.
 func (s *Site) context(ctx context.Context, g *grant.Grant) context.Context {
 	if s.options.ReadOnly && g.Write {
 		reading := *g
@@ -195,8 +195,7 @@ func signed(r *http.Request) bool {
 	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256") || r.URL.Query().Has("X-Amz-Signature")
 }
 
-// asksToSign reports whether a browser asks whether a page of another site may send
-// a signed request.
+// asksToSign reports whether r is a CORS preflight for a signed request.
 func asksToSign(r *http.Request) bool {
 	return r.Method == http.MethodOptions && strings.Contains(strings.ToLower(r.Header.Get("Access-Control-Request-Headers")), "x-amz-")
 }

@@ -1,5 +1,5 @@
-// Package sidecar gives a mirror to programs in any language: it puts the mirror
-// behind an S3 endpoint.
+// Package sidecar makes a mirror available to programs in any language: it puts the
+// mirror behind an S3 endpoint.
 //
 // There are only a few nouns:
 //

@@ -16,9 +16,9 @@ import (
 // Options say what a sidecar serves. Upstream, Dir, Bucket, a policy and
 // credentials are required; the rest has defaults.
 type Options struct {
-	// Upstream is the store that is mirrored. It stays the caller's to close.
+	// Upstream is the store that is mirrored. The caller closes it.
 	Upstream objectstore.Store
-	// Dir is where the local copies lie.
+	// Dir is the directory for local copies.
 	Dir string
 	// Bucket is the name under which clients see the store.
 	Bucket string

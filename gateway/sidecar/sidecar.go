@@ -80,15 +80,15 @@ func (s *Sidecar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.endpoint.ServeHTTP(w, r)
 }
 
-// Mirror returns the mirror, for its statistics. It is the sidecar's to close.
+// Mirror returns the mirror, for its statistics. The sidecar closes it.
 func (s *Sidecar) Mirror() *mirror.Mirror { return s.mirror }
 
 // Ready returns a channel that is closed once the sidecar is ready.
 func (s *Sidecar) Ready() <-chan struct{} { return s.ready }
 
-// Close ends the background work and closes the mirror. Call it when no request
-// is under way any more. If the local disk fails then, because it is full
-// perhaps, only the startup index is lost: that is logged and no error.
+// Close ends the background work and closes the mirror. Call it when no request is
+// under way any more. If the local disk fails then, because it is full perhaps, only
+// the startup index is lost: that is logged but not returned as an error.
 func (s *Sidecar) Close(ctx context.Context) error {
 	s.cancel()
 	s.work.Wait()

@@ -69,8 +69,8 @@ func (d *directory) known(ctx context.Context, name string, ops fs.InodeEmbedder
 	return d.NewInode(ctx, ops, stable)
 }
 
-// stableOf is the identity of a node. Inode number and generation together are so
-// many bits of a digest that no two keys share them.
+// stableOf is the identity of a node. Inode number and generation together hold enough
+// bits of a digest that no two keys share them.
 func stableOf(key string, kind uint32) fs.StableAttr {
 	sum := sha256.Sum256([]byte(key))
 	ino := binary.LittleEndian.Uint64(sum[:])>>1 | 2 // not the root's, nor zero
@@ -98,7 +98,7 @@ func (b *bucket) statfs(out *fuse.StatfsOut) syscall.Errno {
 	return 0
 }
 
-// fail logs what a program learns as a number alone.
+// fail logs an error, of which the program sees only the errno.
 func (b *bucket) fail(did, key string, err error) syscall.Errno {
 	errno := errnoOf(err)
 	if errno == syscall.EIO || errno == syscall.EACCES || errno == syscall.ETIMEDOUT {

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// errnoOf returns what the operating system calls an error of a store.
+// errnoOf maps a store error to an errno.
 func errnoOf(err error) syscall.Errno {
 	switch {
 	case err == nil:

@@ -42,8 +42,8 @@ const skipAfter = 1000
 // page of the store's list, whatever the level's size. A yielded error ends it.
 //
 // Keys come in the order of their bytes, so "a" comes before "a.b" and both before
-// "a/b": whether a directory has the name of an object shows only later. Objects
-// wait for that; those that wait are each the beginning of the next one's name.
+// "a/b": whether a directory has the name of an object shows only later. Objects wait
+// for that; each waiting name is a prefix of the next.
 func level(ctx context.Context, store objectstore.Store, prefix string) iter.Seq2[entry, error] {
 	return func(yield func(entry, error) bool) {
 		l := leveller{prefix: prefix, yield: yield}
@@ -66,7 +66,7 @@ type leveller struct {
 	within  bool   // inside is set
 }
 
-// pass goes through a list, up to its end or to where it had better be begun again.
+// pass goes through a list, up to its end or to where it is better restarted.
 func (l *leveller) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset string, more bool) {
 	passed := 0
 	for meta, err := range list {

@@ -12,7 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// maxHidden is how many keys that are no paths one listing names in the log.
+// maxHidden is how many keys that are not valid paths one listing logs.
 const maxHidden = 20
 
 // listing is a directory that a program reads. An offset is how many entries come

@@ -15,19 +15,19 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// DefaultRefresh is how long names and sizes are taken for current.
+// DefaultRefresh is how long names and sizes are considered current.
 const DefaultRefresh = 10 * time.Second
 
 // Options say how to mount. A nil pointer means the zero value.
 type Options struct {
-	// Refresh is how long the kernel answers programs from what it knows of names,
-	// sizes and times before the store is asked again. Zero is DefaultRefresh.
+	// Refresh is how long the kernel caches names, sizes and times before the store is
+	// asked again. Zero is DefaultRefresh.
 	Refresh time.Duration
-	// AllowOther lets other users in, where /etc/fuse.conf says user_allow_other
-	// or the user is root.
+	// AllowOther gives other users access, if /etc/fuse.conf says user_allow_other or
+	// the user is root.
 	AllowOther bool
-	// Log gets what can't be told to any program, such as keys that are no paths.
-	// Nil drops it.
+	// Log receives problems that cannot be returned to a program, such as keys that are
+	// not valid paths. Nil discards them.
 	Log *slog.Logger
 	// Now is the clock that says how old names are; nil means time.Now.
 	Now func() time.Time
@@ -36,12 +36,12 @@ type Options struct {
 // Mount is a mounted store.
 type Mount struct{ mount *fusemount.Mount }
 
-// New mounts a store on a directory, read-only. It returns once programs can use
-// it. The store must stay open until Unmount returned or Wait did.
+// New mounts a store on a directory, read-only. It returns once programs can use it.
+// The store must stay open until Unmount or Wait returns.
 //
-// It returns an error when the directory can't be mounted on: it is missing or no
-// directory, /dev/fuse or the program fusermount3 is missing, or the system
-// refuses. The store is not asked for anything.
+// It returns an error when the directory can't be mounted on: it is missing or not a
+// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
+// New makes no request to the store.
 func New(store objectstore.Store, dir string, options *Options) (*Mount, error) {
 	if options == nil {
 		options = new(Options)

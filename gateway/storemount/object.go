@@ -68,8 +68,8 @@ func (o *object) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Errno {
 	return o.bucket.statfs(out)
 }
 
-// Open implements fs.NodeOpener. What programs read is of one version; the kernel
-// keeps the pages that it has of that.
+// Open implements fs.NodeOpener. All reads see one version, and the kernel keeps its
+// cached pages of that version.
 func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	if flags&syscall.O_ACCMODE != syscall.O_RDONLY {
 		return nil, 0, syscall.EROFS

@@ -14,11 +14,11 @@ const (
 	// window is how much of a stream is kept once it was read: the kernel asks for
 	// what comes next in several requests, which arrive in any order.
 	window = 4 << 20
-	// leastRange is the size of the first request for a program that jumps about;
-	// one that reads on gets four times as much each time, and then all the rest.
+	// leastRange is the size of the first request for a program that seeks; one that
+	// reads sequentially gets four times as much each time, and then all the rest.
 	leastRange = 1 << 20
 	mostRange  = 64 << 20
-	// maxTries is how often a stream that broke off is begun again for one read.
+	// maxTries is how many times a broken stream is restarted for one read.
 	maxTries = 3
 )
 
@@ -54,7 +54,7 @@ func within(request context.Context) (ctx context.Context, kept func() bool, can
 	return ctx, context.AfterFunc(request, cancel), cancel
 }
 
-// openReading opens the version of an object that there is now.
+// openReading opens the current version of an object.
 func openReading(request context.Context, store objectstore.Store, key objectstore.Path) (*reading, error) {
 	ctx, kept, cancel := within(request)
 	result, err := store.Get(ctx, key, nil)
@@ -93,8 +93,7 @@ func (r *reading) readAt(request context.Context, p []byte, offset int64) (int, 
 	return len(p), nil
 }
 
-// readPiece fills p, of which the window holds as much, also from a connection that
-// breaks.
+// readPiece fills p, which must fit in the window, retrying if the connection breaks.
 func (r *reading) readPiece(request context.Context, p []byte, offset int64) error {
 	for try := 1; ; try++ {
 		err := r.readStream(request, p, offset)

@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// condition is what If-Match and If-None-Match ask of the file that a request
-// changes. The protocol's library knows them for reads alone.
+// condition is what If-Match and If-None-Match ask of the file that a request changes.
+// The protocol's library supports them only for reads.
 type condition struct {
 	revision int64 // that the file must still have, when not zero
 	absent   bool  // nothing may be there
@@ -21,8 +21,8 @@ func (c condition) set() bool { return c.revision != 0 || c.absent }
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file is not as If-Match or If-None-Match says: read it again")
 
-// condition reads the headers and compares them with what is there now. A put holds it
-// again within its commit.
+// condition reads the headers and compares them with the current file. A put checks the
+// condition again within its commit.
 func (f *files) condition(r *http.Request, name string) (c condition, err error) {
 	match, none := r.Header.Get("If-Match"), r.Header.Get("If-None-Match")
 	if reads(r.Method) || match == "" && none == "" {
@@ -44,7 +44,7 @@ func (f *files) condition(r *http.Request, name string) (c condition, err error)
 	return c, nil
 }
 
-// names reports whether a list of entity tags has a file's.
+// names reports whether a list of entity tags includes the file's tag.
 func names(tags string, record stardust.Record) bool {
 	etag := tag(record)
 	for tag := range strings.SplitSeq(tags, ",") {

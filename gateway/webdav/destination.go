@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// errWithin says that a copy or move would never end, or remove what it is of.
+// errWithin says that a copy or move would never end, or remove its own source.
 var errWithin = errors.New("a directory cannot be copied or moved into itself, nor over one that it is in")
 
-// apart refuses a copy or move between a directory and what is in it. The protocol's
-// library copies a directory into itself until the client goes, and removes what the
-// destination was before it moves anything there, the source with it.
+// apart refuses a copy or move between a directory and its contents. The protocol's
+// library copies a directory into itself until the client disconnects, and removes the
+// old destination before it moves anything there, the source with it.
 func (h *Handler) apart(r *http.Request) error {
 	if r.Method != "COPY" && r.Method != "MOVE" {
 		return nil

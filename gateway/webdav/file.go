@@ -131,7 +131,7 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 	return n.record.Size, n.files.fail("write", n.name, err)
 }
 
-// copy gives the file the content of another, and what is kept of its permissions and
+// copy gives the file the content of another, along with its stored permissions and
 // times.
 func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 	if old, err := n.files.resolve(n.name); err == nil && old.Kind == stardust.KindDirectory && n.files.replaced == clean(n.name) {
@@ -201,7 +201,7 @@ func (f *files) info(record stardust.Record) (os.FileInfo, error) {
 	return &info{record, when}, nil
 }
 
-// modifiedAt returns the time that is kept of a node, or else that of its commit.
+// modifiedAt returns a node's stored modification time, or else its commit time.
 func (f *files) modifiedAt(node *stardust.Described) (time.Time, error) {
 	if !node.File.ModTime.IsZero() {
 		return node.File.ModTime, nil
@@ -227,7 +227,7 @@ func (i *info) Mode() fs.FileMode {
 	return 0o644
 }
 
-// contentType is what a file's name says of it.
+// contentType derives a content type from a file's name.
 func contentType(record stardust.Record) string {
 	return cmp.Or(mime.TypeByExtension(strings.ToLower(path.Ext(record.Name))), "application/octet-stream")
 }

@@ -26,7 +26,7 @@ type files struct {
 	tree    stardust.Tree   // bound to ctx
 	// interrupt ends a read of the request's body that is under way.
 	interrupt func()
-	modified  time.Time // of the file that is put, zero when it is not said
+	modified  time.Time // of the uploaded file; zero if not given
 	expected  condition // of what the request changes
 	overwrite bool      // what is at the destination of a move or copy
 
@@ -185,7 +185,7 @@ func (f *files) Rename(_ context.Context, from, to string) error {
 	}
 	parent, base, err := f.parent(to)
 	if err == nil {
-		// With Overwrite also what somebody else put there just now.
+		// With Overwrite, also replace a node that someone else just put there.
 		_, err = f.tree.Move(record.Entity, parent.Entity, base, 0, f.overwrite)
 	}
 	if errors.Is(err, fs.ErrExist) && !f.overwrite {

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
-// get answers GET and HEAD. The protocol's library reads a file's beginning to guess its
-// type, and says that a file which can't be read just then is not there.
+// get answers GET and HEAD. The protocol's library reads a file's beginning to guess
+// its type, and reports a temporarily unreadable file as missing.
 func (f *files) get(w http.ResponseWriter, r *http.Request, name string) {
 	record, err := f.resolve(name)
 	if err == nil && record.Kind == stardust.KindDirectory {
@@ -32,7 +32,7 @@ func (f *files) refuse(w http.ResponseWriter, op, name string, err error) {
 	http.Error(w, err.Error(), cmp.Or(f.failed, http.StatusNotFound))
 }
 
-// send sends a file. An error came before anything was sent.
+// send sends a file. If it returns an error, nothing was sent.
 func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
 	about, err := f.info(record)
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package webdav serves a database's tree over WebDAV, so that file managers and
-// other programs mount it.
+// Package webdav serves a database's tree over WebDAV, so that file managers and other
+// programs can mount it.
 //
-// The protocol is golang.org/x/net/webdav's, except for GET and PROPFIND; the rest here
-// is the tree behind it. A listing shows one revision, whole, or fails. A
-// file that is put appears whole or not at all, a copy stores no bytes again, and
-// a move over a file is one commit. Names differ by case, so a rename that changes
-// only that is like any other.
+// The protocol is implemented by golang.org/x/net/webdav, except for GET and PROPFIND;
+// the rest of this package provides the tree behind it. A listing shows one revision,
+// whole, or fails. A file that is put appears whole or not at all, a copy duplicates no
+// content, and a move over a file is one commit. Names are case-sensitive, so a rename
+// that changes only case is like any other.
 package webdav
 
 import (
@@ -38,10 +38,11 @@ type Options struct {
 	Prefix string
 	// MaxUpload bounds a file, in bytes; zero sets no bound.
 	MaxUpload int64
-	// Locks is a file that keeps clients' locks, so that who has a document open may
-	// save it after a restart. Without one, locks last as long as the handler.
+	// Locks is a file that keeps clients' locks, so that a client with a document open
+	// can still save it after a restart. Without one, locks last as long as the
+	// handler.
 	Locks string
-	// Logger gets the errors behind answers; nil means none.
+	// Logger gets the errors behind failed requests; nil means none.
 	Logger *slog.Logger
 }
 
@@ -184,8 +185,8 @@ func modified(r *http.Request) (time.Time, error) {
 	return time.Unix(0, int64(seconds*1e9)), nil
 }
 
-// answer gives an error of the tree its HTTP status: the protocol's library has
-// one for all.
+// answer gives an error of the tree its HTTP status: the protocol's library uses one
+// status for all errors.
 type answer struct {
 	http.ResponseWriter
 

@@ -16,8 +16,8 @@ import (
 // maxLocks is how many locks there may be.
 const maxLocks = 4096
 
-// tokenScheme begins tokens, which are URIs. Short ones are of use: litmus, and who knows
-// what else, has 200 bytes for a condition with a token and two entity tags.
+// tokenScheme begins tokens, which are URIs. Short tokens help: litmus, and possibly
+// other clients, allow only 200 bytes for a condition with a token and two entity tags.
 const tokenScheme = "lock:"
 
 // lock is what a client holds.
@@ -32,7 +32,8 @@ type lock struct {
 }
 
 // locks are the locks of clients. The protocol's library keeps them in memory under
-// tokens that anybody can guess; here they have others, and outlast the process.
+// tokens that anybody can guess; here they get different tokens, and outlast the
+// process.
 type locks struct {
 	memory webdav.LockSystem
 	path   string // of the file that keeps them, if any
@@ -43,8 +44,9 @@ type locks struct {
 	writers map[string]*writers
 }
 
-// writers write at one path, and keep others from locking it until the last has ended.
-// They don't keep each other out: no client asked for that.
+// writers are the requests writing to one path. They prevent others from locking it
+// until the last one ends. They don't exclude each other, since no client asked for
+// that.
 type writers struct {
 	inner string // their lock in memory
 	n     int
@@ -143,7 +145,7 @@ func (l *locks) find(token string) (int, error) {
 	return i, nil
 }
 
-// inner returns the token in memory of a client's, or one that is none.
+// inner maps a client's token to its in-memory token, or to an invalid one if unknown.
 func (l *locks) inner(token string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

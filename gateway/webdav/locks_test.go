@@ -22,8 +22,8 @@ func (w *world) lock(path string, header ...string) string {
 	return m[1]
 }
 
-// Who has a document open saves it after the server was started anew, and until then
-// nobody else does.
+// A client with a document open can save it after a server restart, and until then
+// nobody else can.
 func TestALockOutlastsTheServer(t *testing.T) {
 	options := &webdav.Options{Locks: filepath.Join(t.TempDir(), "locks")}
 	before := run(t, options, nil)

@@ -19,7 +19,7 @@ import (
 // "{NAMESPACE}NAME" with their XML.
 const attribute = attributes.NameDAV
 
-// property is one of them.
+// property is one client-defined property.
 type property struct {
 	XML  string `json:"xml"`
 	Lang string `json:"lang,omitempty"`
@@ -72,7 +72,7 @@ func liveProperties(record stardust.Record, modified time.Time) []webdav.Propert
 	return list
 }
 
-// properties returns those that clients gave a node. The root has none.
+// properties returns a node's client-defined properties. The root has none.
 func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property, error) {
 	if record.Entity == 0 {
 		return nil, nil
@@ -102,7 +102,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 		}
 		name := xml.Name{Space: space, Local: local}
 		if !wellFormed(name, p.XML) {
-			continue // written by something else than a client of WebDAV
+			continue // not written by a WebDAV client
 		}
 		properties[name] = webdav.Property{XMLName: name, Lang: p.Lang, InnerXML: []byte(p.XML)}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// propfind is the question of a PROPFIND (RFC 4918, section 9.1).
+// propfind is the request body of a PROPFIND (RFC 4918, section 9.1).
 type propfind struct {
 	XMLName xml.Name       `xml:"DAV: propfind"`
 	All     *struct{}      `xml:"DAV: allprop"`
@@ -30,7 +30,7 @@ type propertyNames struct {
 	List []struct{ XMLName xml.Name } `xml:",any"`
 }
 
-// parsePropfind reads a question. An empty one asks for all properties.
+// parsePropfind parses a PROPFIND body. An empty one asks for all properties.
 func parsePropfind(body []byte) (*propfind, error) {
 	q := new(propfind)
 	if len(body) == 0 {
@@ -62,8 +62,8 @@ func (q *propfind) named() (names []xml.Name) {
 	return names
 }
 
-// propfind answers PROPFIND from one revision, as a stream. The protocol's library holds a
-// whole directory in memory, and leaves out what it cannot read without a word, which a
+// propfind answers PROPFIND from one revision, as a stream. The protocol's library
+// holds a whole directory in memory, and silently omits entries it cannot read, which a
 // client that synchronizes takes for deletions.
 func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 	depth, known := map[string]int{"0": 0, "1": 1, "infinity": math.MaxInt, "": math.MaxInt}[r.Header.Get("Depth")]

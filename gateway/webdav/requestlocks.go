@@ -11,12 +11,11 @@ import (
 	"golang.org/x/net/webdav"
 )
 
-// maxTimeout is how long a lock lasts whose client does not renew it, whatever it asks
-// for: one that is gone must not keep others out for ever.
+// maxTimeout is the longest that a lock lasts without renewal, whatever the client
+// requests: a vanished client must not lock others out forever.
 const maxTimeout = 24 * time.Hour
 
-// boundTimeout makes a request for a lock ask for no longer than that, so that the
-// answer tells the truth.
+// boundTimeout caps a lock request at maxTimeout, so that the response is accurate.
 func boundTimeout(header http.Header) {
 	first, _, _ := strings.Cut(header.Get("Timeout"), ",")
 	first = strings.TrimSpace(first)

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// wellFormed reports whether a property can stand in an answer, which is one document
-// for a whole directory: its value ends all that it begins and declares the prefixes
-// that it uses. Whoever may write attributes can put anything there.
+// wellFormed reports whether a property can appear in a response, which is one document
+// for a whole directory: its value closes every element it opens and declares the
+// prefixes that it uses. Whoever may write attributes can put anything there.
 func wellFormed(name xml.Name, value string) bool {
 	if name.Local == "" || strings.ContainsAny(name.Local, " \t\r\n/:<>&'\"=") {
 		return false
@@ -30,7 +30,7 @@ func wellFormed(name xml.Name, value string) bool {
 			return errors.Is(err, io.EOF) && ended
 		}
 		if ended {
-			return false // it closed what it lies in, and went on
+			return false // it closed its enclosing element and continued
 		}
 		switch token := token.(type) {
 		case xml.StartElement:

@@ -12,13 +12,13 @@ import (
 // MaxSize bounds the bytes of a batch. Writers make batches of a quarter of it.
 const MaxSize = 64 << 20
 
-// Name is a ULID, under which a pack lies.
+// Name is the ULID under which a pack is stored.
 type Name [16]byte
 
 // Nonce tells attempts to write a batch apart.
 type Nonce [16]byte
 
-// Tip is what the last rows of a position are. Zero stands for no row.
+// Tip identifies the last rows at a position. Zero stands for no row.
 type Tip struct {
 	Record  digest.Digest // of the transaction's record
 	Chunk   digest.Digest
@@ -37,9 +37,9 @@ type Batch struct {
 	After    replica.Position
 	Tip      Tip // at After
 
-	// Horizon is a time of pack names, in milliseconds: no later batch introduces a
-	// pack whose name has it or an earlier one. It is at least that of the batch
-	// before; zero means that every name is free.
+	// Horizon is a pack name timestamp, in milliseconds: no later batch introduces a
+	// pack whose name has this timestamp or an earlier one. It is at least that of the
+	// batch before; zero means that every name is allowed.
 	Horizon int64
 
 	Packs  []PackRef
@@ -65,14 +65,14 @@ type Place struct {
 	Codec  Codec
 }
 
-// LogName returns the name of the pack in the object of a batch. It has no time, and is no
-// other pack's.
+// LogName returns the name of the pack in the object of a batch. It has no timestamp
+// and never collides with another pack's name.
 func LogName(number int64) (n Name) {
 	binary.BigEndian.PutUint64(n[8:], uint64(number))
 	return n
 }
 
-// LogNumber returns the batch in whose object the pack of that name lies, if it does.
+// LogNumber returns the number of the batch whose object embeds the named pack, if any.
 func (n Name) LogNumber() (number int64, ok bool) {
 	number = int64(binary.BigEndian.Uint64(n[8:]))
 	return number, binary.BigEndian.Uint64(n[:]) == 0 && number > 0
@@ -118,7 +118,7 @@ func RecordSum(record []byte) digest.Digest {
 	return sha256.Sum256(record)
 }
 
-// Codec says how a pack has a chunk's bytes.
+// Codec says how a pack encodes a chunk's bytes.
 type Codec byte
 
 // The codecs are in the format: they never change.

@@ -44,7 +44,7 @@ func (u *Bundle) Encode() ([]byte, error) {
 	return e.EncodeAll(plain, out), nil
 }
 
-// DecodeBundle decodes a Bundle. What its batches say is not looked at.
+// DecodeBundle decodes a Bundle. It does not validate the batches.
 func DecodeBundle(b []byte) (*Bundle, error) {
 	if len(b) < bundleHeader || string(b[:3]) != bundleMagic[:3] {
 		return nil, corrupt("no bundle")

@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// Decode decodes the object of a batch. What is in its pack is not looked at. The error
-// wraps ErrCorrupt, or ErrNewer for what a newer version wrote.
+// Decode decodes the object of a batch. It does not validate the embedded pack. The
+// error wraps ErrCorrupt, or ErrNewer for data written by a newer version.
 func Decode(object []byte) (*Batch, error) {
 	if len(object) > MaxSize {
 		return nil, corrupt("%d bytes, more than a batch can have", len(object))

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// What decoders refuse.
+// Errors returned by decoders.
 var (
 	// ErrCorrupt: the bytes are not what was written.
 	ErrCorrupt = errors.New("damaged")

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 )
 
-// Identity tells a database from all others.
+// Identity uniquely identifies a database.
 type Identity [16]byte
 
 // String returns the identity in hexadecimal digits.
@@ -18,7 +18,7 @@ const (
 	encrypted = 2
 )
 
-// KeyName tells the key of an encrypted database from others.
+// KeyName identifies the key of an encrypted database.
 type KeyName [16]byte
 
 // String returns the name in hexadecimal digits.
@@ -50,8 +50,8 @@ func (g Genesis) Encode() []byte {
 	return append(b, '\n')
 }
 
-// DecodeGenesis decodes a Genesis. Members that it does not know are those of a
-// newer version, as is another format.
+// DecodeGenesis decodes a Genesis. Unknown members, like an unknown format, indicate a
+// newer version.
 func DecodeGenesis(b []byte) (g Genesis, err error) {
 	var known struct {
 		Format int `json:"format"`

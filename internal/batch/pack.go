@@ -24,17 +24,17 @@ type Pack struct {
 	count  uint64
 }
 
-// Len returns how many bytes the pack has until now.
+// Len returns how many bytes the pack has so far.
 func (p *Pack) Len() int { return len(p.bytes) }
 
-// Add appends a chunk and returns its place. The Pack's index is the caller's.
+// Add appends a chunk and returns its place. The caller sets the pack index.
 func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Place {
 	if len(p.bytes) == 0 {
 		p.bytes = append(p.bytes, packMagic...)
 	}
 	place := Place{Offset: int64(len(p.bytes)), Codec: Zstd}
 	p.bytes = c.append(p.bytes, data)
-	// What hardly gets smaller is stored as it is, which makes reads cheaper.
+	// Data that barely compresses is stored as it is, which makes reads cheaper.
 	if place.Stored = int64(len(p.bytes)) - place.Offset; place.Stored > int64(len(data))*15/16 {
 		p.bytes = append(p.bytes[:place.Offset], data...)
 		place.Stored, place.Codec = int64(len(data)), Raw
@@ -68,8 +68,8 @@ type Listed struct {
 	CRC    uint32
 }
 
-// DecodePack returns what lies in a pack, whose stored bytes are compared with
-// their checksums. Their digests are checked when they are opened.
+// DecodePack lists the chunks in a pack and verifies their stored bytes against their
+// checksums. Digests are checked when the chunks are opened.
 func DecodePack(b []byte) ([]Listed, error) {
 	if len(b) < len(packMagic)+trailer || string(b[:3]) != packMagic[:3] {
 		return nil, corrupt("no pack")
@@ -121,7 +121,7 @@ type Compressor struct {
 	decoder *zstd.Decoder
 }
 
-// NewCompressor returns one. The caller closes it.
+// NewCompressor returns a new Compressor. The caller closes it.
 func NewCompressor() (*Compressor, error) {
 	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
 	if err != nil {
@@ -139,8 +139,8 @@ func (c *Compressor) Close() {
 
 func (c *Compressor) append(to, data []byte) []byte { return c.encoder.EncodeAll(data, to) }
 
-// Open returns a chunk's bytes from those that a pack has. The result is stored
-// itself, or lies in to when there is room.
+// Open decodes a chunk's stored bytes. The result is either the stored slice itself or,
+// if there is room, a slice of to.
 func (c *Compressor) Open(to, stored []byte, codec Codec, size int64) ([]byte, error) {
 	switch codec {
 	case Raw:

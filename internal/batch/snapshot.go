@@ -22,8 +22,8 @@ const (
 	frameWindow = 8 << 20
 )
 
-// Snapshot begins the object that holds a database as a batch left it. Two frames
-// follow: the stubs of all batches up to that one, and an image of the tables.
+// Snapshot is the header of the object that holds a database as a batch left it. Two
+// frames follow: the stubs of all batches up to that one, and an image of the tables.
 type Snapshot struct {
 	Identity Identity
 	Number   int64         // of the batch
@@ -67,7 +67,7 @@ func NewFrame(w io.Writer) (io.WriteCloser, error) {
 		zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
 }
 
-// OpenFrame returns what a frame of a snapshot has. The caller closes it.
+// OpenFrame returns a reader that decompresses a snapshot frame. The caller closes it.
 func OpenFrame(r io.Reader) (io.ReadCloser, error) {
 	d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(frameWindow))
 	if err != nil {
@@ -103,7 +103,7 @@ func DecodeStub(b []byte) (*Batch, error) {
 	return stub, stub.checkRows()
 }
 
-// Stubs yields the stubs of a frame. A yielded error ends them.
+// Stubs yields the stubs of a frame. A yielded error ends the iteration.
 func Stubs(frame io.Reader) iter.Seq2[*Batch, error] {
 	return func(yield func(*Batch, error) bool) {
 		r, err := OpenFrame(frame)

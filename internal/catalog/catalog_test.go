@@ -68,7 +68,7 @@ func node(entity, parent int64, name string) []Fact {
 
 // TestAViewOfThePastPagesThroughWhatWasThere lists a directory page by page as
 // of every revision, with nodes that were renamed, moved away, removed and made
-// anew under an old name.
+// again under an old name.
 func TestAViewOfThePastPagesThroughWhatWasThere(t *testing.T) {
 	c := openTest(t)
 	want := map[int64][]string{0: nil}

@@ -128,7 +128,7 @@ func tables(t *testing.T, c *Catalog) string {
 
 // TestWhatIsKeptStaysAsItWas forgets random revisions of random histories, again
 // and again: every kept revision shows what it showed, every other one says that
-// it was forgotten, the rows are clean, and the log that is left, applied anew,
+// it was forgotten, the rows are clean, and the log that is left, when replayed,
 // makes the same rows.
 func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	for seed := range uint64(15) {

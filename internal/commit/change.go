@@ -29,9 +29,9 @@ func (p *Plan) Update(entity int64, d digest.Digest, expected int64) (catalog.No
 	return n, nil
 }
 
-// Move plans to rename or move a node and returns it as it will be, except for
-// the revision. With replace, a node of the same kind at the destination goes,
-// a directory only when it is empty.
+// Move plans to rename or move a node and returns it as it will be, except for the
+// revision. With replace, a node of the same kind at the destination is removed, a
+// directory only when it is empty.
 func (p *Plan) Move(entity, parent int64, name string, expected int64, replace bool) (catalog.Node, error) {
 	n, err := p.expected(entity, expected)
 	if err != nil {
@@ -110,7 +110,7 @@ func (p *Plan) remove(n *catalog.Node) error {
 	return p.retract(n)
 }
 
-// retract plans the end of a node.
+// retract plans the removal of a node.
 func (p *Plan) retract(n *catalog.Node) error {
 	p.add(catalog.Retract(n.Entity, catalog.AttributeParent),
 		catalog.Retract(n.Entity, catalog.AttributeName))

@@ -61,7 +61,7 @@ func (q *Queue) admit(group []*request) []*request {
 	return pending
 }
 
-// flush makes the chunks durable that the group publishes.
+// flush makes the chunks that the group publishes durable.
 func (q *Queue) flush(group []*request) []*request {
 	needed := false
 	for _, r := range group {
@@ -85,9 +85,9 @@ func (q *Queue) flush(group []*request) []*request {
 	return rest
 }
 
-// write runs a group in one SQLite transaction. Refused writes get their error
-// here; an error returned means that nothing of the group was written here, and
-// appended that the upstream has it all the same.
+// write runs a group in one SQLite transaction. Refused writes get their error here; an
+// error returned means that nothing of the group was written here. appended reports
+// whether the upstream has the group anyway.
 func (q *Queue) write(group []*request) (appended bool, err error) {
 	next := q.next
 	err = q.catalog.Write(context.Background(), func(tx *catalog.Tx) (err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Item is a file or directory that an import brings, and what became of it.
+// Item is a file or directory to import, and its result.
 type Item struct {
 	// Parent is the directory's entity. When the same Import brings the
 	// directory, Under is its one-based position instead.
@@ -32,10 +32,9 @@ type Item struct {
 	// when it is of the other kind.
 	Replace bool
 
-	// What Import sets: the item's node, its revision if it did not change, what
-	// happened to it, and why it was refused, if it was. Blocked is the non-empty
-	// directory in its place, From the old path of a moved file beneath the
-	// import's directory.
+	// Set by Import: the item's node, its revision if it did not change, what happened
+	// to it, and why it was refused, if it was. Blocked is the non-empty directory in
+	// its place, From the old path of a moved file beneath the import's directory.
 	Entity   int64
 	Revision int64
 	Outcome  Outcome
@@ -62,10 +61,10 @@ type Moves struct {
 	Gone func(path string) bool
 }
 
-// Import plans items, each directory before what is in it. One that can't be
-// made has its own error, and the others go on. Without moves, which may be nil,
-// every file that has no node is made. Then it plans to remove nodes as
-// RemoveAll does, except what an item is or lies in.
+// Import plans items, each directory before its contents. One that can't be made has
+// its own error, and the others go on. Without moves, which may be nil, every file that
+// has no node is made. Then it plans to remove nodes as RemoveAll does, except the
+// items and the directories that contain them.
 func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
 	type slot struct {
 		parent int64

@@ -23,11 +23,11 @@ type Plan struct {
 	replayed int64
 }
 
-// Tx returns the tables, to read them and to write what is not of the tree:
-// rows of chunks and payloads.
+// Tx returns the tables, to read them and to write data outside the tree: rows of
+// chunks and payloads.
 func (p *Plan) Tx() *catalog.Tx { return p.tx }
 
-// Next returns the next id of the one sequence.
+// Next returns the next id of the sequence shared by entities and transactions.
 func (p *Plan) Next() int64 { return p.next }
 
 // Replay writes a transaction of another database under its own ids, which must

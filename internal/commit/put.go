@@ -26,9 +26,9 @@ type File struct {
 	// Attributes is the value of the attribute attributes.NameFile that the file
 	// gets, as compact JSON; nil leaves it alone.
 	Attributes []byte
-	// Speaks are the members that Attributes speaks for.
+	// Speaks are the members that Attributes is responsible for.
 	Speaks attributes.Members
-	// Changes replace the attributes of their names; null removes one. The caller
+	// Changes replace the attributes with the same names; null removes one. The caller
 	// has checked the names; none is attributes.NameFile when Attributes is set.
 	Changes []Change
 }

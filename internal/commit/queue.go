@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// How many writes share one durable commit, at most. An upstream is far away, so that
-// more wait for it.
+// The maximum number of writes that share one durable commit. An upstream has higher
+// latency, so more writes queue up for it.
 const (
 	maxGroup         = 512
 	maxUpstreamGroup = 4096
@@ -83,8 +83,8 @@ func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, la
 	return q
 }
 
-// Close ends the queue after the writes that it has; later ones get ErrClosed.
-// It may be called once.
+// Close stops the queue after finishing the queued writes; later ones get ErrClosed. It
+// may be called once.
 func (q *Queue) Close() {
 	close(q.stop)
 	<-q.done
@@ -134,8 +134,8 @@ func (q *Queue) run() {
 	for {
 		select {
 		case r := <-q.requests:
-			// Those whose write has just been committed may come with the
-			// next one at once: let them, and share the flush.
+			// Callers whose write was just committed may submit another right away; let
+			// them share the flush.
 			q.turn(r)
 			runtime.Gosched()
 			q.commitGroup(q.gather(r))
@@ -146,7 +146,7 @@ func (q *Queue) run() {
 	}
 }
 
-// gather takes what waits after the first write.
+// gather collects the writes queued behind the first.
 func (q *Queue) gather(first *request) []*request {
 	group, most := []*request{first}, maxGroup
 	if q.upstream != nil {

@@ -10,21 +10,21 @@ type Removal struct {
 	Entity, Parent int64
 	Name           string
 
-	// What RemoveAll sets: whether it was there, and why it was refused, if it
-	// was.
+	// Set by RemoveAll: whether the node existed, and why its removal was refused, if
+	// it was.
 	Removed bool
 	Err     error
 }
 
-// RemoveAll plans to remove nodes, those in a directory before it. One that is
-// elsewhere by now stays; one that can't be removed has its own error, and the
-// others go on.
+// RemoveAll plans to remove nodes, children before their directory. A node that has
+// since moved is kept. One that can't be removed gets its own error and does not stop
+// the others.
 func (p *Plan) RemoveAll(nodes []Removal) error {
 	return p.removeNodes(nodes, make(map[int64]bool, len(nodes)), nil)
 }
 
-// removeNodes is RemoveAll beside other changes: those that are going already
-// need not be removed, and those that are held may not be.
+// removeNodes is RemoveAll combined with other changes: nodes in going need not be
+// removed, and nodes in held must not be.
 func (p *Plan) removeNodes(nodes []Removal, going, held map[int64]bool) error {
 	for i := range nodes {
 		r := &nodes[i]
@@ -50,12 +50,12 @@ func (p *Plan) removeNodes(nodes []Removal, going, held map[int64]bool) error {
 	return nil
 }
 
-// errChangedMeanwhile refuses what does not fit what came before it.
+// errChangedMeanwhile refuses a change that conflicts with an earlier one.
 func errChangedMeanwhile() error {
 	return tree.Refuse(tree.Taken, "its file system changed meanwhile; import it again")
 }
 
-// removeAmong removes a node; what is in a directory must be going, too.
+// removeAmong removes a node; a directory's children must all be in going.
 func (p *Plan) removeAmong(n *catalog.Node, going map[int64]bool) error {
 	if !n.File {
 		var stays string

@@ -11,7 +11,7 @@ func (p *Plan) RemoveTrees(entities []int64, most int) error {
 	gone := make(map[int64]bool)
 	for _, entity := range entities {
 		if gone[entity] {
-			continue // it lay in one before it
+			continue // it was inside an earlier node
 		}
 		n, err := p.expected(entity, 0)
 		if err != nil {
@@ -31,7 +31,7 @@ func (p *Plan) removeTree(root *catalog.Node, gone map[int64]bool, most int) err
 		n := waiting[len(waiting)-1]
 		waiting = waiting[:len(waiting)-1]
 		if gone[n.Entity] {
-			continue // it was named before what it lies in
+			continue // it was listed before its ancestor
 		}
 		if gone[n.Entity] = true; len(gone) > most {
 			return tree.Refuse(tree.Invalid, "there are more than %d files and directories to remove: remove parts of them", most)
@@ -53,7 +53,7 @@ func (p *Plan) removeTree(root *catalog.Node, gone map[int64]bool, most int) err
 	return nil
 }
 
-// MoveInto plans to move nodes into a directory, under the names that they have.
+// MoveInto plans to move nodes into a directory, keeping their names.
 func (p *Plan) MoveInto(entities []int64, parent int64) error {
 	names := make(map[string]int64, len(entities))
 	for _, entity := range entities {

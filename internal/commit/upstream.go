@@ -7,29 +7,28 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// Upstream is a place elsewhere that decides about commits: a group of writes takes
-// place when the upstream has it. Its methods are called on the queue's goroutine, one
-// at a time.
+// Upstream is a remote authority for commits: a group of writes takes effect when the
+// upstream has it. Its methods are called on the queue's goroutine, one at a time.
 type Upstream interface {
-	// Append makes what a group wrote durable elsewhere. It is called in the group's
-	// transaction, before that is committed here; before is how far the tables
-	// reached. ErrUpstreamAhead says that the upstream has what the tables lack, and
-	// nothing of the group. After any other error the group may be there. The group may
-	// have written nothing, if only because of what the tables have: then it is only
-	// asked whether the upstream has more.
+	// Append makes a group's writes durable upstream. It is called inside the group's
+	// transaction, before the local commit; before is the tables' position prior to the
+	// group. ErrUpstreamAhead means that the upstream has commits that the tables lack,
+	// and stored none of the group. After any other error the group may have been
+	// stored. If the group wrote nothing, possibly just because of the local state,
+	// Append only checks whether the upstream is ahead.
 	Append(tx *catalog.Tx, before catalog.Position) error
-	// Follow brings what the upstream has and the tables lack. apply commits one
-	// plan, whose chunks were added to the heap.
+	// Follow fetches the upstream commits that the tables lack. apply commits one plan,
+	// whose chunks were added to the heap.
 	Follow(apply func(plan func(*Plan) error) error) error
 	// Turn waits until a group may be written, so that other writers to the upstream
-	// have their turns, too, and more writes can share a group. apply is that of
-	// Follow. Nothing depends on it but time.
+	// have their turns, too, and more writes can share a group. apply is as in Follow.
+	// Turn affects only timing, not correctness.
 	Turn(apply func(plan func(*Plan) error) error)
-	// NotTaken is the error of a group's writes that were not appended, since others
-	// came before and Follow failed.
+	// NotTaken returns the error for writes that were not appended because other
+	// writers got there first and Follow failed.
 	NotTaken(err error) error
-	// NotHere is the error of a group's writes that were appended, but could neither be
-	// committed here nor brought by Follow.
+	// NotHere returns the error for writes that were appended, but could neither be
+	// committed locally nor fetched by Follow.
 	NotHere(err error) error
 }
 
@@ -48,8 +47,8 @@ type UpstreamError struct {
 	Taken bool
 }
 
-// Of returns the error of a write of the group, which its plan may have refused. That
-// stands when the upstream has what the plan saw.
+// Of returns the error for one write of the group. If the write's plan refused it, the
+// refusal stands as long as the upstream has the state that the plan saw.
 func (e *UpstreamError) Of(refused error) error {
 	if e.Taken && refused != nil {
 		return refused
@@ -63,18 +62,18 @@ func (e *UpstreamError) Error() string { return e.Err.Error() }
 // Unwrap returns the upstream's error.
 func (e *UpstreamError) Unwrap() error { return e.Err }
 
-// Attach makes commits go to an upstream from now on. The tables must have what it
-// has.
+// Attach makes commits go to an upstream from now on. The tables must be in sync with
+// it.
 func (q *Queue) Attach(ctx context.Context, u Upstream) error {
 	return q.alone(ctx, func() error { q.upstream = u; return nil })
 }
 
-// Follow brings what the upstream has. It returns ErrHeld while writes are held.
+// Follow fetches the upstream's new commits. It returns ErrHeld while writes are held.
 func (q *Queue) Follow(ctx context.Context) error { return q.alone(ctx, q.follow) }
 
-// Aside commits what concerns this file alone, such as where a chunk lies in it: it is in
-// no transaction, and the upstream has no part in it. With chunks, those that were
-// appended become durable first. It returns ErrHeld while writes are held.
+// Aside commits a change that is local to this file, such as a chunk's offset. It is in
+// no transaction, and the upstream has no part in it. If chunks is set, appended chunks
+// become durable first. It returns ErrHeld while writes are held.
 func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
 	return q.alone(ctx, func() error {
 		if chunks {
@@ -92,7 +91,7 @@ func (q *Queue) alone(ctx context.Context, do func() error) error {
 	return err
 }
 
-// runAlone runs what is to run outside of transactions, and returns the writes.
+// runAlone runs the requests that belong outside transactions, and returns the writes.
 func runAlone(group []*request) []*request {
 	writes := group[:0]
 	for _, r := range group {
@@ -146,10 +145,10 @@ func (q *Queue) apply(group []*request) error {
 	return Agree(q.upstream, func() (bool, error) { return q.write(group) }, q.applyOthers)
 }
 
-// Agree commits a group about which an upstream decides. write runs it in one
-// transaction, and reports whether the upstream has it, also when the commit here
-// failed. apply commits what others wrote: when they came before, after which the group
-// runs again on that, and when only the upstream has the group.
+// Agree commits a group through an upstream. write runs the group in one transaction
+// and reports whether the upstream has it, even if the local commit failed. apply
+// commits changes from the upstream. It is used when other writers got there first,
+// after which the group runs again, and when only the upstream has the group.
 func Agree(u Upstream, write func() (appended bool, err error), apply func(plan func(*Plan) error) error) error {
 	for {
 		appended, err := write()
@@ -173,8 +172,8 @@ func Agree(u Upstream, write func() (appended bool, err error), apply func(plan 
 }
 
 // appendUpstream hands what a transaction wrote to the upstream. When it wrote nothing,
-// the upstream is asked all the same if a write was judged by what is here: others may
-// have changed that.
+// the upstream is still consulted if a write was judged against the local state, which
+// others may have changed.
 func (q *Queue) appendUpstream(tx *catalog.Tx, before catalog.Position, judged bool) (appended bool, err error) {
 	forgotten, err := tx.HasForgotten()
 	if err == nil && forgotten {

@@ -48,9 +48,10 @@ type checking struct {
 	bad    map[int64]bool // damaged chunks, by row
 }
 
-// run checks everything. Damage is no error.
+// run checks everything. Damage is not returned as an error.
 func (c *checking) run(ctx context.Context) error {
-	// A check reads within a read. One at a time leaves connections for that.
+	// A check nests one read in another. Running one check at a time leaves enough
+	// connections for that.
 	select {
 	case c.engine.checking <- struct{}{}:
 		defer func() { <-c.engine.checking }()

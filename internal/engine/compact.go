@@ -13,7 +13,8 @@ const compactStep = 256
 // CompactProgress says how many bytes of free space were examined.
 type CompactProgress struct{ Bytes, TotalBytes int64 }
 
-// CompactReport says what a compaction did; the root package's describes the members.
+// CompactReport says what a compaction did; the root package's CompactReport documents
+// the fields.
 type CompactReport struct {
 	SizeBefore, SizeAfter     int64
 	StoredBefore, StoredAfter int64
@@ -69,9 +70,8 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// settle runs when all of the tables are in the file and nobody writes: a copy of the
-// file that began before is noticed as such from here on, so that its free space
-// may change.
+// settle runs when all of the tables are in the file and no write is in progress. From
+// here on, a file copy that began earlier is detectable, so the free space may change.
 func (c *compaction) settle() error {
 	f := c.engine.File
 	if !c.engine.Payloads.Departing() {
@@ -88,8 +88,8 @@ func (c *compaction) step(ctx context.Context, fn func() error) error {
 	return err
 }
 
-// lowerTrailer moves the trailer, which nothing may be cut before, to the first
-// place where it can be.
+// lowerTrailer moves the trailer to the lowest possible offset, since the file cannot
+// be truncated below it.
 func (c *compaction) lowerTrailer(ctx context.Context) error {
 	f := c.engine.File
 	return c.step(ctx, func() error {
@@ -100,7 +100,7 @@ func (c *compaction) lowerTrailer(ctx context.Context) error {
 		}
 		old, err := f.Container.LowerTrailer(at)
 		if err != nil {
-			return err // what was taken may be named by a slot: it is free at the next open
+			return err // a slot may reference the allocated space; it is free at the next open
 		}
 		f.Heap.Release(old)
 		return nil

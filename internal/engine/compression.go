@@ -13,8 +13,8 @@ const (
 	defaultCompression = compressionZstd // of new files
 )
 
-// Compression returns what a file's new chunks are stored with. Files from before
-// there was a choice have none.
+// Compression returns the compression used for a file's new chunks. Files that predate
+// the setting use none.
 func Compression(v *catalog.View) (string, error) {
 	value, err := v.Setting(catalog.SettingCompression)
 	if err != nil || value == "" {

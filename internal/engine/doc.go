@@ -7,7 +7,7 @@
 //   - A [File] is a container and the heap of chunks in it.
 //   - An [Engine] is an open database: its File, catalog, payloads and commit queue.
 //     It checks, backs up, forgets and compacts.
-//   - A draft is a new file that gets its name only when it is whole; a backup and
+//   - A draft is a new file that gets its name only when it is complete; a backup and
 //     [Salvage] write one.
 //   - An [ImportTarget] is an Engine as an import sees it.
 //

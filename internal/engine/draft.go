@@ -11,7 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/newfile"
 )
 
-// checkNew refuses a path that exists; what says who wanted it, such as "a backup".
+// checkNew rejects a path that exists. The what argument names the operation, such as
+// "a backup".
 func checkNew(path, what string) error {
 	switch _, err := os.Lstat(path); {
 	case err == nil:

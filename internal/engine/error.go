@@ -14,8 +14,8 @@ func (e *OpenError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *OpenError) Unwrap() error { return e.Err }
 
-// ExistsError says that somebody's file has the name that a new one needs. That file
-// was left as it is.
+// ExistsError reports that an existing file has the name that a new one needs. That
+// file was left as it is.
 type ExistsError struct{ Message string }
 
 // Error implements error.

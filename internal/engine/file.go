@@ -27,7 +27,7 @@ func (f *File) close() error {
 	return errors.Join(f.Heap.CutEnd(), f.Container.Close())
 }
 
-// Identity returns what tells this file from all others, in hexadecimal digits.
+// Identity returns the file's unique identifier, in hexadecimal digits.
 func (f *File) Identity() string {
 	identity := f.Container.Identity()
 	return hex.EncodeToString(identity[:])

@@ -22,22 +22,22 @@ type ForgetOptions struct {
 
 // ForgetReport says what a forget did, or would do.
 type ForgetReport struct {
-	// Revisions are all that could be read before, the oldest first.
+	// Revisions lists all revisions that were readable before, oldest first.
 	Revisions []RetainedRevision
-	// Gone is what goes with the revisions that are not kept.
+	// Gone is the data removed along with the forgotten revisions.
 	Gone *catalog.Forgetting
-	// LeftChunks and LeftBytes are what stays stored.
+	// LeftChunks and LeftBytes count the chunks still stored.
 	LeftChunks, LeftBytes int64
 }
 
-// RetainedRevision is a revision and the rules that keep it, none when it goes.
+// RetainedRevision is a revision and the rules that keep it, none if it is forgotten.
 type RetainedRevision struct {
 	ID      int64
 	Time    time.Time
 	Reasons []string
 }
 
-// Forget ends, in one commit, the revisions that neither the policy nor a tag keeps. A
+// Forget drops, in one commit, the revisions that neither the policy nor a tag keeps. A
 // dry run only reports them.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
 	f := forgetting{engine: e, options: o}
@@ -55,8 +55,8 @@ type forgetting struct {
 }
 
 func (f *forgetting) run(ctx context.Context) error {
-	// What is free is known before, so that nothing that goes now is used again
-	// before the next open: copies of the file and other processes may look at it.
+	// Determine the free space first, so that nothing freed now is reused before the
+	// next open: file copies and other processes may still read it.
 	if err := f.engine.Heap.Learn(); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (f *forgetting) run(ctx context.Context) error {
 	return nil
 }
 
-// look finds out what goes, and reports it.
+// look determines what to remove, and reports it.
 func (f *forgetting) look(v *catalog.View) error {
 	f.report = ForgetReport{}
 	keep, err := f.choose(v)
@@ -125,8 +125,8 @@ func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
 	return keep, nil
 }
 
-// reasons returns which rules keep each revision. One that has the tree of the one
-// before is not counted: setting a tag must not push a state out.
+// reasons returns which rules keep each revision. A revision with the same tree as its
+// predecessor is not counted: setting a tag must not push a state out.
 func (f *forgetting) reasons(all []catalog.Revision) [][]string {
 	if f.options.Policy.Empty() {
 		return slices.Repeat([][]string{{"all"}}, len(all))

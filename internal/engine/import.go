@@ -16,15 +16,15 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// ImportTarget is what an import fills.
+// ImportTarget is the destination of an import.
 type ImportTarget struct {
 	engine *Engine
 	into   int64
 	dry    bool // change nothing
 	own    ownFiles
 
-	// began is the last revision before the import, and made the number of its own
-	// since. Only one goroutine commits.
+	// began is the last revision before the import, and made counts the import's own
+	// revisions since. Only one goroutine commits.
 	started     bool
 	began, made int64
 	// planned are the nodes that a dry run has made up.
@@ -47,7 +47,7 @@ func (t *ImportTarget) CheckName(name string) error {
 // Owns reports whether a file is the database itself.
 func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.own.has(info) }
 
-// State is first called before the import begins, and so notes where.
+// State is first called before the import begins, and so records the starting revision.
 func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
 	err = t.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
@@ -123,7 +123,7 @@ func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) 
 	return child, found, err
 }
 
-// Attributes returns what is kept of a node.
+// Attributes returns a node's stored file metadata.
 func (t *ImportTarget) Attributes(ctx context.Context, entity int64) (value []byte, err error) {
 	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		value, err = v.Attribute(entity, attributes.NameFile)
@@ -197,7 +197,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone 
 	return nil
 }
 
-// outcome sets what became of an item.
+// outcome records the result of an item.
 func (t *ImportTarget) outcome(item *transfer.Item, n *commit.Item, revision int64) {
 	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, outcome(n.Outcome), n.Blocked, n.From
 	item.Entity, item.Revision = n.Entity, n.Revision
@@ -226,7 +226,7 @@ func newRemovals(nodes []transfer.Gone) []commit.Removal {
 	return removals
 }
 
-// setRemoved sets what became of nodes.
+// setRemoved records the result of removing nodes.
 func setRemoved(nodes []transfer.Gone, removals []commit.Removal) {
 	for i := range nodes {
 		nodes[i].Removed, nodes[i].Err = removals[i].Removed, removals[i].Err
@@ -281,7 +281,7 @@ func importNodes(items []*transfer.Item) []commit.Item {
 	return nodes
 }
 
-// outcome is a commit's outcome as transfers know it.
+// outcome converts a commit.Outcome to a transfer.Outcome.
 func outcome(o commit.Outcome) transfer.Outcome {
 	switch o {
 	case commit.Created:

@@ -1,6 +1,6 @@
 package engine
 
-// ChunkProgress says how far a pass over all chunks has come.
+// ChunkProgress reports the progress of a pass over all chunks.
 type ChunkProgress struct {
 	Chunks, TotalChunks int64
 	Bytes, TotalBytes   int64

@@ -19,9 +19,8 @@ const (
 	proofBytes  = 256 << 20
 )
 
-// proof looks for what can be wrong with a file that was not closed: missing
-// chunks of its last commits, and, where the log is missing, tables of
-// different times.
+// proof checks a file that was not closed cleanly for missing chunks of its last
+// commits, and, where the log is missing, tables from different points in time.
 func (f *File) proof(ctx context.Context, v *catalog.View) error {
 	if lacking := f.Container.Accepted(); lacking != nil {
 		var first error

@@ -24,8 +24,8 @@ type SalvageProgress struct {
 	Saved, Total int64
 }
 
-// Salvage writes what a damaged file still proves to a new one. It returns what it found,
-// and what it made of that.
+// Salvage writes everything verifiable in a damaged file to a new one. It returns what
+// it found and the plan built from that.
 func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.Found, *salvage.Plan, error) {
 	if err := checkNew(to, "a salvage"); err != nil {
 		return nil, nil, err

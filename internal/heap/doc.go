@@ -9,9 +9,9 @@
 //   - Free ranges are those that no location names. They are known from
 //     [Heap.SetLive] on, and reused.
 //
-// A record that was appended is durable after the next good [Heap.Sync], and only
-// then may a catalog name it. What no catalog names is free space for the next
-// one that opens the file.
+// A record that was appended is durable after the next good [Heap.Sync], and only then
+// may a catalog name it. Records that no catalog references become free space the next
+// time the file is opened.
 //
 // docs/formats.md describes every byte.
 package heap

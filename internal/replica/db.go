@@ -16,8 +16,8 @@ type Parts struct {
 	Heap     *heap.Heap
 	Payloads *payload.Store
 	Queue    *commit.Queue // nil when read-only
-	// Begin marks a call as under way, and returns a context that also ends with
-	// the database, and what gives the call's error the form of the database's.
+	// Begin marks a call as under way, and returns a context that also ends with the
+	// database, and a function that converts the call's error to a database error.
 	Begin func(ctx context.Context) (inner context.Context, end func(error) error, err error)
 	// Sealed says that the file is encrypted.
 	Sealed bool
@@ -44,7 +44,7 @@ func (d *DB) Attach(ctx context.Context, u commit.Upstream) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.Attach(ctx, u) })
 }
 
-// Follow brings what the upstream has; see [commit.Queue.Follow].
+// Follow fetches the upstream's new commits; see [commit.Queue.Follow].
 func (d *DB) Follow(ctx context.Context) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.Follow(ctx) })
 }
@@ -93,13 +93,13 @@ func (d *DB) Origin(ctx context.Context) (o Origin, found bool, err error) {
 	return o, found, err
 }
 
-// SetOrigin notes of which database this is a replica.
+// SetOrigin records which database this one replicates.
 func (d *DB) SetOrigin(ctx context.Context, o Origin) error {
 	return d.write(ctx, func(p *commit.Plan) error { return p.Tx().SetOrigin(o) })
 }
 
-// At returns the rows of exactly a position's ids, nil or the zero value for those
-// that are not there.
+// At returns the rows with exactly the ids in a position, nil or the zero value for
+// those that do not exist.
 func (d *DB) At(ctx context.Context, at Position) (record []byte, chunk, payload digest.Digest, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {
 		err := v.Records(at.Transaction, func(id int64, b []byte) bool {
@@ -220,8 +220,8 @@ func (d *DB) Buffer(ctx context.Context, size int64) (*payload.Buffer, error) {
 	return b, end(err)
 }
 
-// CheckTables verifies every row and what the rows say of each other, and calls
-// problem for what is wrong.
+// CheckTables verifies every row and the references between rows, and calls problem for
+// each problem.
 func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 	return d.read(ctx, func(v *catalog.View) error {
 		_, err := v.Check(ctx, problem)

@@ -27,7 +27,7 @@ var (
 // chunks, in parallel if you like, then Apply, then Close.
 type Draft struct {
 	db *DB
-	// commit commits the plan, when that is not to go through the queue.
+	// commit commits the plan, if it should bypass the queue.
 	commit func(plan func(*commit.Plan) error) error
 
 	mu      sync.Mutex
@@ -39,12 +39,12 @@ type Draft struct {
 	places  []catalog.Places // where they are
 }
 
-// NewDraft begins one. The caller closes it.
+// NewDraft returns an empty Draft. The caller closes it.
 func (d *DB) NewDraft() *Draft { return &Draft{db: d, records: make(map[int64]heap.Location)} }
 
-// NewUpstreamDraft begins one whose Apply commits by the given function, as
-// [commit.Upstream] has one, and that takes no memory of the database's budget:
-// those who wait for the commit may have all of it.
+// NewUpstreamDraft returns a Draft whose Apply commits through apply, as passed to a
+// [commit.Upstream]. It uses no memory from the database's budget, since the callers
+// waiting for the commit may hold all of it.
 func (d *DB) NewUpstreamDraft(apply func(plan func(*commit.Plan) error) error) *Draft {
 	t := d.NewDraft()
 	t.commit = apply
@@ -70,18 +70,18 @@ func (t *Draft) Add(ctx context.Context, c Chunk, data []byte) error {
 	return end(err)
 }
 
-// Leave says where the chunks are that are not added, since the file is a partial one. No
-// payload of several chunks is compared with its digest then: only its chunks are, when
-// they are read.
+// Leave records the locations of chunks that are not added because the file is partial.
+// Multi-chunk payloads are then not verified against their digests; only their chunks
+// are, when they are read.
 func (t *Draft) Leave(places []Places) {
 	t.partial = true
 	t.places = append(t.places, places...)
 }
 
-// Apply writes the rows, the bytes of whose chunks were added or left, in one durable
-// commit. They follow those of the position after, or ErrMoved is returned. Where
-// they end is the position to, which may lie beyond the last chunk and payload when
-// later ones were removed. A payload whose chunks do not make it up is ErrMismatch.
+// Apply writes the rows in one durable commit. Their chunks must have been passed to
+// Add or Leave. The database must be at position after, or Apply returns ErrMoved. The
+// rows end at position to, which may be beyond the last chunk and payload if later ones
+// were removed. A payload that does not match its chunks is ErrMismatch.
 func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Rows) error {
 	if err := t.verify(ctx, rows); err != nil {
 		return err
@@ -152,8 +152,8 @@ func (t *Draft) replay(p *commit.Plan, after, to Position, rows *Rows) error {
 	return nil
 }
 
-// Close frees what was added, unless it was applied, or may have been. What is at the
-// file's end goes back to the disk.
+// Close frees what was added, unless it was applied, or may have been. Free space at
+// the end of the file is returned to the disk.
 func (t *Draft) Close() {
 	if t.applied || t.doubt {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// Extent returns how far the payloads and chunks reach that transactions name.
-// Transaction is the last one's id.
+// Extent returns the position that covers all payloads and chunks referenced by the
+// transactions. Transaction is the last one's id.
 func (d *DB) Extent(ctx context.Context, records []Record) (end Position, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {
 		for i := range records {

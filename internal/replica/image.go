@@ -9,12 +9,12 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 )
 
-// Sealed reports whether the file is encrypted, so that nothing of it may lie in others
-// as it is, not even for a while.
+// Sealed reports whether the file is encrypted, in which case none of its data may be
+// written to other files in plaintext, even temporarily.
 func (d *DB) Sealed() bool { return d.parts.Sealed }
 
 // WriteImage copies the transactions and the tables that they make, as they are now, to
-// a new file, and returns how far the database has come. It does not wait for writers.
+// a new file, and returns the database's position. It does not wait for writers.
 func (d *DB) WriteImage(ctx context.Context, path string) (at Position, err error) {
 	inner, end, err := d.parts.Begin(ctx)
 	if err != nil {
@@ -29,9 +29,9 @@ func (d *DB) WriteImage(ctx context.Context, path string) (at Position, err erro
 }
 
 // LoadImage copies an image into a database that has no transactions yet, but all
-// chunks and payloads up to a position. Its rows are checked before that is
-// committed: what is wrong is an error that wraps [catalog.ErrCorrupt], and changes
-// nothing. ErrMoved says that the database has other rows.
+// chunks and payloads up to a position. Its rows are checked before the commit; invalid
+// rows cause an error that wraps [catalog.ErrCorrupt], and nothing changes. ErrMoved
+// says that the database has other rows.
 func (d *DB) LoadImage(ctx context.Context, path string, to Position) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error {
 		return q.LoadImage(ctx, path, func(tx *catalog.Tx) error {
@@ -53,14 +53,14 @@ func (d *DB) LoadImage(ctx context.Context, path string, to Position) error {
 	})
 }
 
-// Image is the transactions of a database, in a file that WriteImage made. It reads as
-// a DB does that has nothing else.
+// Image is the transactions of a database, in a file that WriteImage made. It reads
+// like a DB that has nothing else.
 type Image struct {
 	*DB
 	catalog *catalog.Catalog
 }
 
-// OpenImage opens one. The caller closes it.
+// OpenImage opens the image at path. The caller closes it.
 func OpenImage(path string) (*Image, error) {
 	c, err := catalog.Open(catalog.ImageDSN(path), catalog.Options{
 		ReadOnly: true, Readers: 1,
@@ -75,5 +75,5 @@ func OpenImage(path string) (*Image, error) {
 	return &Image{New(Parts{Catalog: c, Begin: begin}), c}, nil
 }
 
-// Close ends its use.
+// Close closes the image.
 func (i *Image) Close() error { return i.catalog.Close() }

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
-// The tables name fetched chunks in groups: so many bytes, or what came within a time.
+// Fetched chunks are recorded in the tables in groups, bounded by size and by time.
 const (
 	keepBytes = 32 << 20
 	keepDelay = time.Second
@@ -43,10 +43,10 @@ type landed struct {
 	location heap.Location
 }
 
-// NewKeeper begins one. Problem is told why something could not be kept, which is fetched
-// again then. The caller closes it before the database. It is nil when the file is
-// read-only. With bounded, the file's content is kept within what SetKeep has set, a
-// number of bytes.
+// NewKeeper starts a Keeper, or returns nil if the file is read-only. It calls problem
+// when a chunk cannot be stored; the chunk is then fetched again. If bounded is set,
+// the file's content stays within the byte limit set by SetKeep. The caller closes the
+// Keeper before the database.
 func (d *DB) NewKeeper(bounded bool, problem func(error)) *Keeper {
 	if d.parts.Queue == nil {
 		return nil
@@ -59,8 +59,8 @@ func (d *DB) NewKeeper(bounded bool, problem func(error)) *Keeper {
 	return k
 }
 
-// Add compares a chunk's bytes with its digest, and keeps them. The chunk is as its row
-// has it. Without a Keeper they are offered to the cache in memory.
+// Add compares a chunk's bytes with its digest, and keeps them. c must match the
+// chunk's row. Without a Keeper the bytes are offered to the cache in memory.
 func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) error {
 	if int64(len(data)) != c.Size || sha256.Sum256(data) != c.Digest {
 		return fmt.Errorf("chunk %v of %d bytes: %w", c.Digest, c.Size, ErrMismatch)
@@ -164,8 +164,8 @@ func (k *Keeper) settle() {
 	}
 }
 
-// Trim evicts what was not read lately from the file, as far as the bucket has
-// it, when the content takes more than it may.
+// Trim evicts chunks that were not read recently and that the bucket has, when the
+// file's content exceeds its limit.
 func (k *Keeper) Trim(ctx context.Context) error {
 	if k == nil || k.room == nil {
 		return nil
@@ -180,7 +180,7 @@ func (k *Keeper) Used(row int64) {
 	}
 }
 
-// Flush makes the tables name all that has landed.
+// Flush records all landed chunks in the tables.
 func (k *Keeper) Flush(ctx context.Context) error {
 	if k == nil {
 		return nil

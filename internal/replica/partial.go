@@ -14,7 +14,7 @@ type Places = catalog.Places
 type Place = catalog.Place
 
 // Keep returns how much of its content a partial file keeps, as SetKeep has set it, and
-// whether the file is one.
+// whether the file is partial.
 func (d *DB) Keep(ctx context.Context) (keep string, partial bool, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
 		if partial, err = v.IsPartial(); err == nil && partial {
@@ -35,7 +35,7 @@ func (d *DB) MakeWhole(ctx context.Context) error {
 	return d.aside(ctx, false, (*catalog.Tx).MakeWhole)
 }
 
-// LastPlaced returns the last chunk of a partial file of which the place is known.
+// LastPlaced returns the last chunk of a partial file whose location is known.
 func (d *DB) LastPlaced(ctx context.Context) (chunk int64, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
 		chunk, err = v.LastPlaced()
@@ -111,10 +111,10 @@ func (d *DB) ReadRecord(ctx context.Context, c *catalog.Chunk, data []byte) erro
 	return d.readRecord(ctx, payload.Place(c), c.Digest, data)
 }
 
-// SetRemote makes reads of what the file lacks go elsewhere; nil ends that.
+// SetRemote sends reads of missing content to r; nil turns that off.
 func (d *DB) SetRemote(r payload.Remote) { d.parts.Payloads.SetRemote(r) }
 
-// aside commits what concerns this file alone; see [commit.Queue.Aside].
+// aside commits a change that is local to this file; see [commit.Queue.Aside].
 func (d *DB) aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
 	ctx, end, err := d.parts.Begin(ctx)
 	if err != nil {

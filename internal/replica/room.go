@@ -14,8 +14,8 @@ import (
 // evictedTogether is how many chunks leave the file in one commit.
 const evictedTogether = 4096
 
-// room keeps a file's content within a bound. Chunks leave in the order of their rows, by
-// turns; those that were read since the last turn stay once.
+// room keeps a file's content within a bound. Chunks are evicted round-robin in row
+// order; those read since the last pass get a second chance.
 type room struct {
 	db *DB
 
@@ -34,7 +34,7 @@ func (r *room) touch(row int64) {
 	r.used[row] = struct{}{}
 }
 
-// spare takes a chunk's mark of having been read, and reports whether it had one.
+// spare clears a chunk's recently-read mark, and reports whether it had one.
 func (r *room) spare(row int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +58,8 @@ func (r *room) trim(ctx context.Context) error {
 	if err != nil || takes <= max(r.most, r.left) {
 		return err
 	}
-	// An eighth more than needed, so that the next chunk does not come at once.
+	// Evict an eighth more than needed, so that the next chunk does not trigger another
+	// eviction.
 	victims, err := r.choose(ctx, takes-r.most+r.most/8)
 	if err != nil {
 		return err
@@ -73,13 +74,13 @@ func (r *room) trim(ctx context.Context) error {
 	return err
 }
 
-// choose returns chunks of about so many bytes that may leave the file.
+// choose returns evictable chunks totaling about the given number of bytes.
 func (r *room) choose(ctx context.Context, bytes int64) (victims []catalog.Chunk, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(Places)
-		// From the hand to the end, from the beginning on, and once more, since what was
-		// read lately stays the first time.
+		// Scan from the hand to the end, then twice from the start, since recently read
+		// chunks survive the first pass.
 		for _, after := range []int64{r.hand, 0, 0} {
 			var inner error
 			err := v.LocalChunks(after, func(c *catalog.Chunk) bool {

@@ -5,10 +5,10 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// Position says how far a database has come.
+// Position marks a point in a database's history.
 type Position = catalog.Position
 
-// Origin says of which database elsewhere another is a replica.
+// Origin identifies the database that a replica was made from.
 type Origin = catalog.Origin
 
 // ChunkRef is one chunk of a payload.
@@ -42,5 +42,5 @@ type Rows struct {
 	Records  []Record
 }
 
-// Empty reports whether there are none.
+// Empty reports whether there are no rows.
 func (r *Rows) Empty() bool { return len(r.Chunks)+len(r.Payloads)+len(r.Records) == 0 }

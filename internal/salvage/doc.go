@@ -1,4 +1,4 @@
-// Package salvage finds out what a damaged database file still proves.
+// Package salvage recovers the verifiable contents of a damaged database file.
 //
 // Its nouns:
 //

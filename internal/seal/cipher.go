@@ -13,8 +13,7 @@ import (
 const (
 	// KeySize is the size of every key.
 	KeySize = 32
-	// SaltSize is the size of what a seal begins with: random bytes, which
-	// may lie in the open.
+	// SaltSize is the size of a seal's salt: random bytes that need not be secret.
 	SaltSize = 20
 	// TagSize is how much longer a sealed message is than the message.
 	TagSize = 16
@@ -26,8 +25,8 @@ const (
 	saltInKey = 12 // bytes of the nonce that the derived key depends on
 )
 
-// ErrOpen says that a message is not what was sealed: changed, cut, in another
-// place, of another file, or sealed with another key.
+// ErrOpen says that a message is not what was sealed: changed, truncated, moved, from
+// another file, or sealed with another key.
 var ErrOpen = errors.New("it is not what was encrypted there")
 
 // Cipher seals messages with XAES-256-GCM (c2sp.org/XAES-256-GCM): AES-256-GCM
@@ -109,9 +108,9 @@ func (s *Seal) nonce(number uint32) (n [nonceSize]byte) {
 // Salt returns the seal's salt.
 func (s *Seal) Salt() []byte { return s.salt[:] }
 
-// Seal appends a message to dst, encrypted and TagSize bytes longer. Whoever opens it must
-// name the same number and context. No number may be used twice. dst may be
-// the message's own memory, from its beginning, or none of it.
+// Seal appends a message to dst, encrypted and TagSize bytes longer. Opening it
+// requires the same number and context. No number may be used twice. dst must overlap
+// message exactly or not at all.
 func (s *Seal) Seal(dst, message []byte, number uint32, context []byte) []byte {
 	n := s.nonce(number)
 	if s.watch != nil {
@@ -120,8 +119,8 @@ func (s *Seal) Seal(dst, message []byte, number uint32, context []byte) []byte {
 	return s.aead.Seal(dst, n[saltInKey:], message, context)
 }
 
-// Open appends a message that was sealed to dst, or returns ErrOpen. dst may be the
-// sealed message's own memory, from its beginning, or none of it.
+// Open decrypts a sealed message and appends it to dst, or returns ErrOpen. dst must
+// overlap sealed exactly or not at all.
 func (s *Seal) Open(dst, sealed []byte, number uint32, context []byte) ([]byte, error) {
 	n := s.nonce(number)
 	message, err := s.aead.Open(dst, n[saltInKey:], sealed, context)
@@ -131,9 +130,9 @@ func (s *Seal) Open(dst, sealed []byte, number uint32, context []byte) ([]byte, 
 	return message, nil
 }
 
-// Decrypt fills dst with a message without checking that it is what was sealed:
-// only for callers who compare it with a digest of all of it before anybody
-// else sees it. That saves half of the work. dst has the message's size.
+// Decrypt fills dst with a message without authenticating it. It is only for callers
+// that verify the whole message against a digest before anybody else sees it. That
+// saves half of the work. dst has the message's size.
 func (s *Seal) Decrypt(dst, sealed []byte, number uint32) {
 	n := s.nonce(number)
 	var counter [aes.BlockSize]byte // GCM's, for the first block of a message

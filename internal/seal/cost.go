@@ -6,18 +6,18 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// Cost says what a guess at a passphrase takes: the parameters of argon2id.
+// Cost holds the argon2id parameters, which set the cost of guessing a passphrase.
 type Cost struct {
 	Passes  uint32
 	Memory  uint32 // in KiB
 	Threads uint32
 }
 
-// DefaultCost is RFC 9106's second choice, for where 2 GiB would be too much: a
-// tenth of a second of a processor.
+// DefaultCost is RFC 9106's second choice, for where 2 GiB would be too much: a tenth
+// of a second of CPU time.
 func DefaultCost() Cost { return Cost{Passes: 3, Memory: 64 << 10, Threads: 4} }
 
-// What a file may ask of whoever opens it.
+// Limits on the cost that a file may demand for opening it.
 const (
 	mostPasses  = 64
 	mostMemory  = 1 << 20 // 1 GiB

@@ -6,8 +6,8 @@
 //     for each purpose, for one file alone.
 //   - A [Cipher] makes a [Seal] for each random salt, and a Seal encrypts messages
 //     so that a change to any of them is noticed.
-//   - A [Slot] has the file's key, encrypted to a passphrase or to a recipient of
-//     age (age-encryption.org). Any one of a file's slots opens it.
+//   - A [Slot] has the file's key, encrypted to a passphrase or to an age recipient
+//     (age-encryption.org). Any one of a file's slots opens it.
 //
 // docs/formats.md describes every byte.
 package seal

@@ -40,9 +40,8 @@ type Keys struct {
 	sums []byte
 }
 
-// Of returns the keys of the file with an identity. Bytes of any other file do
-// not open with them, even of one that has the same key. Watch, for tests, may be
-// nil.
+// Of returns the keys of the file with the given identity. Bytes of any other file do
+// not open with them, even of one that has the same key. Watch, for tests, may be nil.
 func (k Key) Of(identity [16]byte, watch Watch) *Keys {
 	derive := func(purpose string) []byte { return k.derive(identity[:], purpose) }
 	veil, err := aes.NewCipher(derive("veil"))
@@ -61,13 +60,13 @@ func (k Key) Of(identity [16]byte, watch Watch) *Keys {
 // NameSize is the size of what Name returns.
 const NameSize = 16
 
-// Name returns bytes by which those who have the key of a bucket tell it from others, and
-// from which nobody else learns anything.
+// Name returns an identifier for a bucket's key. It reveals nothing to anyone who lacks
+// the key.
 func (k Key) Name(identity [16]byte) [NameSize]byte {
 	return [NameSize]byte(k.derive(identity[:], "name"))
 }
 
-// Objects returns what the objects of a bucket with an identity are encrypted with.
+// Objects returns the cipher for the objects of the bucket with the given identity.
 func (k Key) Objects(identity [16]byte) *Cipher {
 	return newCipher(k.derive(identity[:], "objects"), nil)
 }
@@ -75,7 +74,7 @@ func (k Key) Objects(identity [16]byte) *Cipher {
 // SumSize is the size of what Sum returns.
 const SumSize = sha256.Size
 
-// Sum returns a keyed hash (HMAC-SHA256) of what is not secret but must not be
+// Sum returns a keyed hash (HMAC-SHA256) of data that is not secret but must not be
 // changed. Its kind keeps sums of different things apart.
 func (k *Keys) Sum(kind byte, p []byte) []byte {
 	h := hmac.New(sha256.New, k.sums)
@@ -90,9 +89,9 @@ func Same(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 // VeilSize is the most that Veil hides.
 const VeilSize = aes.BlockSize
 
-// Veil hides up to VeilSize bytes, or shows them again. It proves nothing; it is for
-// what must be recognized quickly, before a message is opened. The salt, of at least
-// VeilSize bytes, must be a new one each time.
+// Veil hides up to VeilSize bytes, or shows them again. It does not authenticate them;
+// it is for data that must be recognized quickly, before a message is opened. The salt,
+// of at least VeilSize bytes, must be a new one each time.
 func (k *Keys) Veil(salt, p []byte) {
 	var mask [VeilSize]byte
 	k.veil.Encrypt(mask[:], salt[:VeilSize])

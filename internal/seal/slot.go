@@ -56,18 +56,18 @@ const LongestLabel = fieldSize
 
 // Errors of slots.
 var (
-	// ErrSlot: a slot cannot be one.
+	// ErrSlot: a slot is malformed.
 	ErrSlot = errors.New("a key slot is damaged")
-	// ErrNoKey: the file is encrypted, and nothing was given that could open it.
+	// ErrNoKey: the file is encrypted, and no key was given.
 	ErrNoKey = errors.New("it is encrypted, and no key for it was given")
-	// ErrWrongKey: what was given opens none of the file's slots.
+	// ErrWrongKey: the given keys open none of the file's slots.
 	ErrWrongKey = errors.New("it is encrypted, and not with the key that was given")
 )
 
 // Slot is a copy of the file's key that one passphrase or identity opens.
 type Slot struct {
 	Kind   Kind
-	Number byte // what people call it: 1 to 255
+	Number byte // user-visible number: 1 to 255
 
 	salt  [fieldSize]byte // of the passphrase; or age's share
 	extra [fieldSize]byte // the passphrase's cost; or what age wrapped
@@ -75,7 +75,7 @@ type Slot struct {
 	label [sealedField]byte
 }
 
-// head returns what is not secret, to which the rest is bound.
+// head returns the slot's public fields, to which the rest is bound.
 func (s *Slot) head() []byte {
 	p := make([]byte, 4, SlotSize)
 	p[0], p[1] = byte(s.Kind), s.Number
@@ -140,7 +140,7 @@ func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, erro
 	return s, nil
 }
 
-// ParseRecipient reads a recipient of age such as "age1…".
+// ParseRecipient parses an age recipient such as "age1…".
 func ParseRecipient(text string) (age.Recipient, error) {
 	r, err := age.ParseX25519Recipient(strings.TrimSpace(text))
 	if err != nil {

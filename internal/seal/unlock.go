@@ -8,18 +8,18 @@ import (
 	"filippo.io/age"
 )
 
-// Credentials are what somebody has to open files with.
+// Credentials are the secrets available for opening files.
 type Credentials struct {
 	// Key, if not nil, is the file's own, known from an open copy.
 	Key *Key
-	// Identities are those of age.
+	// Identities are age identities.
 	Identities []age.Identity
 	// Passphrase, if not nil, is called when a passphrase could open the file and no
 	// identity does.
 	Passphrase func() (string, error)
 }
 
-// ParseIdentities reads age's identities, as in a file that age-keygen made: one a
+// ParseIdentities reads age's identities, as in a file that age-keygen made: one per
 // line, with comments.
 func ParseIdentities(text string) ([]age.Identity, error) {
 	list, err := age.ParseIdentities(strings.NewReader(text))
@@ -30,7 +30,7 @@ func ParseIdentities(text string) ([]age.Identity, error) {
 }
 
 // Open returns the key of a file with the given slots. The error wraps ErrNoKey or
-// ErrWrongKey, or is that of the Passphrase function. A nil c has nothing.
+// ErrWrongKey, or is that of the Passphrase function. A nil c has no credentials.
 func (c *Credentials) Open(slots []Slot) (Key, error) {
 	if c == nil {
 		c = new(Credentials)
@@ -71,7 +71,7 @@ func (c *Credentials) Open(slots []Slot) (Key, error) {
 	return Key{}, fmt.Errorf("%w: %s", ErrWrongKey, opens(slots))
 }
 
-// opens says what opens a file.
+// opens describes the kinds of keys that open a file.
 func opens(slots []Slot) string {
 	var kinds [2]int
 	for i := range slots {
@@ -86,7 +86,7 @@ func opens(slots []Slot) string {
 	return "a passphrase or an age identity opens it"
 }
 
-// openWith tries an identity of age.
+// openWith tries an age identity.
 func (s *Slot) openWith(identity age.Identity) (Key, bool) {
 	secret, err := identity.Unwrap([]*age.Stanza{{
 		Type: "X25519", Args: []string{base64.RawStdEncoding.EncodeToString(s.salt[:])}, Body: s.extra[:],

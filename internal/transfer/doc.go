@@ -8,6 +8,6 @@
 //     of the operating system, each under a temporary name first.
 //   - A [Report] says what either did, and a [Problem] what it left out.
 //
-// What it needs of the database it is given as a [Target] or a [Source]; it
-// knows neither tables nor chunks.
+// It accesses the database through a [Target] or a [Source]; it knows neither tables
+// nor chunks.
 package transfer

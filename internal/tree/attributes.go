@@ -10,16 +10,16 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// MaxAttributesSize is how many bytes the attributes of an entity take together
-// at most, as compact JSON: names and values. It keeps what a commit writes, and
-// what a removal takes away, within a transaction record's limits.
+// MaxAttributesSize is the maximum total size in bytes of an entity's attributes, as
+// compact JSON: names and values. It keeps what a commit writes, and what a removal
+// takes away, within a transaction record's limits.
 const MaxAttributesSize = 1 << 20
 
 // maxAttributeName bounds an attribute's name, in bytes.
 const maxAttributeName = 4096
 
-// ReservedPrefix begins the attributes that plugins keep. They are not among
-// those of Attributes.
+// ReservedPrefix is the prefix of attributes maintained by plugins. Attributes does not
+// return them.
 const ReservedPrefix = "stardust/"
 
 // CheckAttribute checks that the name of an attribute is 1 to 4096 bytes of

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxNameLength is the greatest length of a node's name, in bytes.
+// MaxNameLength is the maximum length of a node's name, in bytes.
 const MaxNameLength = 4096
 
 // CheckName checks a name against the objects spec: non-empty UTF-8 without "/" or

@@ -62,13 +62,12 @@ func Path(v *catalog.View, entity int64) ([]string, error) {
 	return names, err
 }
 
-// Climb calls fn with a directory and its ancestors, excluding the root, until
-// fn returns an error, which it returns. Stored parents that go round in a
-// circle are damage; one that does not exist is Missing, as the objects spec
-// has it for Path.
+// Climb calls fn with a directory and its ancestors, excluding the root, until fn
+// returns an error, which it returns. A cycle of stored parents is damage; a parent
+// that does not exist is Missing, as the objects spec requires for Path.
 func Climb(v *catalog.View, directory int64, fn func(*catalog.Node) error) error {
-	// The node seen at the last power of two of steps (Brent): a circle comes
-	// back to it.
+	// The node seen at the last power of two of steps (Brent): a cycle comes back to
+	// it.
 	var mark int64
 	steps, limit := 0, 0
 	for at := directory; at != catalog.Root; steps++ {

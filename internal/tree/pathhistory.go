@@ -35,8 +35,8 @@ func (h PathHistory) Child(v *catalog.View, name string) (PathHistory, error) {
 	return c.versions, nil
 }
 
-// Children returns a page of the histories of the paths with one more name, in name order
-// from a name on, and the name from which to go on; that is empty at the end.
+// Children returns a page of the histories of the paths with one more name, in name
+// order starting at from, and the name at which to continue, which is empty at the end.
 func (h PathHistory) Children(v *catalog.View, from string) (page []PathHistory, next string, err error) {
 	var c collector
 	if err := c.collect(v, h, from); err != nil {

@@ -6,9 +6,8 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// SplitPath returns the names of a path, which "/" divides; leading and doubled
-// ones don't matter. The root's path has none. It returns a Refusal for what is
-// not a name.
+// SplitPath returns the names of a slash-separated path; leading and doubled slashes
+// don't matter. The root's path has none. It returns a Refusal for an invalid name.
 func SplitPath(path string) ([]string, error) {
 	var names []string
 	for name := range strings.SplitSeq(path, "/") {
@@ -25,8 +24,7 @@ func SplitPath(path string) ([]string, error) {
 
 // Place is how far a path leads into the tree.
 type Place struct {
-	// Node is what the last of the path's names that exist names; the zero
-	// Node is the root.
+	// Node is the deepest node of the path that exists; the zero Node is the root.
 	Node catalog.Node
 	// Depth is how many of the names exist.
 	Depth int

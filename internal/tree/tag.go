@@ -14,13 +14,13 @@ import (
 
 // Tags and messages are attributes of the root directory, which no patch reaches.
 const (
-	// TagPrefix and a tag's name are the name of its attribute.
+	// TagPrefix, followed by a tag's name, names the tag's attribute.
 	TagPrefix = "stardust/tag/"
 	// AttributeMessage describes the commit that writes it.
 	AttributeMessage = "stardust/message"
 )
 
-// MaxTagLength is the greatest length of a tag's name, in bytes.
+// MaxTagLength is the maximum length of a tag's name, in bytes.
 const MaxTagLength = 255
 
 // Tag is a name of a revision. Its JSON form is its attribute's value.

@@ -10,13 +10,14 @@ import (
 
 // Step is a node that a walk has come to.
 type Step struct {
-	Path string        // from where the walk began, names divided by "/"
-	Node *catalog.Node // nil beside an error
+	Path string        // slash-separated, relative to the start of the walk
+	Node *catalog.Node // nil on error
 }
 
 // Walk yields everything beneath a directory, a directory before its children, children
-// in name order. It keeps one page of nodes a level, and does not recurse. It goes on
-// after damage, which it yields with the path of what is lost; other errors end it.
+// in name order. It keeps one page of nodes per level, and does not recurse. It
+// continues after damage, which it yields with the path of what is lost; other errors
+// end it.
 func (read Reader) Walk(directory int64) iter.Seq2[Step, error] {
 	return func(yield func(Step, error) bool) {
 		w := walker{read: read}

@@ -1,5 +1,5 @@
-// Package mirrormetrics shows a mirror's statistics to Prometheus. It is
-// separate so that package mirror does not depend on Prometheus.
+// Package mirrormetrics exports a mirror's statistics to Prometheus. It is separate so
+// that package mirror does not depend on Prometheus.
 package mirrormetrics
 
 import (

@@ -84,7 +84,7 @@ func (w *simWriter) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// maxSimulated is the greatest size of a file in memory.
+// maxSimulated is the maximum size of a file in memory.
 const maxSimulated = 1 << 30
 
 // resize grows the file with zeros or cuts it. fs.mu is held.

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// List implements objectstore.Store, a page of up to 5000 objects a request. The
+// List implements objectstore.Store, a page of up to 5000 objects per request. The
 // service begins at the prefix: an offset costs the pages before it.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {

@@ -35,8 +35,8 @@ type Options struct {
 	Key string
 	// SAS is a shared access signature; empty means the environment's.
 	SAS string
-	// Credential identifies the caller to Microsoft Entra; it takes precedence
-	// over Key and SAS. Package azidentity makes some.
+	// Credential identifies the caller to Microsoft Entra; it takes precedence over Key
+	// and SAS. Package azidentity provides implementations.
 	Credential azcore.TokenCredential
 	// Anonymous sends requests without credentials.
 	Anonymous bool

@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
-// MaxPut is the greatest size of an object that is written in one request, in
-// bytes, the service's limit. Larger ones are uploaded in parts.
+// MaxPut is the maximum size of an object that is written in one request, in bytes, the
+// service's limit. Larger ones are uploaded in parts.
 const MaxPut = 5000 << 20
 
 // Put implements objectstore.Store in one request. It returns ErrUnsupported
@@ -73,8 +73,8 @@ func (s *sent) Read(p []byte) (int, error) {
 	return s.Reader.Read(p)
 }
 
-// Seek implements io.Seeker as far as one request needs it. It refuses a second
-// request with the same body: repetitions are the caller's.
+// Seek implements io.Seeker as far as one request needs it. It refuses a second request
+// with the same body: retries are the caller's.
 func (s *sent) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekStart:

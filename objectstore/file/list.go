@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// List implements objectstore.Store. It reads directories as it comes to them
-// and holds at most 32 Ki names of each that it is in. Objects that come and go
-// meanwhile are yielded or not.
+// List implements objectstore.Store. It reads directories as it comes to them and holds
+// at most 32 Ki names of each that it is in. Objects that come and go meanwhile may or
+// may not be yielded.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}
@@ -25,8 +25,8 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 	}
 }
 
-// ListWithDelimiter implements objectstore.Store. A directory without any object
-// below it is no common prefix.
+// ListWithDelimiter implements objectstore.Store. A directory without any object below
+// it is not a common prefix.
 func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
 	if options == nil {
 		options = &objectstore.ListOptions{}

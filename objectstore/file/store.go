@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Folder is the reserved folder in a store's root, which holds what plain files
-// cannot say. No object's path begins with it.
+// Folder is the reserved folder in a store's root, which holds data that plain files
+// cannot represent. No object's path begins with it.
 const Folder = ".stardust"
 
 // What is in the reserved folder.
@@ -35,11 +35,11 @@ type Options struct {
 	// MustExist makes Open fail with ErrNotFound when the directory does not
 	// exist; otherwise Open makes it.
 	MustExist bool
-	// NoSync leaves out the fsync calls: a write that returned survives the
-	// end of the process, but perhaps not that of the machine.
+	// NoSync leaves out the fsync calls: a write that returned survives a process
+	// crash, but perhaps not a machine crash.
 	NoSync bool
-	// MinPartSize is the least size in bytes of every part of a multipart
-	// upload but the last. Zero means none.
+	// MinPartSize is the minimum size in bytes of every part of a multipart upload but
+	// the last. Zero means none.
 	MinPartSize int64
 	// Now is the clock of LastModified; nil means time.Now.
 	Now func() time.Time

@@ -17,7 +17,7 @@ type page struct {
 	NextPageToken string
 }
 
-// List implements objectstore.Store, a page of up to 1000 objects a request.
+// List implements objectstore.Store, a page of up to 1000 objects per request.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}

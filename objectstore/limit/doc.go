@@ -1,3 +1,3 @@
-// Package limit bounds how many calls to an object store run at once, reads and
-// writes each.
+// Package limit bounds how many calls to an object store run at once, separately for
+// reads and writes.
 package limit

@@ -24,8 +24,8 @@ type Options struct {
 	Name string
 	// Now is the clock of LastModified; nil means time.Now.
 	Now func() time.Time
-	// MinPartSize is the least size in bytes of every part of a multipart
-	// upload but the last; S3's is 5 MiB. Zero means none.
+	// MinPartSize is the minimum size in bytes of every part of a multipart upload but
+	// the last; S3's is 5 MiB. Zero means none.
 	MinPartSize int64
 }
 

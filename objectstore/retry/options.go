@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ErrAmbiguous is in the chain of an error, beside ErrAlreadyExists,
-// ErrPrecondition, ErrNotFound or ErrUploadNotFound, when an earlier attempt of
-// the same call may have succeeded and be what the last one ran into.
+// ErrAmbiguous is in the chain of an error, beside ErrAlreadyExists, ErrPrecondition,
+// ErrNotFound or ErrUploadNotFound, when an earlier attempt of the same call may have
+// succeeded and caused the last attempt's error.
 var ErrAmbiguous = errors.New("an earlier attempt may have succeeded")
 
 // Options are the options of [New]. The zero value has the defaults of Rust's
@@ -37,7 +37,7 @@ type Options struct {
 	Now func() time.Time
 	// Random draws from [0, 1) for the waits; nil means math/rand.
 	Random func() float64
-	// Logger is told about every repetition, at level Warn; nil means nobody.
+	// Logger logs every retry at level Warn; nil disables logging.
 	Logger *slog.Logger
 }
 

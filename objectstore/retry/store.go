@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/intercept"
 )
 
-// New returns a store that repeats what failed for a transient reason. It has
-// the optional interfaces that inner has.
+// New returns a store that retries calls that failed for a transient reason. It has the
+// optional interfaces that inner has.
 //
 // A body made with objectstore.Stream is sent only once. When a Get's body
 // breaks off, the rest is read by its range if the object still has the same

@@ -17,8 +17,7 @@ import (
 // deleteBatch is how many objects S3 deletes in one request.
 const deleteBatch = 1000
 
-// Delete implements objectstore.Store. It returns nil also when there was no
-// object.
+// Delete implements objectstore.Store. It returns nil even if there was no object.
 func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
 	err := check(ctx, path)
 	if err == nil {
@@ -30,7 +29,7 @@ func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
 	return nil
 }
 
-// DeleteAll implements objectstore.BulkDeleter, a thousand objects a request.
+// DeleteAll implements objectstore.BulkDeleter, a thousand objects per request.
 func (s *Store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		batch := make([]objectstore.Path, 0, deleteBatch)

@@ -13,6 +13,6 @@
 // Paths with a segment "." or ".." are refused with ErrInvalidPath: many servers
 // resolve them, and the object would be another one, perhaps of another bucket.
 //
-// The Store repeats nothing by itself: wrap it in the retry decorator. Its
-// errors say whether a repetition may help (objectstore.IsTransient).
+// The Store never retries by itself: wrap it in the retry decorator. Its errors say
+// whether a retry may help (objectstore.IsTransient).
 package s3

@@ -95,7 +95,7 @@ func classifyStatus(status int, err error) error {
 			return err // some other thing was not found
 		}
 	case http.StatusBadRequest:
-		// A repetition would be refused too. Damage on the way has codes of its own.
+		// A retry would be refused too. Damage on the way has codes of its own.
 		sentinel = objectstore.ErrInvalidOption
 	case http.StatusNotImplemented, http.StatusMethodNotAllowed:
 		sentinel = objectstore.ErrUnsupported

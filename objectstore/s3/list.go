@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// List implements objectstore.Store, a page of up to 1000 objects a request.
+// List implements objectstore.Store, a page of up to 1000 objects per request.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}

@@ -47,7 +47,7 @@ type Features struct {
 	// ReplacedReads: a read of an object that is replaced meanwhile may fail
 	// with ErrPrecondition; it must never yield a mix.
 	ReplacedReads bool
-	// MinPartSize is the least size of all parts but the last, in bytes.
+	// MinPartSize is the minimum size of all parts but the last, in bytes.
 	MinPartSize int64
 	// Excused names tests as "Group/name", or whole groups, that a server is known to
 	// fail, and says what it does. They are skipped.

@@ -16,8 +16,8 @@ import (
 
 // Options are how a [Registry] opens stores. The zero value will do.
 type Options struct {
-	// Retry makes stores repeat what failed for a transient reason; nil means
-	// that they do not.
+	// Retry makes stores retry calls that failed for a transient reason; nil means that
+	// they do not.
 	Retry *retry.Options
 }
 

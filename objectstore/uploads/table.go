@@ -25,12 +25,12 @@ var ErrTooMany = errors.New("too many multipart uploads in progress")
 // Options are the options of [NewTable]. A nil value, and zero fields, have the
 // defaults that the comments name.
 type Options struct {
-	// Limit bounds the uploads in progress; 1000.
+	// Limit bounds the uploads in progress; the default is 1000.
 	Limit int
-	// TTL is how long an upload may rest before a new one may take its place in
-	// a full table; a day.
+	// TTL is how long an upload may be idle before a new one may take its place in a
+	// full table; the default is a day.
 	TTL time.Duration
-	// Now tells the time; time.Now.
+	// Now tells the time; the default is time.Now.
 	Now func() time.Time
 }
 
@@ -85,7 +85,7 @@ func (t *Table) fail(op string, path objectstore.Path, err error) error {
 }
 
 // CreateMultipart implements objectstore.MultipartStore. It returns [ErrTooMany] when
-// the table is full of uploads that did not rest long enough.
+// the table is full of uploads that have not been idle long enough.
 func (t *Table) CreateMultipart(ctx context.Context, path objectstore.Path, options *objectstore.MultipartOptions) (string, error) {
 	if err := t.makeRoom(ctx, path); err != nil {
 		return "", err

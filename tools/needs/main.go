@@ -1,5 +1,5 @@
-// Command needs asks the machine for what the tests take for granted and prints
-// what is absent and what is not tested for it:
+// Command needs checks the machine for the tests' prerequisites, and prints which are
+// missing and what goes untested as a result:
 //
 //	go run ./tools/needs        # everything, as a summary; always succeeds
 //	go run ./tools/needs 386    # one thing: fails when it is absent

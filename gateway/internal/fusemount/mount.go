@@ -25,9 +25,8 @@ type Mount struct {
 
 // New mounts root on a directory. It returns once programs can use it.
 //
-// It returns an error when the directory can't be mounted on: it is missing or no
-// directory, /dev/fuse or the program fusermount3 is missing, or the system
-// refuses.
+// It returns an error when the directory can't be mounted on: it is missing or not a
+// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
 func New(dir string, root fs.InodeEmbedder, options *fs.Options) (*Mount, error) {
 	if info, err := os.Stat(dir); err != nil {
 		return nil, err

@@ -24,13 +24,13 @@ const (
 	slowest      = 64 << 10
 )
 
-// What can become of a body.
+// Errors that can end the upload of a body.
 var (
 	ErrBusy = errors.New("too many large uploads are under way: try again in a moment")
 	ErrSlow = errors.New("the body came too slowly while others waited: try again")
 )
 
-// Lanes are the places of large uploads. The zero value is ready, and may be used
+// Lanes are the slots for large uploads. The zero value is ready, and may be used
 // concurrently.
 type Lanes struct {
 	grace time.Duration // zero means the default
@@ -40,7 +40,7 @@ type Lanes struct {
 	freed   chan struct{} // closed and replaced when a lane is freed
 }
 
-// lane is a place that a body has.
+// lane is the slot held by one body.
 type lane struct {
 	bytes     atomic.Int64 // that came since it got the lane
 	spent     atomic.Int64 // nanoseconds in which they were waited for
@@ -49,8 +49,8 @@ type lane struct {
 	interrupt func() // ends a read that is under way; may be nil
 }
 
-// read reads from a body and counts what came, and how long the client took for it:
-// what the server itself takes is not the client's.
+// read reads from a body and records the bytes received and the time spent waiting for
+// the client, excluding the server's own processing time.
 func (one *lane) read(body io.Reader, p []byte) (int, error) {
 	began := time.Now() //nolint:forbidigo // the network knows no other clock
 	one.reading.Store(began.UnixNano())

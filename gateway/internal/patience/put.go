@@ -11,7 +11,7 @@ import (
 )
 
 // Put is [stardust.Tree.Put] of a body. interrupt ends a read of it that is under way,
-// and may be nil. Beside what Put returns it returns ErrBusy and ErrSlow.
+// and may be nil. In addition to Put's errors, it returns ErrBusy and ErrSlow.
 func (l *Lanes) Put(ctx context.Context, tree stardust.Tree, path string, body io.Reader, options *stardust.PutOptions, interrupt func()) (record stardust.Record, err error) {
 	// What cannot succeed is refused before anything is read.
 	if err := tree.CheckPut(path, options); err != nil {
@@ -24,8 +24,8 @@ func (l *Lanes) Put(ctx context.Context, tree stardust.Tree, path string, body i
 	return record, err
 }
 
-// Interrupt returns what ends a read of a request's body that is under way, for Put
-// and Publish.
+// Interrupt returns a function that aborts a read of a request's body that is under
+// way, for Put and Publish.
 func Interrupt(w http.ResponseWriter) func() {
 	control := http.NewResponseController(w)
 	return func() { _ = control.SetReadDeadline(time.Now()) } //nolint:forbidigo // the network knows no other clock
@@ -62,7 +62,7 @@ func (l *Lanes) upload(ctx context.Context, tree stardust.Tree, body io.Reader, 
 	return wait(ctx, func() error { return finish(upload) })
 }
 
-// writer writes into an upload, in a lane once it has come far.
+// writer writes into an upload, taking a lane once the body is large enough.
 type writer struct {
 	ctx       context.Context //nolint:containedctx // of the one call that it serves
 	lanes     *Lanes

@@ -11,19 +11,19 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// maxWrite bounds what is written at once, so that a slow client is seen to take
-// something.
+// maxWrite bounds what is written at once, so that a slow client's progress is visible.
 const maxWrite = 128 << 10
 
 // Serve answers a request with a payload, or with what its ranges and conditions
 // select, as http.ServeContent does: the header has the type and the ETag already, and
 // modified may be zero. Chunks are sent from where they are, without a copy.
 //
-// An error is one of the payload. The answer has begun then, so that only the end of
-// the connection can tell the client.
+// An error means that reading the payload failed. The response has begun by then, so
+// the only way to tell the client is to close the connection.
 func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *Reader) error {
 	if strings.TrimSpace(r.Header.Get("Range")) == "bytes=-0" {
-		// The last no bytes: http.ServeContent answers with a range that ends before it begins.
+		// For a zero-length suffix range, http.ServeContent answers with a range that
+		// ends before it begins.
 		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.reader.Size(), 10)+"-")
 	}
 	content := &content{reader: reader}
@@ -73,7 +73,7 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 	return io.Copy(struct{ io.Writer }{s.ResponseWriter}, from)
 }
 
-// WriteN is WriteTo of at most so many bytes.
+// WriteN is like WriteTo but writes at most limit bytes.
 func (r *Reader) WriteN(w io.Writer, limit int64) (int64, error) {
 	n, err := r.WriteTo(&limited{w, limit})
 	if errors.Is(err, errEnough) {
@@ -82,10 +82,10 @@ func (r *Reader) WriteN(w io.Writer, limit int64) (int64, error) {
 	return n, err
 }
 
-// errEnough ends a copy that has all it is to have.
+// errEnough stops a copy that has reached its limit.
 var errEnough = errors.New("the part ends here")
 
-// limited writes so many bytes and no more.
+// limited writes up to a fixed number of bytes.
 type limited struct {
 	w    io.Writer
 	left int64

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// What can be wrong with a call.
+// Errors returned by an Area.
 var (
 	ErrNotFound = errors.New("there is no such upload: it was canceled, has expired, or never was")
 	ErrBusy     = errors.New("another request adds to this upload")
@@ -81,7 +81,7 @@ func Open(dir string, options *Options) (*Area, error) {
 	return a, nil
 }
 
-// load reads the directory. What is not an upload's stays alone.
+// load reads the directory. Files that do not belong to an upload are left alone.
 func (a *Area) load() error {
 	entries, err := os.ReadDir(a.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -170,7 +170,7 @@ func (a *Area) Get(id string) (Upload, error) {
 	return *u, nil
 }
 
-// List returns the unfinished uploads, the oldest bytes first.
+// List returns the unfinished uploads, least recently written first.
 func (a *Area) List() []Upload {
 	a.Sweep()
 	a.mu.Lock()
@@ -185,7 +185,7 @@ func (a *Area) List() []Upload {
 	return list
 }
 
-// Expires returns when an upload ends that gets no more bytes.
+// Expires returns when an upload expires if it gets no more bytes.
 func (a *Area) Expires(u *Upload) time.Time {
 	if u.Done {
 		return u.Touched.Add(keepDone)

@@ -9,14 +9,14 @@ import (
 	"path/filepath"
 )
 
-// How the files of an upload end.
+// File name suffixes of an upload.
 const (
 	described  = ".upload"
 	content    = ".part"
 	unfinished = ".new"
 )
 
-// syncEach is how many bytes arrive between two that are made safe.
+// syncEach is the number of bytes between syncs.
 const syncEach = 64 << 20
 
 func (a *Area) file(id, ending string) string { return filepath.Join(a.dir, id+ending) }
@@ -45,10 +45,10 @@ func (a *Area) keep(u *Upload) {
 	a.uploads[u.ID] = &kept
 }
 
-// Append adds what a reader yields at an offset of an upload. The offset may
-// lie before the upload's own, and then what follows is replaced, but not after
-// it. It returns how many bytes are safe on disk, also after an error, so that
-// the upload can continue from there.
+// Append adds what a reader yields at an offset of an upload. The offset must not
+// exceed the upload's current offset; if it is lower, the bytes after it are replaced.
+// It returns how many bytes are safe on disk, even after an error, so that the upload
+// can continue from there.
 func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err error) {
 	u, err := a.take(id)
 	if err != nil {
@@ -69,7 +69,7 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 			return 0, err
 		}
 	}
-	// What an earlier process wrote and did not make safe may be anything.
+	// Bytes that an earlier process wrote but did not sync may be garbage.
 	if err := file.Truncate(offset); err != nil {
 		return 0, err
 	}
@@ -90,7 +90,7 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 	return u.Offset - offset, err
 }
 
-// advance makes bytes safe and then counts them.
+// advance syncs bytes and then counts them.
 func (a *Area) advance(u *Upload, file *os.File, n int64) error {
 	if n == 0 {
 		return nil
@@ -107,9 +107,9 @@ func (a *Area) advance(u *Upload, file *os.File, n int64) error {
 	return nil
 }
 
-// Finish hands the bytes of an upload that is whole to a function, which stores them.
-// When it returns nil the upload is done and its bytes are removed; after an error
-// it may be finished again.
+// Finish hands the bytes of a complete upload to a function, which stores them. When it
+// returns nil the upload is done and its bytes are removed; after an error it may be
+// finished again.
 func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (err error) {
 	u, err := a.take(id)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 // effect.
 type Upload struct {
 	ID string `json:"id"` // 32 hexadecimal digits, which nobody can guess
-	// Owner and Root say who began it and which directory bounds them: an upload is
-	// there for them alone.
+	// Owner and Root are the user who began the upload and the directory that user is
+	// confined to. The upload is visible only to them.
 	Owner string `json:"owner,omitempty"`
 	Root  string `json:"root,omitempty"`
 	// Path is where it goes in the tree.
@@ -22,10 +22,11 @@ type Upload struct {
 	Size int64  `json:"size"` // of the whole, in bytes
 	// Offset is how many bytes are safe on disk.
 	Offset int64 `json:"offset"`
-	// Metadata is what the client says of it, and gets back.
+	// Metadata is supplied by the client and returned to it.
 	Metadata map[string]string `json:"metadata,omitempty"`
-	// New, Replaces and Promised are its conditions: that the file is not there, has
-	// this digest, and becomes what has this SHA-256, in hexadecimal digits.
+	// New, Replaces and Promised are the upload's conditions: the file must not exist,
+	// must currently have this digest, and must end up with this SHA-256 (in
+	// hexadecimal).
 	New      bool   `json:"new,omitempty"`
 	Replaces string `json:"replaces,omitempty"`
 	Promised string `json:"promised,omitempty"`

@@ -2,7 +2,7 @@ package s3err
 
 import "fmt"
 
-// Failure is an error as S3 tells it to clients.
+// Failure is an error as S3 reports it to clients.
 type Failure struct {
 	Row     Row
 	Message string // for people
@@ -21,7 +21,7 @@ func (f *Failure) With(name, value string) *Failure {
 	return f
 }
 
-// Argument says which argument has a wrong value, and which, and returns f.
+// Argument records the name and value of an invalid argument and returns f.
 func (f *Failure) Argument(name, value string) *Failure {
 	return f.With("ArgumentName", name).With("ArgumentValue", value)
 }

@@ -14,7 +14,7 @@ func (r Row) Status() int { return r.entry().status }
 // String returns the code and the message as the table has them.
 func (r Row) String() string { return r.Code() + ": " + r.entry().message }
 
-// New makes a Failure. args are what the row's message has verbs for.
+// New makes a Failure. args fill the format verbs in the row's message.
 func (r Row) New(args ...any) *Failure { return r.Wrap(nil, args...) }
 
 // Wrap makes a Failure with a cause, which may be nil.

@@ -160,7 +160,7 @@ export class List {
     else this.set(i, !this.chosen.has(key(this.item(i) ?? {})));
     this.from = i;
     this.active = i;
-    this.grid.focus({ preventScroll: true }); // the box that had it is drawn anew
+    this.grid.focus({ preventScroll: true }); // the box that had it is redrawn
     this.draw();
     this.selected();
   }

@@ -8,6 +8,6 @@
 //   - A [Reader] finds the entries of one directory at a time; a [Writer] makes
 //     a new index, in which directories that did not change are copied.
 //
-// An index is a cache: what is missing or damaged in it is as if it had never
-// been there, and only costs the reading of files.
+// An index is a cache: missing or damaged entries are ignored, and only cause files to
+// be read again.
 package fileindex

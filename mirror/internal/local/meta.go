@@ -19,7 +19,7 @@ import (
 // metaFormat is the version of the .meta files that this package writes.
 const metaFormat = 1
 
-// MaxMeta is the greatest size of a .meta file that is read, in bytes: the block
+// MaxMeta is the maximum size of a .meta file that is read, in bytes: the block
 // checksums of an object of 100 TB fit.
 const MaxMeta int64 = 8 << 30
 

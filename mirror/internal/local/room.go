@@ -18,7 +18,7 @@ const (
 )
 
 // Room remembers the paths whose copies found no space on the disk, so that they
-// aren't downloaded anew by every call while nothing has changed. They are tried
+// aren't downloaded again by every call while nothing has changed. They are tried
 // again after a pause, when a copy is removed, and when one of them finds space.
 // Others are tried at any time: a smaller object may fit. It may be used
 // concurrently.

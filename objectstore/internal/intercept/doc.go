@@ -1,4 +1,4 @@
-// Package intercept is what decorators of a Store are made of.
+// Package intercept provides the building blocks for Store decorators.
 //
 // A [Store] passes every call on to an inner store and runs its [Hooks] around
 // it. [View] hides the optional interfaces that the inner store lacks, so that a

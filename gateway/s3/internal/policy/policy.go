@@ -1,5 +1,5 @@
-// Package policy reads the policies of form uploads (POST): what the fields of a form
-// may be that somebody with a key allowed a browser to send.
+// Package policy reads the policies of form uploads (POST): the form fields that a key
+// holder has allowed a browser to send.
 //
 // A [Policy] says until when, and has conditions on the fields and on the length of
 // the file. Errors are [s3err.Failure]s.
