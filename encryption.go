@@ -32,7 +32,7 @@ type Encryption struct {
 	Recipients []string
 	// Like, if not nil, is an open database or an encrypted bucket (see package
 	// bucketdb) whose keys a new file gets. If Like is unencrypted, so is the new file.
-	// All other fields are then ignored.
+	// The fields above are then ignored.
 	Like interface{ Sealing() *container.Sealing }
 	// Optional also allows opening unencrypted files, and leaves new files unencrypted.
 	// Otherwise an unencrypted file is rejected, so that nobody can substitute it for
@@ -152,6 +152,12 @@ func keyError(path string, err error) *Error {
 		return nil
 	}
 	return e
+}
+
+// Required reports whether an unencrypted database is rejected: e is not nil, not Optional,
+// and not Like something unencrypted.
+func (e *Encryption) Required() bool {
+	return e != nil && !e.Optional && (e.Like == nil || e.Like.Sealing() != nil)
 }
 
 // Encrypted reports whether the database is encrypted.

@@ -132,6 +132,15 @@ func TestAPlainFileIsNotTakenForAnEncryptedOne(t *testing.T) {
 	if err := opensWith(s.path, &Encryption{Passphrase: "x", Optional: true}); err != nil {
 		t.Errorf("as either: %v", err)
 	}
+	// So an encrypted clone does not go on in what a plain one left.
+	encrypted, err := Open(s.path+".other", &Options{Encryption: &Encryption{Passphrase: "x"}, cheapKeys: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer encrypted.Close()
+	if err := opensWith(s.path, &Encryption{Like: encrypted}); codeOfError(err) != CodeNotEncrypted {
+		t.Errorf("like an encrypted one: %v", err)
+	}
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}

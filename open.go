@@ -77,7 +77,7 @@ func openContainer(path string, o *Options) (*container.Container, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e := o.Encryption; e != nil && !e.Optional && e.Like == nil && c.Keys() == nil {
+	if o.Encryption.Required() && c.Keys() == nil {
 		return nil, errors.Join(errPlain(path), c.Close())
 	}
 	return c, nil

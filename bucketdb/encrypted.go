@@ -53,7 +53,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		return &EncryptedStore{store, g, s.Key, s.Slots, true, s.Key.Objects(g.Identity)}, nil
 	case err != nil:
 		return nil, advise(err, pullRights)
-	case !g.Encrypted() && insists(with):
+	case !g.Encrypted() && with.Required():
 		return nil, &stardust.Error{
 			Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotEncrypted,
 			Message: fmt.Sprintf("the database in %s is not encrypted, but was to be", store),
@@ -66,11 +66,6 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		return nil, advise(err, pullRights)
 	}
 	return s, nil
-}
-
-// insists reports whether an unencrypted database must be rejected.
-func insists(with *stardust.Encryption) bool {
-	return with != nil && !with.Optional && (with.Like == nil || with.Like.Sealing() != nil)
 }
 
 // unlock opens the encrypted database in a store.

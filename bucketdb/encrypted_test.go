@@ -231,6 +231,29 @@ func TestTwoThatBeginWithDifferentKeysDoNotMix(t *testing.T) {
 	}
 }
 
+func TestTwoWhoRemoveEachOthersKeyLeaveOne(t *testing.T) {
+	inner, mine := newStore(), newIdentity(t)
+	mustPush(t, newDB(t), mustEncrypt(t, inner, mine))
+	other := mustEncrypt(t, inner, mine)
+	identity, err := age.GenerateX25519Identity()
+	if err == nil {
+		_, err = other.AddRecipient(t.Context(), identity.Recipient().String())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	overtaken := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
+		if op == objectstore.OpDelete {
+			return storetest.Fault{Before: other.RemoveKey(t.Context(), 2)}
+		}
+		return storetest.Fault{}
+	}})
+	if err := mustEncrypt(t, overtaken, mine).RemoveKey(t.Context(), 1); !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("the later removal: %v", err)
+	}
+	mustEncrypt(t, inner, mine)
+}
+
 // TestKeysOfABucketComeAndGo, and any of them opens it.
 func TestKeysOfABucketComeAndGo(t *testing.T) {
 	store, mine, other := newStore(), newIdentity(t), newIdentity(t)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -121,7 +122,7 @@ func (s *EncryptedStore) add(ctx context.Context, newSlot func() (seal.Slot, err
 // keys unlock: only a new database, pushed to another place, locks them out.
 //
 // It returns StatusNotFound if there is no such key, and StatusConflict if it is the
-// only one left.
+// only one left, also because somebody removed the others at the same time.
 func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	slots, err := s.readKeys(ctx)
 	if err != nil {
@@ -130,5 +131,18 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	if _, err := slots.Remove(number); err != nil {
 		return err
 	}
-	return s.store.Delete(ctx, keyPath(s.genesis.Key, byte(number)))
+	slot := slots[slices.IndexFunc(slots, func(s seal.Slot) bool { return int(s.Number) == number })]
+	err = s.store.Delete(ctx, keyPath(s.genesis.Key, slot.Number))
+	// No store deletes one object on condition that another exists. If somebody removed the
+	// others meanwhile, the key goes back, even when the caller has given up.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	_, others := s.readKeys(ctx)
+	if others == nil {
+		return err
+	}
+	if err := s.writeKey(ctx, &slot); err != nil {
+		return fmt.Errorf("key %d may be removed, and no other was found (%w): %w", number, others, err)
+	}
+	return &stardust.Error{Status: stardust.StatusConflict, Op: "remove key", Message: fmt.Sprintf("key %d was put back, since no other was found after its removal", number)}
 }
