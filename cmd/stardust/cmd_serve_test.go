@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
 // serveSocket runs serve on a Unix socket and returns a client of it.
@@ -90,6 +92,8 @@ func TestAReadOnlyServerShowsWhatAnotherWrites(t *testing.T) {
 }
 
 func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
+	t.Setenv(envAccessKey, "access")
+	t.Setenv(envSecretKey, "secret")
 	bucket, replica := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "replica")
 	writer := serveSocket(t, filepath.Join(t.TempDir(), "db"), "--upstream", bucket)
 	fetch(t, writer, "PUT", "/v1/files/early", "first")
@@ -114,6 +118,10 @@ func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
 	}
 	if code, _ := fetch(t, reader, "PUT", "/v1/files/f", "third"); code != http.StatusForbidden {
 		t.Errorf("put to the reader: %d", code)
+	}
+	_, err = connectS3(reader, "access", "secret").CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: new("bucket")})
+	if err == nil || !strings.Contains(err.Error(), "AccessDenied") {
+		t.Errorf("a write over S3: %v", err)
 	}
 }
 

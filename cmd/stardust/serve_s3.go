@@ -14,12 +14,14 @@ import (
 // clients could sign with.
 func (e *env) s3Handler(db *stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
 	options := s3.Options{Region: f.region, CORSOrigins: f.origins, MaxPutSize: int64(f.maxUpload), Clock: e.now, Logger: e.logger()}
+	// A read-only server may have its file open for writing, for what comes from a bucket.
+	allowed := func(_ context.Context, a s3.Access) bool { return !a.Write || !f.readOnly }
 	if people == nil {
 		access, secret := os.Getenv(envAccessKey), os.Getenv(envSecretKey)
 		if access == "" || secret == "" {
 			return nil, nil
 		}
-		options.Credentials = map[string]string{access: secret}
+		options.Credentials, options.Authorize = map[string]string{access: secret}, allowed
 		return dbstore.NewHandler(db, options)
 	}
 	keys := people.Keys()
@@ -27,12 +29,12 @@ func (e *env) s3Handler(db *stardust.DB, f *databaseServeFlags, people *accounts
 		return nil, nil
 	}
 	options.Credentials = keys
-	options.Authorize = func(_ context.Context, a s3.Access) bool {
+	options.Authorize = func(ctx context.Context, a s3.Access) bool {
 		path := ""
 		if a.Bucket != "" {
 			path = a.Bucket + "/" + a.Key
 		}
-		return people.Allows(a.AccessKey, keys[a.AccessKey], path, a.Write, e.now())
+		return allowed(ctx, a) && people.Allows(a.AccessKey, keys[a.AccessKey], path, a.Write, e.now())
 	}
 	return dbstore.NewHandler(db, options)
 }

@@ -13,6 +13,13 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
+func connectS3(c *http.Client, access, secret string) *awss3.Client {
+	return awss3.New(awss3.Options{
+		BaseEndpoint: aws.String("http://localhost"), Region: "us-east-1", UsePathStyle: true, HTTPClient: c,
+		Credentials: credentials.NewStaticCredentialsProvider(access, secret, ""),
+	})
+}
+
 func TestAFilePutByS3IsThereForAll(t *testing.T) {
 	dir := t.TempDir()
 	people := filepath.Join(dir, "accounts")
@@ -29,12 +36,6 @@ func TestAFilePutByS3IsThereForAll(t *testing.T) {
 	}
 	whole, bounded, plain := secret("whole", "--s3"), secret("bounded", "--s3", "--read-only", "--root", "/bucket/a"), secret("plain")
 	c := serveSocket(t, filepath.Join(dir, "db"), "--users", people)
-	connect := func(access, secret string) *awss3.Client {
-		return awss3.New(awss3.Options{
-			BaseEndpoint: aws.String("http://localhost"), Region: "us-east-1", UsePathStyle: true, HTTPClient: c,
-			Credentials: credentials.NewStaticCredentialsProvider(access, secret, ""),
-		})
-	}
 	put := func(client *awss3.Client, key string) error {
 		_, err := client.PutObject(t.Context(), &awss3.PutObjectInput{Bucket: aws.String("bucket"), Key: aws.String(key), Body: strings.NewReader("content")})
 		return err
@@ -43,7 +44,7 @@ func TestAFilePutByS3IsThereForAll(t *testing.T) {
 		_, err := client.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: aws.String("bucket"), Key: aws.String(key)})
 		return err
 	}
-	all := connect("whole", whole)
+	all := connectS3(c, "whole", whole)
 	if _, err := all.CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: aws.String("bucket")}); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +67,7 @@ func TestAFilePutByS3IsThereForAll(t *testing.T) {
 	if err != nil || string(text) != "content" {
 		t.Errorf("by path: %s %s, %v", resp.Status, text, err)
 	}
-	some := connect("bounded", bounded)
+	some := connectS3(c, "bounded", bounded)
 	if err := look(some, "a/f"); err != nil {
 		t.Errorf("a bounded key: %v", err)
 	}
@@ -76,7 +77,7 @@ func TestAFilePutByS3IsThereForAll(t *testing.T) {
 	if err := put(some, "a/g"); err == nil {
 		t.Error("a read-only key writes")
 	}
-	if err := look(connect("plain", plain), "a/f"); err == nil {
+	if err := look(connectS3(c, "plain", plain), "a/f"); err == nil {
 		t.Error("a token that is none of S3 signs")
 	}
 }
