@@ -74,7 +74,7 @@ func (c *Client) CancelUpload(ctx context.Context, id string) error {
 	return c.call(ctx, &request{method: http.MethodDelete, path: "/v1/uploads/" + url.PathEscape(id), header: header}, nil)
 }
 
-// Uploads returns this client's unfinished uploads, the oldest first.
+// Uploads returns this client's unfinished uploads, least recently written first.
 func (c *Client) Uploads(ctx context.Context) (list []Unfinished, err error) {
 	err = c.call(ctx, &request{method: http.MethodGet, path: "/v1/uploads"}, &list)
 	return list, err

@@ -114,7 +114,7 @@ func problemTransformer(_ huma.Context, _ string, v any) (any, error) {
 	return newProblem(stardust.StatusInvalidArgument, code, message.String(), model.Status), nil
 }
 
-// writeProblem answers with an error, unless the answer has begun.
+// writeProblem answers with an error. Nothing may have been sent yet.
 func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
 	p := problemOf(err)
 	header := w.Header()

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "write the golden files again")
 
 // goldenRecords are transactions of every kind, by the names of their files.
 func goldenRecords() map[string]*Transaction {

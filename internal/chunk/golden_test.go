@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the golden vectors anew; then every file ever made stores its payloads twice")
+var rewrite = flag.Bool("rewrite", false, "write the golden vectors again; then every file ever made stores its payloads twice")
 
 const goldenFile = "testdata/cuts.txt"
 

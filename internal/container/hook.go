@@ -45,7 +45,7 @@ type SyncReason string
 const (
 	SyncNew        SyncReason = "a new file, before it gets its name"
 	SyncRecords    SyncReason = "records, before a catalog names them"
-	SyncPages      SyncReason = "pages, before SQLite's log begins anew"
+	SyncPages      SyncReason = "pages, before SQLite's log begins again"
 	SyncExtent     SyncReason = "an extent, before the superblock names it"
 	SyncSuperblock SyncReason = "a superblock, before it is used or the other slot is written"
 	SyncLog        SyncReason = "the notes of a log, before it begins"

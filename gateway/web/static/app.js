@@ -173,8 +173,8 @@ async function route() {
 }
 
 // The slider goes over the commits that did something here.
-async function timeline(anew) {
-  if (anew || !state.timeline.length) state.timeline = (await api.commits(state.path, 0, 1000)).reverse();
+async function timeline(reload) {
+  if (reload || !state.timeline.length) state.timeline = (await api.commits(state.path, 0, 1000)).reverse();
   const slider = $('slider');
   slider.max = Math.max(0, state.timeline.length - 1);
   const i = state.at ? state.timeline.findLastIndex(commit => commit.revision <= state.at) : state.timeline.length - 1;
