@@ -35,6 +35,13 @@ type SalvageReport struct {
 
 	// DamagedPages and DamagedChunks count the damage in the old file.
 	DamagedPages, DamagedChunks int64
+	// MissingChunks counts the chunks that the old file left to its bucket. Files that
+	// need them are among LostFiles, although the bucket has them.
+	MissingChunks int64
+	// Replica reports that the new file has exactly the rows of the old one, so that it
+	// can be pushed to and pulled from wherever that could. Otherwise it has diverged
+	// from every bucket and replica of the old one.
+	Replica bool
 	// LogWhole says that every transaction was there: the new file has the exact
 	// tree and history, except for the content that is listed as lost.
 	LogWhole bool
@@ -103,11 +110,16 @@ func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {
 		Files: p.Files, Directories: p.Directories, Payloads: int64(len(p.Payloads)),
 		Transactions: int64(len(p.Transactions)),
 		DamagedPages: int64(len(f.Lost)), DamagedChunks: int64(len(f.Damaged)),
-		LogWhole: f.LogWhole, Doubt: f.Doubt,
+		LogWhole: f.LogWhole, Doubt: f.Doubt, Replica: p.Rows.Kept,
 		Incomplete: p.Incomplete, Unsure: p.Unsure, Orphans: p.Orphans,
 	}
 	for _, payload := range p.Payloads {
 		r.Bytes += payload.Size
+	}
+	for _, c := range f.Chunks {
+		if !c.Local() {
+			r.MissingChunks++
+		}
 	}
 	for _, lost := range p.LostFiles {
 		r.LostFiles = append(r.LostFiles, LostFile(lost))

@@ -99,15 +99,16 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 	if c.bucket, err = open(ctx, store); err != nil {
 		return c.found(err)
 	}
+	// The log first: a push that comes between the two lists has its packs in the second.
+	last, err := c.lastNumber(ctx)
+	if err != nil {
+		return err
+	}
 	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: packPrefix}) {
 		if err != nil {
 			return err
 		}
 		c.packs[meta.Path] = meta.Size
-	}
-	last, err := c.lastNumber(ctx)
-	if err != nil {
-		return err
 	}
 	compressor, err := batch.NewCompressor()
 	if err != nil {
@@ -153,6 +154,7 @@ func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
 // log checks the batches up to a number, and the packs that they name.
 func (c *check) log(ctx context.Context, last int64, read func(*link, int)) error {
 	var previous *link
+	chunks := make(chunkRows)
 	whole := true // there was no gap before
 	for n := int64(1); n <= last; n++ {
 		l, err := c.bucket.mustGet(ctx, n)
@@ -172,6 +174,9 @@ func (c *check) log(ctx context.Context, last int64, read func(*link, int)) erro
 			if err := c.found(p.follows(l)); err != nil {
 				return err
 			}
+		}
+		if err := chunks.add(l); err != nil {
+			_ = c.found(damaged("%q in %s: %w", logPath(n), c.bucket.store, err)) // damage is noted, not returned
 		}
 		previous, whole = l, true
 		c.sums[n-1], c.objects[n-1] = l.sum, l.sum

@@ -1,11 +1,15 @@
 package bucketdb
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // TestCheckComparesBundlesWithTheLog and names one that is damaged or has other batches.
@@ -108,5 +112,46 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 		if _, err := store.Put(t.Context(), path, objectstore.Bytes(whole), nil); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// misnumbered is a file whose manifests all list its first chunk.
+type misnumbered struct{ database }
+
+func (m misnumbered) Payloads(ctx context.Context, after, last int64, limit int) ([]replica.Payload, error) {
+	list, err := m.database.Payloads(ctx, after, last, limit)
+	for _, p := range list {
+		p.Entries[0].Chunk = 1
+	}
+	return list, err
+}
+
+func TestCheckComparesManifestsWithChunks(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("a"))
+	put(t, db, "b", []byte("b"))
+	p := pusher{db: misnumbered{rowsOfFile(db)}, options: small().normal(), report: new(Report)}
+	if err := p.run(t.Context(), store); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestAPushDuringACheckIsNoDamage(t *testing.T) {
+	db, inner := newDB(t), newStore()
+	mustPush(t, db, inner)
+	pushes := uint64(0)
+	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
+		if op == objectstore.OpList {
+			pushes++
+			put(t, db, "a", noise.Bytes(pushes, 2*mostInBatch))
+			mustPush(t, db, inner)
+		}
+		return storetest.Fault{}
+	}})
+	if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged != 0 || r.Packs == 0 {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -26,12 +26,11 @@ func (v *View) Position() (p Position, err error) {
 	if there, err := v.hasTable(`removed`); err != nil || !there {
 		return p, err
 	}
-	tx := Tx{View: *v} // it only reads
-	chunk, err := tx.removedRow(kindChunk)
+	chunk, err := v.removedRow(kindChunk)
 	if err != nil {
 		return p, err
 	}
-	payload, err := tx.removedRow(kindPayload)
+	payload, err := v.removedRow(kindPayload)
 	p.Chunk, p.Payload = max(p.Chunk, chunk), max(p.Payload, payload)
 	return p, err
 }

@@ -27,7 +27,7 @@ type rebuild struct {
 	plan  *salvage.Plan
 	old   *heap.Heap
 
-	rows   map[digest.Digest]catalog.Chunk // chunks that are in the new file
+	copied map[digest.Digest]bool // chunks that are in the new file
 	buffer []byte
 
 	progress SalvageProgress
@@ -53,7 +53,7 @@ func (b *rebuild) fill(ctx context.Context, target *File) error {
 }
 
 func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) error {
-	b.rows = make(map[digest.Digest]catalog.Chunk)
+	b.copied = make(map[digest.Digest]bool)
 	for rest := b.plan.Payloads; len(rest) > 0; {
 		n, bytes := 0, int64(0)
 		for n < len(rest) && n < rebuildPayloads && bytes < rebuildBytes {
@@ -91,14 +91,14 @@ func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalo
 	var fresh []catalog.Chunk
 	for _, p := range list {
 		for _, d := range p.Chunks {
-			if _, ok := b.rows[d]; ok {
+			if b.copied[d] {
 				continue
 			}
 			c, err := b.copy(ctx, target, d)
 			if err != nil {
 				return err
 			}
-			b.rows[d] = c
+			b.copied[d] = true
 			fresh = append(fresh, c)
 		}
 	}
@@ -107,22 +107,16 @@ func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalo
 	}
 	return to.Write(ctx, func(tx *catalog.Tx) error {
 		for i := range fresh {
-			if err := tx.PutChunk(&fresh[i]); err != nil {
+			if err := tx.ReplayChunk(&fresh[i]); err != nil {
 				return err
 			}
-			b.rows[fresh[i].Digest] = fresh[i]
 		}
 		for _, p := range list {
-			row := catalog.Payload{Digest: p.Digest, Size: p.Size}
-			err := tx.PutPayload(&row, func(yield func(catalog.ChunkRef) bool) {
-				for _, d := range p.Chunks {
-					c := b.rows[d]
-					if !yield(catalog.ChunkRef{Chunk: c.ID, Size: c.Size}) {
-						return
-					}
-				}
-			})
-			if err != nil {
+			entries := make([]catalog.ChunkRef, len(p.Chunks))
+			for i, d := range p.Chunks {
+				entries[i] = catalog.ChunkRef{Chunk: b.plan.Rows.Chunks[d], Size: b.found.Stored[d].Size}
+			}
+			if err := tx.ReplayPayload(b.plan.Rows.Payloads[p.Digest], p.Digest, p.Size, entries); err != nil {
 				return err
 			}
 		}
@@ -144,5 +138,5 @@ func (b *rebuild) copy(ctx context.Context, target *File, d digest.Digest) (c ca
 		return c, err
 	}
 	at, err := target.Heap.Append(d, data)
-	return catalog.Chunk{Digest: d, Offset: at.Offset, Size: at.Size, Stored: at.Stored}, err
+	return catalog.Chunk{ID: b.plan.Rows.Chunks[d], Digest: d, Offset: at.Offset, Size: at.Size, Stored: at.Stored}, err
 }

@@ -20,6 +20,7 @@ type LostFile struct {
 
 // Plan is the database to make from what was found.
 type Plan struct {
+	Rows         Rows
 	Payloads     []*Payload
 	Transactions []*catalog.Transaction
 	Gaps         catalog.Gaps // revisions that were forgotten
@@ -81,6 +82,7 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 	plan.Gaps = f.Gaps.Fit(ids)
 	plan.tidy(t, e, p)
 	plan.count(t, p)
+	plan.number(f)
 	return plan, nil
 }
 
