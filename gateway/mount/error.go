@@ -52,6 +52,8 @@ func codeErrno(code string) syscall.Errno {
 		return syscall.EROFS
 	case stardust.CodeWritesHeld:
 		return syscall.EBUSY
+	case stardust.CodeForgotten:
+		return syscall.ESTALE // readdir takes ENOENT for the end of the directory
 	case stardust.CodeNotLocal:
 		return syscall.EIO
 	}

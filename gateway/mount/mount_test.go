@@ -52,6 +52,13 @@ func TestEveryRevisionIsThere(t *testing.T) {
 	if got := f.sh("cat a; ls"); got != "one\na\n" {
 		t.Error(got)
 	}
+	// Once it is forgotten it must not look empty: rsync --delete would believe that.
+	if _, err := f.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if got := f.sh("ls 2>/dev/null || echo failed"); got != "failed\n" {
+		t.Errorf("a forgotten revision lists as %q", got)
+	}
 }
 
 func TestWhatAProgramWroteIsOneCommitAtItsClose(t *testing.T) {
