@@ -68,6 +68,9 @@ func runGet(ctx context.Context, e *env, s *session, path, local string, replace
 	if err != nil {
 		return err
 	}
+	if old, err := os.Lstat(filepath.Join(directory, name)); err == nil && s.db.Owns(old) {
+		return about(quote(filepath.Join(directory, name)), errors.New("is the database, and is not overwritten"))
+	}
 	known, err := s.tree.FileAttributes(r.Entity)
 	if err != nil {
 		return err

@@ -80,6 +80,8 @@ func (ex *exporter) mayReplace(info fs.FileInfo) error {
 	switch {
 	case !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
 		return fmt.Errorf("a %s of that name is in the way", kindOf(info.Mode()))
+	case ex.from.Owns(info):
+		return errors.New("the database that is exported has that name, and is not overwritten")
 	case ex.replace:
 		return nil
 	case info.Mode().IsRegular():
