@@ -63,7 +63,7 @@ func (c *copier) run(ctx context.Context) (err error) {
 	if err := checkRevision("copy", c.options.At, c.goal.Transaction, c.local.Transaction, "the file", "the other file"); err != nil {
 		return err
 	}
-	if err := c.noteOrigin(ctx, [16]byte{}); err != nil {
+	if err := c.noteSource(ctx); err != nil {
 		return err
 	}
 	if c.options.At != 0 {
@@ -74,6 +74,17 @@ func (c *copier) run(ctx context.Context) (err error) {
 		err = c.step(ctx)
 	}
 	return err
+}
+
+// noteSource records the source as the target's origin, unless the target is partial:
+// that needs its origin for the content that it lacks.
+func (c *copier) noteSource(ctx context.Context) error {
+	if file, ok := c.db.(partialRows); ok {
+		if keep, err := keepOf(ctx, file); err != nil || keep != KeepAll {
+			return err
+		}
+	}
+	return c.noteOrigin(ctx, [16]byte{})
 }
 
 // compare returns an error unless the target's rows are the first ones of the

@@ -29,6 +29,8 @@ type Report struct {
 	Stored int64
 	// Revision is the latest revision that both sides have now.
 	Revision int64
+	// Unpushed reports that a Pull found later revisions in the file than in the bucket.
+	Unpushed bool
 	// Identity names the database in the bucket, in hexadecimal digits.
 	Identity string
 }

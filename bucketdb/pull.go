@@ -94,7 +94,8 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 		return err
 	}
 	p.local, p.last, p.head = r.local, r.previous, r.head
-	p.report.Revision = p.local.Transaction
+	p.report.Revision = min(p.local.Transaction, r.end().Transaction)
+	p.report.Unpushed = p.local.Transaction > p.report.Revision
 	if r.from == 0 {
 		return nil
 	}

@@ -15,10 +15,11 @@ type carried struct {
 	Bytes        int64  `json:"bytes"`
 	Stored       int64  `json:"stored"`
 	Identity     string `json:"identity,omitempty"`
+	Unpushed     bool   `json:"unpushed,omitempty"`
 }
 
 func carriedReport(r *bucketdb.Report) carried {
-	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity}
+	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed}
 }
 
 // problem reports something that is wrong with a bucket but not needed.
@@ -50,6 +51,8 @@ func carriedText(label, did, other string, r *bucketdb.Report) string {
 		return fmt.Sprintf("Cloned %s, which has no commits so far: the new file is empty.", other)
 	case r.Batches == 0 && label == "clone": // everything was there when the last one was interrupted
 		return fmt.Sprintf("Cloned %s, up to revision %d.", other, r.Revision)
+	case r.Unpushed:
+		return fmt.Sprintf("Nothing to pull: %s ends at revision %d, and lacks the file's later ones; stardust push sends them.", other, r.Revision)
 	case r.Batches == 0:
 		return fmt.Sprintf("Nothing to %s: it is the same as %s, at revision %d.", label, other, r.Revision)
 	}

@@ -29,8 +29,11 @@ func newCheckCommand(e *env) *cobra.Command {
 		Short: "Verify the whole database",
 		Long: `Verify the tables of the database, the tree, the history, and every chunk against
 its digest. It only reads, also while others write. Everything that is damaged is
-listed, and the exit code is then 1. With --repair, what is left of a damaged database
-takes its place, as salvage saves it; the damaged one is kept as FILE.damaged.`,
+listed, and the exit code is then 1.
+
+With --repair, a clone of a bucket first fetches its damaged chunks again. If damage
+remains, what is left of the database takes its place, as salvage saves it; the damaged
+one is kept as FILE.damaged.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust`,
 		Args:    arguments(1, 1),
@@ -82,7 +85,7 @@ func runCheck(ctx context.Context, e *env, s *session, asJSON bool) (damaged boo
 	}
 	if err == nil && report.Damaged > 0 {
 		err = errors.New(plural(report.Damaged, "thing is damaged", "things are damaged") +
-			"; storing a damaged file's content again heals that, and salvage, or check --repair, saves all that is not damaged")
+			"; heal --from BACKUP|DIR brings damaged content back, and salvage, or check --repair, saves all that is not damaged")
 	}
 	return report.Damaged > 0, err
 }

@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/container"
 )
 
 // salvageOutcome is a salvage's report as --json prints it.
@@ -55,9 +53,17 @@ listed, and the exit code is then 1; what has lost its place is in lost+found.`,
 }
 
 func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error {
-	keys, err := e.encryption()
+	report, err := e.salvage(ctx, from, to)
 	if err != nil {
 		return err
+	}
+	return e.reportSalvage(report, to, asJSON)
+}
+
+func (e *env) salvage(ctx context.Context, from, to string) (*stardust.SalvageReport, error) {
+	keys, err := e.encryption()
+	if err != nil {
+		return nil, err
 	}
 	b := e.newBar("salvage", 0)
 	report, err := stardust.Salvage(ctx, from, to, &stardust.SalvageOptions{
@@ -68,9 +74,11 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 		},
 	})
 	b.done(0)
-	if err != nil {
-		return stopped(ctx, err, "no new database was made")
-	}
+	return report, stopped(ctx, err, "no new database was made")
+}
+
+// reportSalvage prints a report, and returns an error if anything was lost.
+func (e *env) reportSalvage(report *stardust.SalvageReport, to string, asJSON bool) error {
 	if asJSON {
 		if err := e.printJSON(newSalvageOutcome(report)); err != nil {
 			return err
@@ -120,6 +128,12 @@ func (e *env) printSalvage(r *stardust.SalvageReport, to string) {
 	if !r.LogWhole {
 		e.println("Some transactions are lost; earlier versions and times may be missing.")
 	}
+	if r.MissingChunks > 0 {
+		e.printf("The file left %s to its bucket; a new clone has the files that need them.\n", plural(r.MissingChunks, "chunk", "chunks"))
+	}
+	if !r.Replica {
+		e.println("If the old file was pushed or cloned, the new one does not continue it: push it to a new place.")
+	}
 	if n := len(r.Unsure) + len(r.Orphans); n > 0 {
 		e.printf("In lost+found: %s not known to be the latest, %s without a name.\n",
 			plural(int64(len(r.Unsure)), "file or directory", "files and directories"),
@@ -128,30 +142,4 @@ func (e *env) printSalvage(r *stardust.SalvageReport, to string) {
 	e.printf("Saved %s and %s (%s of content) in %s; %s and %s were damaged.\n",
 		plural(r.Files, "file", "files"), plural(r.Directories, "directory", "directories"), humanSize(r.Bytes), e.name(to),
 		plural(r.DamagedPages, "page", "pages"), plural(r.DamagedChunks, "chunk", "chunks"))
-}
-
-// repairedName is what check --repair calls the new file until it replaces the
-// damaged one, which is damagedName from then on.
-func repairedName(file string) string { return file + ".repaired" }
-
-func damagedName(file string) string { return file + ".damaged" }
-
-// repair puts what is left of a damaged database in its place, and keeps the
-// damaged one beside it.
-func repair(ctx context.Context, e *env, file string) error {
-	aside := damagedName(file)
-	for _, suffix := range append(container.SideSuffixes(file), "") {
-		if path := aside + suffix; isThere(path) {
-			return fmt.Errorf("%s is there already; it would keep the damaged database: move it away", path)
-		}
-	}
-	lost := runSalvage(ctx, e, file, repairedName(file), false)
-	if !isThere(repairedName(file)) {
-		return lost
-	}
-	if err := swap(file, aside, repairedName(file)); err != nil {
-		return err
-	}
-	e.printf("%s is repaired; the damaged one is %s.\n", e.name(file), e.name(aside))
-	return lost
 }

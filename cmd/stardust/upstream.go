@@ -78,6 +78,9 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 		if db, err = openFile(file, options); err != nil {
 			return nil, err
 		}
+		if e.upstream != "" {
+			e.notice("%s is in use or cannot be written, so nothing was pulled; this is what the file has", file)
+		}
 	} else if e.upstream != "" {
 		db.refreshed = true
 		if err := e.refresh(ctx, db); err != nil {
@@ -137,6 +140,11 @@ func (e *env) fetchFor(ctx context.Context, db *opened) error {
 			return err
 		}
 	}
+	return e.fetchFrom(ctx, db, url)
+}
+
+// fetchFrom is fetchFor with the bucket's URL.
+func (e *env) fetchFrom(ctx context.Context, db *opened, url string) error {
 	db.bucket = e.storeOnDemand(url, db)
 	log := e.logger()
 	f, err := bucketdb.Fetch(ctx, db.DB, db.bucket, &bucketdb.FetchOptions{
@@ -177,12 +185,8 @@ func (e *env) openToServe(ctx context.Context, file string, options *stardust.Op
 		return e.openToWrite(ctx, file, options)
 	}
 	db, err := e.openToRead(ctx, file, options)
-	switch {
-	case err != nil || e.upstream == "":
-	case db.refreshed:
+	if err == nil && db.refreshed {
 		e.track(ctx, db)
-	default:
-		e.notice("%s cannot be written, or another process writes it: only commits that reach the file are shown", file)
 	}
 	return db, err
 }

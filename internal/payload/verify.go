@@ -66,11 +66,8 @@ func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.ch
 // some time ago. If the row no longer exists, the record is read where it was. gone
 // says that it is not there, either, which is no damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
-	gone, err = s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
-	if err != nil && !gone {
-		err = s.readRemote(ctx, c, data, err)
-	}
-	return gone, err
+	// Never from the remote: a check would call a damaged file whole.
+	return s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
 }
 
 // CopyStored is ReadStored, and appends the chunk, as it is stored, to another heap.

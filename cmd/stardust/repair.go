@@ -1,0 +1,89 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/container"
+)
+
+// repairedName is what check --repair calls the new file until it replaces the
+// damaged one, which is damagedName from then on.
+func repairedName(file string) string { return file + ".repaired" }
+
+func damagedName(file string) string { return file + ".damaged" }
+
+// repair puts what is left of a damaged database in its place, and keeps the
+// damaged one beside it.
+func repair(ctx context.Context, e *env, file string) error {
+	if whole, err := e.refetch(ctx, file); err != nil {
+		return err
+	} else if whole {
+		e.printf("%s is repaired from its bucket; nothing was lost.\n", e.name(file))
+		return nil
+	}
+	aside := damagedName(file)
+	for _, suffix := range append(container.SideSuffixes(file), "") {
+		if path := aside + suffix; isThere(path) {
+			return fmt.Errorf("%s is there already; it would keep the damaged database: move it away", path)
+		}
+	}
+	report, err := e.salvage(ctx, file, repairedName(file))
+	if err != nil {
+		return err
+	}
+	if report.MissingChunks > 0 {
+		return errors.Join(os.Remove(repairedName(file)), fmt.Errorf(
+			"%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", quote(file)))
+	}
+	lost := e.reportSalvage(report, repairedName(file), false)
+	if err := swap(file, aside, repairedName(file)); err != nil {
+		return err
+	}
+	e.printf("%s is repaired; the damaged one is %s.\n", e.name(file), e.name(aside))
+	return lost
+}
+
+// refetch reads the damaged content of a clone with its bucket, which replaces the damaged
+// chunks, and reports whether the file is whole then. Any other file is only read.
+func (e *env) refetch(ctx context.Context, file string) (whole bool, err error) {
+	var url string
+	var report *stardust.CheckReport
+	check := func(s *session) (err error) {
+		origin, err := bucketdb.Origin(ctx, s.db)
+		if url = cmp.Or(e.upstream, origin); err == nil && url != "" {
+			report, err = s.db.Check(ctx, nil)
+		}
+		return err
+	}
+	if e.read(ctx, file, nil, check) != nil || report == nil || len(report.DamagedPayloads) == 0 {
+		return false, ctx.Err() // what cannot be read is left to salvage
+	}
+	options := e.options(false)
+	if err := e.giveKeys(options); err != nil {
+		return false, err
+	}
+	db, err := openFile(file, options)
+	if err != nil {
+		return false, ctx.Err()
+	}
+	if err = e.fetchFrom(ctx, db, url); err == nil {
+		for _, p := range report.DamagedPayloads {
+			if content, err := db.Tree().WithContext(ctx).Open(p.Digest); err == nil {
+				_, _ = content.WriteTo(io.Discard) // the next check tells what came of it
+				_ = content.Close()
+			}
+		}
+	}
+	if err := errors.Join(err, db.close()); err != nil {
+		return false, err
+	}
+	err = e.read(ctx, file, nil, check)
+	return err == nil && report.Damaged == 0, err
+}
