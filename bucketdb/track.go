@@ -24,14 +24,15 @@ type TrackOptions struct {
 	Sleep func(ctx context.Context, d time.Duration) error
 }
 
-// Track pulls what others commit to a bucket into a file, until ctx ends, and returns its
-// error. It is for replicas that only read: it needs no right to write to the bucket, and
-// a look that finds nothing is one request. The database may be read meanwhile, also with
-// a [Fetcher], but nothing else may write to it. Callbacks run on the caller's goroutine.
+// Track pulls what others commit to a bucket into a file, until ctx ends, and returns
+// ctx's error. It is for replicas that only read: it needs no permission to write to
+// the bucket, and a poll that finds nothing is one request. The database may be read
+// meanwhile, also with a [Fetcher], but nothing else may write to it. Callbacks run on
+// the caller's goroutine.
 //
-// Track calls from until that returns a store, which stays the caller's to close; so it can
-// begin while the bucket is unreachable. It waits out failures that may pass, and returns
-// the errors of [Pull] that would not, such as [Diverged] and ErrDamaged.
+// Track calls from until that returns a store, which stays the caller's to close; so it
+// can begin while the bucket is unreachable. It waits out transient failures and
+// returns the permanent errors of [Pull], such as [Diverged] and ErrDamaged.
 func Track(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
 	t := tracker{db: db, from: from}
 	if options != nil {
@@ -79,7 +80,8 @@ func (t *tracker) run(ctx context.Context) error {
 	}
 }
 
-// nextPoll returns how long to wait for the next look, after one that found something or not.
+// nextPoll returns how long to wait for the next poll, depending on whether the last
+// one found anything.
 func nextPoll(last, every time.Duration, found bool) time.Duration {
 	if found {
 		return every
@@ -87,7 +89,7 @@ func nextPoll(last, every time.Duration, found bool) time.Duration {
 	return min(2*last, 10*every)
 }
 
-// look pulls what is new.
+// look pulls new commits.
 func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 	if t.store == nil {
 		if t.store, err = t.from(ctx); err != nil {

@@ -134,8 +134,8 @@ func (r *plainReader) readAt(p []byte, off int64) error {
 		return nil
 	}
 	if errors.Is(err, io.EOF) {
-		// Someone has cut the file. Without its entry, the next fetch and the next
-		// read that may download will bring it back.
+		// Someone has truncated the file. Without its entry, the next fetch and the
+		// next read that may download will bring it back.
 		if r.m.local.Forget(r.path, r.h.Entry) {
 			r.m.local.Tally.Dropped.Add(1)
 			r.m.logger.Warn("local copy is cut", "path", r.path)

@@ -25,7 +25,7 @@ type downloader struct {
 	logger   *slog.Logger
 	fail     func(op string, path objectstore.Path, err error) error
 	limit    int
-	stall    time.Duration // the longest silence of a GET; zero: any
+	stall    time.Duration // how long a GET may stall; zero means no limit
 	buffers  sync.Pool     // of *[]byte
 	// admit is the policy's; nil admits all.
 	admit func(path objectstore.Path, size int64) bool
@@ -44,7 +44,7 @@ type demand struct {
 	force      bool
 	stale      *local.Entry // a local copy that won't do; may be nil
 	background bool
-	watcher    *Fetch // told of the end; may be nil
+	watcher    *Fetch // notified on completion; may be nil
 }
 
 // satisfied reports whether a local copy, nil if there is none, makes the
@@ -215,8 +215,8 @@ func (d *downloader) run(f *flight) {
 	f.end(e, err, release)
 }
 
-// failed counts a failed download and returns its error in the form that callers
-// get. Nobody gets that of a prefetch, so it is logged.
+// failed counts a failed download and returns its error in the form that callers get.
+// Nobody receives a prefetch's error, so it is logged.
 func (d *downloader) failed(f *flight, err error) error {
 	bump(&d.stats.DownloadFailures, 1)
 	f.mu.Lock()

@@ -134,8 +134,8 @@ func (*PolicyError) mirrorError()    {}
 func (*Unsupported) mirrorError()    {}
 func (*InvalidConfig) mirrorError()  {}
 
-// fail makes err what a Store method returns: an *objectstore.Error, of the
-// remote as it came, and marked non-retryable when it is the mirror's own.
+// fail converts err to the *objectstore.Error that a Store method returns. The remote's
+// errors pass unchanged; the mirror's own are marked non-retryable.
 func (m *Mirror) fail(op string, path objectstore.Path, err error) error {
 	if whole, ok := err.(*objectstore.Error); ok { //nolint:errorlint // only the outermost counts
 		return whole

@@ -28,8 +28,8 @@ type eviction struct {
 	// decision was made; nil: a file without an entry.
 	guarded bool
 	only    *local.Entry
-	// binding evictions follow a write. No later operation cancels them, they
-	// happen at the close, too, and they leave a copy of the ETag keep.
+	// binding evictions follow a write. No later operation cancels them, they happen at
+	// the close, too, and they leave a copy whose ETag is keep.
 	binding bool
 	keep    string
 	// done is told whether a copy was removed, and why it could not be; may be

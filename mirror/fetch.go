@@ -83,9 +83,9 @@ func (f *Fetch) wait(ctx context.Context) (ended bool, err error) {
 	}
 }
 
-// Cancel gives up the Fetch: its places in line go, and downloads in which
-// nobody else is interested stop. Wait then returns context.Canceled. After
-// the Fetch's end it does nothing.
+// Cancel gives up the Fetch: it leaves every line, and downloads in which nobody else
+// is interested stop. Wait then returns context.Canceled. After the Fetch's end it does
+// nothing.
 func (f *Fetch) Cancel() {
 	if !f.finish(context.Canceled) {
 		return

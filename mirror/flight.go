@@ -9,9 +9,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A flight is one download of a path, shared by all who asked for it while it
-// was their neighbor in line. It goes on as long as one of them is
-// interested.
+// A flight is one download of a path, shared by all who asked for it while it was next
+// to them in line. It goes on as long as one of them is interested.
 //
 // Its mutex may be locked with ordering.mu held, never the other way round.
 type flight struct {
@@ -29,7 +28,7 @@ type flight struct {
 	background bool         // nobody waits: others go first
 	prefetched bool         // somebody prefetches: a failure is to be counted
 	queued     bool         // with the downloader
-	joined     bool         // by somebody since the remote was asked
+	joined     bool         // somebody joined since the remote was asked
 	interest   int
 	watchers   []*Fetch
 	cancel     context.CancelFunc // while running
@@ -46,9 +45,8 @@ const (
 	flightEnded
 )
 
-// join adds other, which isn't in line yet, to the flight. It returns false
-// when it can't: the flight is over, left, or will not download what a forced
-// one must.
+// join adds other, which isn't in line yet, to the flight. It returns false when it
+// can't: the flight is over, abandoned, or will not download what a forced one must.
 func (f *flight) join(other *flight, promote func(*flight)) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,9 +106,9 @@ func (f *flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
 	return true
 }
 
-// askAgain is called when the remote has said that there is no object. It
-// reports whether somebody has joined since the question: the object may have
-// been written in between. If not, nobody can join any more.
+// askAgain is called when the remote has said that there is no object. It reports
+// whether somebody has joined since the request: the object may have been written in
+// between. If not, nobody can join any more.
 func (f *flight) askAgain() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -96,8 +96,8 @@ func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 	l.mu.Lock()
 	l.drop(path)
 	if size > l.limit {
-		// Of a write, which is mirrored before its size is known here: it goes
-		// alone.
+		// This is a write, mirrored before its size is known here: only this copy is
+		// evicted.
 		l.items[path] = l.order.PushBack(&lruItem{path, size})
 	} else {
 		l.items[path] = l.order.PushFront(&lruItem{path, size})

@@ -130,8 +130,8 @@ func (m *Mirror) stats() Stats {
 	return s
 }
 
-// enter lets a call that changes something in, unless the mirror is closed.
-// The caller calls the function returned at its end.
+// enter admits a mutating call, unless the mirror is closed. The caller calls the
+// returned function when done.
 func (m *Mirror) enter(op string, path objectstore.Path) (leave func(), err error) {
 	if !m.gate.enter() {
 		return nil, m.fail(op, path, objectstore.ErrClosed)

@@ -120,8 +120,8 @@ func (m *Mirror) abortAfter(ctx context.Context, path objectstore.Path, p *parts
 	}
 }
 
-// completeParts completes an upload at the remote and installs the local copy.
-// p is nil when nothing of it is here: then the object is downloaded.
+// completeParts completes an upload at the remote and installs the local copy. p is nil
+// when no part is local: then the object is downloaded.
 func (m *Mirror) completeParts(
 	ctx context.Context, path objectstore.Path, p *parts, chosen []objectstore.Part,
 	complete func(context.Context) (*objectstore.PutResult, error), abort func(context.Context) error,
@@ -132,8 +132,8 @@ func (m *Mirror) completeParts(
 		return nil, err
 	}
 	defer leave()
-	// The object comes into being here, so the write takes its turn only now: an
-	// upload that nobody completes must not hold up its path.
+	// The object is created here, so the write takes its turn only now: an upload that
+	// nobody completes must not hold up its path.
 	release, err := m.takeTurn(ctx, turnWrite, path)
 	if err != nil {
 		return nil, m.fail(op, path, err)

@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// getObserved reads from the remote and shows the policy the whole object
-// before the caller gets what it asked for. A HEAD, and a condition that lets
-// no body through, show it nothing.
+// getObserved reads from the remote and shows the policy the whole object before the
+// caller gets what it asked for. The policy sees nothing for a HEAD, or when a
+// condition suppresses the body.
 func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Head {
 		return m.remote.Get(ctx, path, options)

@@ -79,7 +79,7 @@ type Options struct {
 	// means 256. With the default VFS it is at most a quarter of what the
 	// process may open. [NoIdleFiles] keeps none open.
 	MaxIdleFiles int
-	// Logger gets what an operator may want to know; nil discards it.
+	// Logger receives messages for operators; nil discards them.
 	Logger *slog.Logger
 }
 

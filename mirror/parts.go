@@ -15,12 +15,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// parts is the local side of a multipart upload. Parts come in any order and at
-// the same time, so the place of one is a guess: all are taken to be as large
-// as the first that came, and part n is written where it would then belong in
-// the temporary file. A part that does not fit there gets a file of its own. If
-// all guesses were right, as they are with the usual clients, the file is
-// complete as it is; otherwise the parts are copied together.
+// parts is the local side of a multipart upload. Parts come in any order and at the
+// same time, so each one's offset is a guess: all are assumed to be as large as the
+// first that came, and part n is written where it would then belong in the temporary
+// file. A part that does not fit there gets a file of its own. If all guesses were
+// right, as they are with the usual clients, the file is complete as it is; otherwise
+// the parts are concatenated.
 type parts struct {
 	d          *local.Dir
 	s          *local.Staged
@@ -46,7 +46,7 @@ type parts struct {
 	whole   *whole    // of the last Complete, which may be tried again
 }
 
-// whole is the local copy that a choice of parts makes.
+// whole is the local copy assembled from a selection of parts.
 type whole struct {
 	list   []*part
 	s      *local.Staged
@@ -54,7 +54,7 @@ type whole struct {
 	blocks []uint32
 }
 
-// part is one part that is whole, remotely and locally.
+// part is one part that is complete, remotely and locally.
 type part struct {
 	number int
 	w      vfs.Writer
@@ -226,7 +226,7 @@ func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*local
 		w.s.Discard()
 		p.whole = nil
 	}
-	// The file is cut, so it must contain no other part that is still to be read
+	// The file is truncated, so it must contain no other part that is still to be read
 	// or written.
 	w, err := p.join(ctx, list, size, inPlace && len(list) == len(p.kept) && !p.busy() && !p.s.Closed)
 	if err != nil {
@@ -275,7 +275,7 @@ func (p *parts) join(ctx context.Context, list []*part, size int64, inPlace bool
 	return w, nil
 }
 
-// reader returns what reads the parts that share the temporary file. The caller
+// reader returns a reader for the parts that share the temporary file. The caller
 // closes it. p.mu is held.
 func (p *parts) reader(ctx context.Context) (file vfs.File, err error) {
 	if !p.s.Closed {
@@ -347,11 +347,11 @@ func (p *parts) discard() {
 	p.clear()
 }
 
-// expire gives up the local side of an upload that has rested since a time. It
-// reports whether it did; the remote's side goes on.
+// expire gives up the local side of an upload that has been idle since the given time.
+// It reports whether it did; the remote's side goes on.
 func (p *parts) expire(since time.Time) bool {
 	if !p.mu.TryLock() {
-		return false // something is being done with it
+		return false // it is in use
 	}
 	defer p.mu.Unlock()
 	if p.over || p.pins > 0 || p.busy() || p.used.After(since) {

@@ -141,10 +141,9 @@ type LocalWatcher interface {
 // An Admitter is an optional interface of a [Policy] that keeps some objects
 // from becoming local by a [ReadThrough], such as those beyond a size.
 type Admitter interface {
-	// Admit runs when the remote has told the size of an object that is about to
-	// be downloaded. False gives up the download: the read is answered by the
-	// remote, and a Fetch of the path fails with [NotLocal]. It must be cheap and
-	// never wait.
+	// Admit runs when the remote has reported the size of an object that is about to be
+	// downloaded. False gives up the download: the read is answered by the remote, and
+	// a Fetch of the path fails with [NotLocal]. It must be cheap and never wait.
 	Admit(path objectstore.Path, size int64) bool
 }
 

@@ -93,9 +93,9 @@ func (m *Mirror) serve(ctx context.Context, path objectstore.Path, options *obje
 	return m.openBody(ctx, path, h, start, end), nil
 }
 
-// answer answers what needs no file, from the metadata in memory: another
-// version, conditions that don't hold, and HEAD. It returns false when the
-// bytes are needed.
+// answer handles requests that need no file, from the metadata in memory: another
+// version, conditions that don't hold, and HEAD. It returns false when the bytes are
+// needed.
 func (m *Mirror) answer(path objectstore.Path, e *local.Entry, options *objectstore.GetOptions) (done bool, result *objectstore.GetResult, err error) {
 	if options.Version != "" && options.Version != e.Version() {
 		return true, nil, nil
@@ -182,7 +182,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 func (m *Mirror) getAround(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, cause error) (*objectstore.GetResult, error) {
 	level := slog.LevelWarn
 	if failure, ok := errors.AsType[*Local](cause); ok && failure.Untried {
-		level = slog.LevelDebug // the failure itself was told
+		level = slog.LevelDebug // the failure itself was already logged
 	}
 	m.logger.Log(ctx, level, "the local disk failed a read; the remote answers it", "path", path, "error", cause)
 	return m.remote.Get(ctx, path, options)

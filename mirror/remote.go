@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// list lists the remote, and goes on where it was after a transient error.
+// list lists the remote, and resumes where it left off after a transient error.
 func (m *Mirror) list(ctx context.Context, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		for retries := 0; ; {

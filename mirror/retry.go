@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// retrier repeats the mirror's own remote calls after transient errors. The
-// retry decorator can't: it lies above the mirror.
+// retrier repeats the mirror's own remote calls after transient errors. The retry
+// decorator can't: it sits above the mirror.
 type retrier struct {
 	clock   Clock
 	backoff objectstore.Backoff
@@ -43,5 +43,5 @@ func (r *retrier) wait(ctx context.Context, n *int, err error) error {
 	return r.clock.Sleep(ctx, delay)
 }
 
-// fileShare is how many idle files make room when the remote has none left.
+// fileShare is how many idle files are closed when the remote runs out of descriptors.
 const fileShare = 8

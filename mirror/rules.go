@@ -18,8 +18,8 @@ type Rule struct {
 	// Glob matches whole paths: * within a segment, ** across segments,
 	// ? one character, [a-z] a class, {a,b} alternatives.
 	Glob string
-	// The routes. Observe routes are not allowed: Rules has nothing to do
-	// with what it would see.
+	// The routes. Observe routes are not allowed: Rules has no use for the observed
+	// data.
 	Read      ReadRoute
 	Write     WriteRoute
 	Multipart MultipartRoute

@@ -145,8 +145,8 @@ func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstor
 	return path, true
 }
 
-// scanLeap is how many objects of others a scan lists between two local ones
-// before it begins a new list at the second: about a page.
+// scanLeap is how many non-local objects a scan lists between two local ones before it
+// begins a new list at the second: about a page.
 const scanLeap = 1000
 
 // absent returns the suspects under a parent that the remote doesn't have, or

@@ -16,11 +16,11 @@ type source struct {
 	body          io.ReadCloser
 	from, at, end int64 // of the object
 	watch         *watchdog
-	paused        bool // the watch, while the bytes that came are used
+	paused        bool // the watchdog is paused while received bytes are processed
 }
 
-// open makes a GET the source, with stall as its longest silence. The source
-// closes the result's Body.
+// open makes a GET the source, with stall as its stall timeout. The source closes the
+// result's Body.
 func (s *source) open(ctx context.Context, remote objectstore.Store, path objectstore.Path, options *objectstore.GetOptions, stall time.Duration) (*objectstore.GetResult, error) {
 	w := watch(ctx, stall)
 	result, err := remote.Get(w.ctx, path, options)

@@ -31,7 +31,7 @@ func watch(parent context.Context, limit time.Duration) *watchdog {
 	return w
 }
 
-// progress starts the call's time again.
+// progress resets the call's timer.
 func (w *watchdog) progress() {
 	if w.timer != nil {
 		w.timer.Reset(w.limit)

@@ -95,7 +95,7 @@ type counters struct {
 // bump adds to one of the counters.
 func bump(counter *int64, n int64) { atomic.AddInt64(counter, n) }
 
-// load reads every number, each at a moment of its own.
+// load reads every number, one at a time.
 func (c *counters) load() Counters {
 	var now Counters
 	from, to := reflect.ValueOf(&c.Counters).Elem(), reflect.ValueOf(&now).Elem()

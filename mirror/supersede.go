@@ -29,7 +29,7 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 	case !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrPrecondition):
 		return ""
 	}
-	// One attempt: a remote that can't say what it has costs the copy.
+	// One attempt: if the remote doesn't answer, the copy is dropped.
 	w := watch(ctx, m.options.StallTimeout)
 	defer w.stop()
 	meta, err := objectstore.Head(w.ctx, m.remote, path)

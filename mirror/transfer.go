@@ -32,10 +32,10 @@ type startOver struct {
 func (s *startOver) Error() string { return "download must start over: " + s.cause.Error() }
 func (s *startOver) Unwrap() error { return s.cause }
 
-// download downloads a flight's object into a temporary file and installs it.
-// It repeats after transient errors, resumes after cuts, and starts over when
-// the object changes meanwhile: the copy is never of mixed bytes. A copy that
-// does not have the length that the remote promised is never installed.
+// download downloads a flight's object into a temporary file and installs it. It
+// retries after transient errors, resumes after interruptions, and starts over when the
+// object changes meanwhile: the copy never mixes versions. A copy that does not have
+// the length that the remote promised is never installed.
 func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, err error) {
 	defer func() { d.local.Room.Note(f.path, err) }()
 	s, err := d.local.Stage(ctx, f.path)
@@ -225,8 +225,8 @@ func (t *transfer) left() int64 {
 	return t.last - t.first
 }
 
-// copy copies one segment, from src if it is at the right place, otherwise by
-// ranged GETs, resuming after cuts.
+// copy copies one segment, from src if it is at the right place, otherwise by ranged
+// GETs, resuming after interruptions.
 func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer []byte) error {
 	begin := segment * segmentSize
 	at, end := begin, min(begin+segmentSize, t.size)
@@ -266,9 +266,9 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 		}
 		disowned := at == end
 		if disowned && src.from >= begin {
-			// The source says that its bytes were wrong: all of this segment goes.
+			// The source says that its bytes were wrong: discard the entire segment.
 			disowned, at, sums = false, begin, local.BlockSummer{}
-			// So they were no progress.
+			// So they don't count as progress.
 			retries, disownments = disownments, disownments+1
 		}
 		var again *startOver

@@ -57,8 +57,8 @@ func (u *uploads) remove(key uploadKey) {
 	delete(u.parts, key)
 }
 
-// expire gives up the local sides that have rested since a time, oldest first,
-// and returns how many.
+// expire gives up the local sides that have been idle since the given time, oldest
+// first, and returns how many.
 func (u *uploads) expire(since time.Time) int {
 	n := 0
 	for _, x := range u.all() {
@@ -96,7 +96,7 @@ func (u *uploads) all() []keyedParts {
 	return all
 }
 
-// expireUploads gives up the local sides of uploads that rest for longer than
+// expireUploads gives up the local sides of uploads that are idle for longer than
 // UploadTimeout, until ctx ends: their clients are likely gone.
 func (m *Mirror) expireUploads(ctx context.Context) {
 	timeout := m.options.UploadTimeout
@@ -107,7 +107,7 @@ func (m *Mirror) expireUploads(ctx context.Context) {
 	}
 }
 
-// close discards the local sides of all, in the order in which they began, as a
+// close discards the local sides of all uploads, in the order in which they began, as a
 // simulation needs it. Their remote sides go on.
 func (u *uploads) close() {
 	for _, x := range u.all() {

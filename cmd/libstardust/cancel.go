@@ -16,7 +16,8 @@ type cancelHandle struct {
 
 func (*cancelHandle) kind() kind { return kindCancel }
 
-// contextOf returns the context of a cancel handle, and of 0 one without end.
+// contextOf returns the context of a cancel handle, or for 0 a context that is never
+// canceled.
 func contextOf(handle C.stardust_cancel) (context.Context, error) {
 	if handle == 0 {
 		return context.Background(), nil

@@ -138,7 +138,7 @@ func stardust_db_plugin_call_cancelable(handle C.stardust_db, plugin, operation 
 func callOf(d *database, objects stardust.Objects) func(string, string, *stardust.Document) (*stardust.Document, error) {
 	return func(plugin, operation string, request *stardust.Document) (*stardust.Document, error) {
 		if plugin != stardust.PluginObjects {
-			return d.db.Call(plugin, operation, request) // which says that there is none
+			return d.db.Call(plugin, operation, request) // which reports that there is no such plugin
 		}
 		return objects.Call(operation, request)
 	}
@@ -179,7 +179,7 @@ func stardust_db_info(handle C.stardust_db) C.stardust_result {
 	return give(documentOf(info))
 }
 
-// documentOf returns what encoding/json makes of a value as a document.
+// documentOf returns a value's encoding/json form as a document.
 func documentOf(v any) (*stardust.Document, error) {
 	encoded, err := json.Marshal(v)
 	if err != nil {

@@ -142,7 +142,7 @@ func stardust_document_release(handle C.stardust_document) C.stardust_status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.released = true
-	if d.texts != nil { // a call of C costs as much as the rest
+	if d.texts != nil { // a cgo call costs as much as the rest
 		for _, t := range d.texts {
 			C.free(unsafe.Pointer(t.data))
 		}

@@ -38,12 +38,12 @@ type object interface {
 	place() *entry
 }
 
-// handles maps numbers to objects, and looks one up without a lock. A number is
-// a generation, the index of a slot and a kind. A slot's generations only grow,
-// and one that has used them up is left unused, so no number is given twice: one
-// that ended can't come to mean something else. Generations begin at random, so
-// that small numbers and those of another process mean nothing. Numbers stay
-// below 1<<53, so that languages whose numbers are floats hold them exactly.
+// handles maps numbers to objects, and looks one up without a lock. A number is a
+// generation, the index of a slot and a kind. A slot's generations only grow, and one
+// that has used them up is left unused, so no number is issued twice: a released handle
+// can never refer to something else. Generations begin at random, so that small numbers
+// and those of another process mean nothing. Numbers stay below 1<<53, so that
+// languages whose numbers are floats hold them exactly.
 type handles struct {
 	first uint64 // the generation before the first one
 	// segments hold the slots; segment i has firstSlots<<i of them, when there
@@ -62,8 +62,8 @@ const (
 	firstSlots     = 64
 )
 
-// slot has an entry while its handle is live. The last generation that it gave
-// stays.
+// slot has an entry while its handle is live. It remembers the last generation it
+// issued.
 type slot struct {
 	entry      atomic.Pointer[entry]
 	generation atomic.Uint64
@@ -159,8 +159,8 @@ func get[T object](h *handles, handle uint64) (T, error) {
 	return none, h.refuse(handle, none.kind())
 }
 
-// end removes the object of type T from the table and returns it. Of calls that
-// end one handle at the same time one succeeds.
+// end removes the object of type T from the table and returns it. If several calls end
+// the same handle concurrently, one succeeds.
 func end[T object](h *handles, handle uint64) (T, error) {
 	if s := h.slot(indexOf(handle)); s != nil {
 		if e := s.entry.Load(); e != nil && e.handle == handle {
@@ -199,7 +199,7 @@ func (h *handles) refuse(handle uint64, want kind) error {
 	return refused(stardust.StatusClosed, want.String()+" was closed or released before")
 }
 
-// gave says that a handle may have been given.
+// gave reports whether a handle may have been issued.
 func (h *handles) gave(handle uint64) bool {
 	s := h.slot(indexOf(handle))
 	generation := handle >> (indexBits + kindBits)

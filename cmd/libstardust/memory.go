@@ -12,22 +12,22 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// What C holds in memory or hands over need not be a pointer to anything: memory
-// that was never set, the address of an empty buffer, a context that is a number.
-// Such a value may be an address in Go's own heap. Go ends the process when it
-// finds one in a variable that is a pointer, and when it stores a pointer over
-// one, since its write barrier looks at what was there. So these values are
-// uintptr here, and pointers are stored in C's memory as numbers.
+// A pointer that C holds or passes need not be valid: memory that was never set, the
+// address of an empty buffer, a context that is a number. Such a value may be an
+// address in Go's own heap. Go ends the process when it finds one in a variable that is
+// a pointer, and when it stores a pointer over one, since its write barrier looks at
+// what was there. So these values are uintptr here, and pointers are stored in C's
+// memory as numbers.
 
 // setText stores a pointer to C's memory in C's memory.
 func setText(into **C.stardust_const_char, text *C.stardust_const_char) {
 	*(*uintptr)(unsafe.Pointer(into)) = uintptr(unsafe.Pointer(text))
 }
 
-// number returns a pointer of C's that may be anything.
+// number converts a possibly invalid C pointer to an integer.
 func number(p unsafe.Pointer) C.uintptr_t { return C.uintptr_t(uintptr(p)) }
 
-// view returns the caller's bytes as they lie, for the time of the call.
+// view returns the caller's bytes without copying, valid for the duration of the call.
 func view(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	switch {
 	case length == 0:
@@ -41,7 +41,7 @@ func view(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	return unsafe.Slice((*byte)(start), int(length)), nil
 }
 
-// isNull reports whether a pointer is missing.
+// isNull returns the error for an argument that is NULL.
 func isNull(name string) error {
 	return refused(stardust.StatusInvalidArgument, name+": it is NULL")
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// result is what a call came to: a document, an error, or both.
+// result is the outcome of a call: a document, an error, or both.
 type result struct {
 	entry
 	mu       sync.Mutex
-	document *document // of which taking it makes a handle
+	document *document // gets a handle when it is taken
 	err      *stardust.Error
 	texts    *errorTexts // made when they are asked for
 	released bool
@@ -30,7 +30,7 @@ func give(d *stardust.Document, err error) C.stardust_result {
 	if d == nil && err == nil {
 		return 0
 	}
-	// In one piece, since nearly every document is taken.
+	// One allocation, since nearly every document is taken.
 	both := new(struct {
 		result
 		document
@@ -128,8 +128,8 @@ func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) 
 	return C.stardust_status(r.err.Status)
 }
 
-// plain returns a status, after stardust_plain filled in the error that it is, if
-// the caller wants one: a call of C costs as much as the rest.
+// plain returns a status, after stardust_plain filled in the corresponding error, if
+// the caller wants one: a cgo call costs as much as the rest.
 func plain(into *C.stardust_error, status C.stardust_status) C.stardust_status {
 	if into != nil {
 		C.stardust_plain(into, status)

@@ -103,7 +103,7 @@ func read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *
 	n, err := fn(s, into)
 	*count = C.size_t(n)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return 0 // which count says
+		return 0 // count tells the caller about the end
 	}
 	return fail(err)
 }

@@ -48,8 +48,8 @@ func newTransferReport(r *stardust.TransferReport) *transferReport {
 	return shown
 }
 
-// escaped returns text that documents can hold; bytes that are no UTF-8 are
-// written as \x and two digits.
+// escaped returns text that documents can hold; bytes that are not UTF-8 are written as
+// \x and two digits.
 func escaped(s string) string {
 	if utf8.ValidString(s) {
 		return s

@@ -62,7 +62,7 @@ func watched(d *database, given *C.stardust_const_watch, call func(context.Conte
 	return give(document, err)
 }
 
-// onCaller runs fn, which returns what a callback did, on the caller's thread.
+// onCaller runs fn, which returns a callback's result, on the caller's thread.
 func (w *watcher) onCaller(fn func() C.int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

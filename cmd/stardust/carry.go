@@ -22,7 +22,7 @@ func carriedReport(r *bucketdb.Report) carried {
 	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed}
 }
 
-// problem reports something that is wrong with a bucket but not needed.
+// problem reports a nonfatal problem with a bucket.
 func (e *env) problem(err error) { e.notice("%s", explain(err)) }
 
 // carry runs a push, pull or clone with a bar, and says what it did.

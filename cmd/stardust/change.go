@@ -100,8 +100,8 @@ func stronger(a, b string) string {
 	return a
 }
 
-// findBirths takes nodes for created that no earlier history mentions: when the
-// revision that made them was forgotten, their first transaction is a later one.
+// findBirths marks nodes as created if no earlier history mentions them: when the
+// revision that created them was forgotten, their first transaction is a later one.
 func findBirths(s *session, transaction int64, changes []change) error {
 	for i := range changes {
 		if changes[i].Action != actionMoved {

@@ -37,6 +37,6 @@ twice, or with the identity of an age recipient. Nobody can open it without a ke
 	}
 	e.keys.addNewFlags(cmd.Flags())
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
-	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd
 }

@@ -22,7 +22,7 @@ func acts() []act {
 	return []act{databaseAct(), mirrorAct()}
 }
 
-// demoFlags are those of demo.
+// demoFlags are the flags of demo.
 type demoFlags struct {
 	keep   bool
 	serve  bool
@@ -105,8 +105,8 @@ func servePage(ctx context.Context, s *stage, f *demoFlags) error {
 	return s.env.serveDatabases(ctx, []string{s.path(demoDatabase)}, &flags)
 }
 
-// ownSource returns the source tree of this module, when the working directory
-// lies in it, or empty.
+// ownSource returns the source tree of this module, when the working directory is in
+// it, or empty.
 func ownSource() string {
 	dir, err := os.Getwd()
 	for err == nil {

@@ -78,7 +78,7 @@ func (u *usage) measure(ctx context.Context, s *session, path string) error {
 		return err
 	}
 	u.total = newSpace(path)
-	var part *space // the directory of the top that the walk is in
+	var part *space // the top-level directory that the walk is in
 	prefix := ""
 	for entry, err := range s.tree.Walk(top.Entity) {
 		if err == nil {

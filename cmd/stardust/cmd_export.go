@@ -97,7 +97,7 @@ func sum(ctx context.Context, s *session, entity int64, b *bar) (end func()) {
 		total := int64(0)
 		for entry, err := range s.tree.WithContext(ctx).Walk(entity) {
 			if err != nil || ctx.Err() != nil {
-				return // the export has it to report
+				return // the export reports the error
 			}
 			if entry.Record.Kind == stardust.KindFile {
 				total += entry.Record.Size

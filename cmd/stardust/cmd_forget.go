@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// forget is what the flags of the command say.
+// forget holds the flags of the command.
 type forget struct {
 	stardust.ForgetOptions
 	within string
@@ -105,7 +105,7 @@ func (f *forget) parse() error {
 	return nil
 }
 
-// parseSpan reads a time such as 30d: days, weeks and years besides what Go has.
+// parseSpan reads a time such as 30d: days, weeks and years besides Go's own units.
 func parseSpan(text string) (time.Duration, error) {
 	units := map[byte]int64{'d': 1, 'w': 7, 'y': 365}
 	last := len(text) - 1

@@ -116,8 +116,8 @@ func (s *session) store(from io.Reader) error {
 	return errors.Join(err, upload.Close())
 }
 
-// healFromFiles looks at all files below a directory that have the size of what is
-// damaged.
+// healFromFiles looks at all files below a directory that have the size of a damaged
+// payload.
 func (s *session) healFromFiles(ctx context.Context, dir string, damaged []stardust.DamagedPayload) ([]stardust.DamagedPayload, error) {
 	sizes, wanted := make(map[int64]bool), make(map[stardust.Digest]bool)
 	for _, p := range damaged {

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// importing is what the flags of import say.
+// importing holds the flags of import.
 type importing struct {
 	transferFlags
 	delete     bool
@@ -72,7 +72,7 @@ with privileges the other extended attributes, such as capabilities.`,
 	return cmd
 }
 
-// addSelection adds the flags that say what is imported, and what of it.
+// addSelection adds the flags that select which files and metadata are imported.
 func (im *importing) addSelection(cmd *cobra.Command) {
 	im.patterns.addFlags(cmd)
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "leave out what is in directories with a CACHEDIR.TAG")
@@ -168,9 +168,9 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	return err
 }
 
-// checkMounted refuses to mirror an empty directory into one that is not: that
-// is what a disk looks like that is not mounted, and after a few such imports
-// and forgets the history would have nothing else.
+// checkMounted refuses to mirror an empty directory into one that is not: that is what
+// an unmounted disk looks like, and after a few such imports and forgets the history
+// would have nothing else.
 func (im *importing) checkMounted(s *session, from string, source fs.FS, entity int64) error {
 	if !im.delete && !im.excluded {
 		return nil

@@ -14,7 +14,7 @@ import (
 // logChanges is how many changes of a transaction log prints without --all.
 const logChanges = 8
 
-// history is what the flags of log say.
+// history holds the flags of log.
 type history struct {
 	from int64
 	last int

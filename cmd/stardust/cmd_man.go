@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// manCommands has the command by which "make install" and "make release" get man
-// pages, in a program that they build for that.
+// manCommands returns the command that "make install" and "make release" use to
+// generate man pages, in a binary built for that purpose.
 func manCommands() []func(*env) *cobra.Command {
 	return []func(*env) *cobra.Command{newManCommand}
 }

@@ -4,6 +4,6 @@ package main
 
 import "github.com/spf13/cobra"
 
-// manCommands has nothing in the program that people use: what writes man pages
-// would be a part of it.
+// manCommands returns nothing in the regular binary, to keep the man page generator out
+// of it.
 func manCommands() []func(*env) *cobra.Command { return nil }

@@ -104,6 +104,6 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy
 	})
 }
 
-// commandRetries is how often a command repeats a call that failed for a
-// passing reason; somebody is waiting for the outcome.
+// commandRetries is how often a command repeats a call that failed for a transient
+// reason; somebody is waiting for the outcome.
 const commandRetries = 8

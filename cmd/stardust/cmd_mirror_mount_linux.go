@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// mirrorMountFlags are those of mirror mount.
+// mirrorMountFlags are the flags of mirror mount.
 type mirrorMountFlags struct {
 	mirrorFlags
 	refresh    time.Duration

@@ -27,7 +27,7 @@ const (
 	envSecretKey = "STARDUST_SECRET_ACCESS_KEY"
 )
 
-// serveFlags are those of mirror serve.
+// serveFlags are the flags of mirror serve.
 type serveFlags struct {
 	mirrorFlags
 	listen    string
@@ -150,9 +150,9 @@ func (e *env) serve(ctx context.Context, f *serveFlags) error {
 	})
 }
 
-// checkExposure refuses an address that other machines reach unless what they
-// send is encrypted and signed. It asks what the listener got, since a host name
-// can be any address.
+// checkExposure refuses an address that other machines reach unless what they send is
+// encrypted and signed. It checks the listener's actual address, since a host name can
+// resolve to any address.
 func (f *serveFlags) checkExposure(addr net.Addr) error {
 	tcp, ok := addr.(*net.TCPAddr)
 	switch {

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/mount"
 )
 
-// mountFlags are those of mount.
+// mountFlags are the flags of mount.
 type mountFlags struct {
 	at         revision
 	readOnly   bool

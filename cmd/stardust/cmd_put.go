@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
-// putting is what the flags of put say.
+// putting holds the flags of put.
 type putting struct {
 	parents  bool
 	keep     bool
@@ -152,13 +152,13 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 		return err
 	}
 	known, err := p.knownOf(local)
-	if err != nil { // of what else is kept
+	if err != nil { // an error about the additional metadata
 		b.printf("%s: %s", quote(local), explain(err))
 	}
 	return p.name(e, s, d, name, published, known)
 }
 
-// name gives a file its content and prints what became of it.
+// name gives a file its content and prints the outcome.
 func (p *putting) name(e *env, s *session, d destination, name string, published stardust.Published, known *stardust.FileAttributes) error {
 	r, err := s.setContent(d, name, published.Digest, known)
 	if err != nil {
@@ -173,8 +173,8 @@ func (p *putting) name(e *env, s *session, d destination, name string, published
 	return nil
 }
 
-// knownOf returns what the file system knows of a regular file. The error says what
-// of it cannot be kept.
+// knownOf returns the file system metadata of a regular file. The error says which
+// metadata cannot be kept.
 func (p *putting) knownOf(local string) (*stardust.FileAttributes, error) {
 	if info, err := os.Stat(local); local == "-" || err != nil || !info.Mode().IsRegular() {
 		return nil, nil //nolint:nilerr // its content is stored all the same
@@ -183,7 +183,7 @@ func (p *putting) knownOf(local string) (*stardust.FileAttributes, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = file.Close() }() // reading loses nothing
+	defer func() { _ = file.Close() }() // only read from
 	f, err := transfer.Describe(file, transfer.Preserve(p.preserve))
 	return &stardust.FileAttributes{
 		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime,
@@ -248,7 +248,7 @@ func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Rea
 	if err != nil {
 		return nil, nil, err
 	}
-	end = func() { _ = f.Close() } // reading loses nothing
+	end = func() { _ = f.Close() } // only read from
 	if owns(s, f) {
 		end()
 		return nil, nil, about(quote(local), errOwnFile)

@@ -19,7 +19,7 @@ var errRoot = errors.New("is the root directory, which cannot be moved or remove
 // wait for the disk.
 const parallelCommits = 64
 
-// removal is what the flags of rm say.
+// removal holds the flags of rm.
 type removal struct{ recursive, force bool }
 
 func newRmCommand(e *env) *cobra.Command {
@@ -84,8 +84,8 @@ func (r removal) remove(ctx context.Context, s *session, path string) error {
 	return nil
 }
 
-// levels returns the entities of a directory's tree by depth. Deeper ones must
-// go first; those of one depth may go together.
+// levels returns the entities of a directory's tree by depth. Deeper ones must be
+// removed first; those of one depth may be removed together.
 func (s *session) levels(entity int64) ([][]int64, error) {
 	var levels [][]int64
 	for entry, err := range s.tree.Walk(entity) {
@@ -107,7 +107,7 @@ func (s *session) levels(entity int64) ([][]int64, error) {
 	return levels, nil
 }
 
-// removeAll removes nodes of which none is in another.
+// removeAll removes nodes, none of which contains another.
 func removeAll(ctx context.Context, s *session, entities []int64) error {
 	group, inner := errgroup.WithContext(ctx)
 	group.SetLimit(parallelCommits)

@@ -27,14 +27,14 @@ const uploadsSuffix = ".uploads"
 // WebDAV clients.
 const locksSuffix = ".locks"
 
-// defaultServeMemory is what a server stays within unless it is told otherwise, and
-// leastServeMemory what it needs.
+// defaultServeMemory is a server's default memory limit, and leastServeMemory the
+// minimum it needs.
 const (
 	defaultServeMemory byteSize = 256 << 20
 	leastServeMemory   byteSize = 128 << 20
 )
 
-// databaseServeFlags are those of serve.
+// databaseServeFlags are the flags of serve.
 type databaseServeFlags struct {
 	listen      []string
 	socket      string
@@ -167,9 +167,9 @@ func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseSer
 	return server.NewServer(sites, options).Serve(ctx, listeners...)
 }
 
-// limitMemory lets the collector work harder before the process takes more than it
-// was given, unless whoever runs it has set the runtime's own limit. It returns what
-// undoes that.
+// limitMemory lets the collector work harder before the process takes more than it was
+// given, unless whoever runs it has set the runtime's own limit. It returns a function
+// that undoes that.
 func (f *databaseServeFlags) limitMemory() (undo func()) {
 	if os.Getenv("GOMEMLIMIT") != "" || f.memory == 0 {
 		return func() {}
@@ -278,9 +278,9 @@ func (f *databaseServeFlags) listeners(ctx context.Context) (listeners []net.Lis
 	return listeners, nil
 }
 
-// checkExposure refuses an address that other machines reach unless what they
-// send is encrypted, and they have to log in. It asks what the listener got, since
-// a host name can be any address.
+// checkExposure refuses an address that other machines reach unless what they send is
+// encrypted, and they have to log in. It checks the listener's actual address, since a
+// host name can resolve to any address.
 func (f *databaseServeFlags) checkExposure(at string, addr net.Addr) error {
 	tcp, ok := addr.(*net.TCPAddr)
 	switch {

@@ -28,7 +28,7 @@ s3://bucket/path/to/db or file:///var/db.`,
 	return cmd
 }
 
-// slateFlags are those of the commands that read one manifest.
+// slateFlags are the flags of the commands that read one manifest.
 type slateFlags struct {
 	id   uint64
 	root string

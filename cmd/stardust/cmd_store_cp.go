@@ -137,8 +137,8 @@ func (c copier) copy(ctx context.Context, source, target objectstore.Path) error
 	return aboutStore(c.name(c.toURL, target), err)
 }
 
-// name returns a URL for a message, with the object when the URL is that of
-// several.
+// name returns a URL for a message, with the object when the URL covers several
+// objects.
 func (c copier) name(rawURL string, path objectstore.Path) string {
 	bare := withoutQuery(redacted(rawURL))
 	if bare == path.String() || strings.HasSuffix(bare, "/"+path.String()) {

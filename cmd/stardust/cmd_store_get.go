@@ -49,7 +49,7 @@ func (e *env) printObject(ctx context.Context, store objectstore.Store, path obj
 	return err
 }
 
-// download writes an object to a local file, which is there whole or not at all.
+// download writes an object to a local file, which appears complete or not at all.
 func (e *env) download(ctx context.Context, store objectstore.Store, path objectstore.Path, local string, replace bool) error {
 	directory, name, err := localPlace(local, path.Base())
 	if err != nil {

@@ -24,7 +24,7 @@ const (
 	watchRetry = 2 * time.Second
 )
 
-// watching is what the flags of watch say.
+// watching holds the flags of watch.
 type watching struct {
 	importing
 	quietTime time.Duration
@@ -127,8 +127,8 @@ func interrupted(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, stardust.StatusCanceled)
 }
 
-// skipper says what is not worth a batch: what is excluded, what exports write, and
-// the database itself, which changes with every batch.
+// skipper returns a filter for paths not worth a batch: excluded paths, files that
+// exports are writing, and the database itself, which changes with every batch.
 func (w *watching) skipper(rules *transfer.Rules) func(string, bool) bool {
 	own := make(map[string]bool)
 	if file, err := filepath.Abs(w.file); err == nil {
@@ -211,8 +211,8 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	return again, err
 }
 
-// replaced reports whether another database took the place of that of the last batch,
-// such as a backup: it may lack anything, so that everything must be looked at.
+// replaced reports whether another database (such as a backup) has replaced the one the
+// last batch used: it may lack anything, so that everything must be looked at.
 func (w *watching) replaced(revision int64) (bool, error) {
 	now, err := os.Stat(w.file)
 	if err != nil {
@@ -239,7 +239,7 @@ func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
 	return o
 }
 
-// say prints what became of a batch, at once.
+// say prints the outcome of a batch, at once.
 func (w *watching) say(e *env, r *stardust.TransferReport, changing int) {
 	if w.json {
 		_ = e.printJSON(newOutcome(r)) // a broken stream shows below

@@ -27,7 +27,7 @@ func completeFile(*env, *cobra.Command, []string, string) ([]cobra.Completion, c
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
-// completeLocal does the same for arguments that are no database.
+// completeLocal does the same for arguments that are not a database.
 func completeLocal(e *env, cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return completeFile(e, cmd, args, typed)
 }
@@ -69,11 +69,10 @@ func completePath(e *env, cmd *cobra.Command, args []string, typed string) ([]co
 	return names, directive
 }
 
-// complete returns the names in a directory that begin with prefix; directories
-// end in a slash. If there are more than maxCompletions, it returns the
-// different continuations after what all of them share, which are no whole
-// names: given only some of the names, a shell would take what those share for
-// what all share.
+// complete returns the names in a directory that begin with prefix; directories end in
+// a slash. If there are more than maxCompletions, it returns the distinct continuations
+// of their common prefix, which are not complete names: given only some names, a shell
+// would mistake their common prefix for that of all.
 func (s *session) complete(directory int64, prefix string) (names []string, whole bool, err error) {
 	for child, err := range s.beginning(directory, prefix) {
 		if err != nil {
@@ -111,8 +110,8 @@ func (s *session) beginning(directory int64, prefix string) iter.Seq2[stardust.R
 	}
 }
 
-// branches returns what the names that begin with prefix share, once with each
-// letter that follows. It reads one name per letter.
+// branches returns the common prefix of the names that begin with prefix, once for each
+// letter that follows it, with that letter appended. It reads one name per letter.
 func (s *session) branches(directory int64, prefix string) ([]string, error) {
 	var found []string
 	for len(found) < 2 {
@@ -133,7 +132,7 @@ func (s *session) branches(directory int64, prefix string) ([]string, error) {
 			if plain(branch) {
 				found = append(found, branch)
 			}
-			at = branch + string(utf8.MaxRune) + "\xff" // after all that begin so
+			at = branch + string(utf8.MaxRune) + "\xff" // after all names with this prefix
 		}
 		if len(found) == 1 {
 			prefix = found[0]

@@ -19,7 +19,7 @@ type conditions struct {
 	digest            string
 	since             int64
 
-	// What check makes of them.
+	// Derived by check.
 	lower string // iname in lower case
 	order int    // size: 1 larger than, -1 smaller than, 0 exactly
 	bytes int64

@@ -6,8 +6,8 @@ import (
 	"github.com/vbauerster/cupwriter"
 )
 
-// console is where bars are drawn. Terminals that don't know their size, as some
-// in containers and scripts do, are taken for classic ones; the library would
+// console is where bars are drawn. Terminals that don't know their size, as some in
+// containers and scripts do, are assumed to have the classic size; the library would
 // draw nothing on them.
 type console struct{ *cupwriter.Writer }
 

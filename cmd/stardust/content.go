@@ -6,8 +6,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// makeDirectories makes a directory and those that lead to it, as far as they are
-// missing, and returns its entity.
+// makeDirectories makes a directory and any missing parents, and returns its entity.
 func (s *session) makeDirectories(p string) (int64, error) {
 	r, _, err := s.tree.MakeDirectories(p)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {

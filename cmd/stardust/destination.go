@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// destination is where put and mv lead: into a directory, under the name that
+// destination is where put and mv place things: into a directory, under the name that
 // each thing has already, or under name if that is set.
 type destination struct {
 	directory string // its path

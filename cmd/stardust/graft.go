@@ -11,16 +11,16 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// graft lays an old part of the tree over the present one: it creates what is
-// missing, many nodes a commit, and points changed files to their old payloads.
+// graft lays an old part of the tree over the present one: it creates what is missing,
+// many nodes per commit, and points changed files to their old payloads.
 type graft struct {
 	s      *session
-	parent int64  // where the graft's top lies
+	parent int64  // parent of the graft's top
 	name   string // empty when the top is the root
 
 	group *errgroup.Group // updates of files
 	batch []stardust.NewNode
-	path  []*graftDirectory // the directories that the walk stands in
+	path  []*graftDirectory // the directories on the walk's current path
 
 	created   int64
 	changed   atomic.Int64

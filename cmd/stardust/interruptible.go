@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// interruptible returns a reader that ends with ctx even while r waits for a
-// keyboard or a pipe. Nothing can end such a read, so its goroutine stays until
-// the process ends; use this only where that is at once.
+// interruptible returns a reader that ends with ctx even while r waits for a keyboard
+// or a pipe. Nothing can end such a read, so its goroutine stays until the process
+// ends; use this only when the process is about to exit.
 func interruptible(ctx context.Context, r io.Reader) io.Reader {
 	from, to := io.Pipe()
 	go func() {

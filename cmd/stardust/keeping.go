@@ -13,7 +13,7 @@ type keeping struct{ bucketdb.Keep }
 
 func (k *keeping) addFlag(cmd *cobra.Command) {
 	cmd.Flags().Var(k, "keep", "how much content the file holds: all, read (what was read), or a size such as 20GB")
-	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
 // String implements pflag.Value.

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// keyring is what has the keys of an encrypted database, in a file or a bucket.
+// keyring holds the keys of an encrypted database, in a file or a bucket.
 type keyring interface {
 	Keys() ([]stardust.Key, error)
 	AddPassphrase(passphrase, label string) (stardust.Key, error)

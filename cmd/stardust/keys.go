@@ -93,7 +93,7 @@ func (e *env) newEncryption() (*stardust.Encryption, error) {
 	return o, err
 }
 
-// encryption returns the keys for databases that are there, encrypted or not.
+// encryption returns the keys for existing databases, encrypted or not.
 func (e *env) encryption() (*stardust.Encryption, error) {
 	k := &e.keys
 	o := &stardust.Encryption{Optional: true}

@@ -5,8 +5,8 @@
 //   - An env is the world that a command sees: its streams, whether they are
 //     terminals, its clock.
 //   - A session is an open database with the view that a command works on.
-//   - A destination is where put and mv lead.
-//   - A bar shows how far a transfer has come, on a terminal only.
+//   - A destination is where put and mv place things.
+//   - A bar shows a transfer's progress, on a terminal only.
 //   - An act is one part of the demo.
 //
 // The command "store get" is the constructor newStoreGetCommand in

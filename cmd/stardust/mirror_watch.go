@@ -30,8 +30,8 @@ func (e *env) watchDownloads(ctx context.Context, m *mirror.Mirror) *downloadWat
 	return w
 }
 
-// look updates the bar: what the downloads under way still lack counts towards
-// the total.
+// look updates the bar: the remaining bytes of running downloads count toward the
+// total.
 func (w *downloadWatch) look() {
 	stats := w.mirror.Handle().Stats()
 	total := stats.DownloadedBytes

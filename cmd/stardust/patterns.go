@@ -33,7 +33,7 @@ func (p *patterns) read(path string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // reading loses nothing
+	defer func() { _ = file.Close() }() // only read from
 	lines := bufio.NewScanner(file)
 	for lines.Scan() {
 		*p = append(*p, lines.Text())

@@ -23,7 +23,7 @@ func preserveKinds() []string {
 // preserveFlag adds the flag; verb is what the command does with the rest.
 func preserveFlag(cmd *cobra.Command, p *preserve, verb string) {
 	cmd.Flags().Var(p, "preserve", verb+" these, too, divided by commas: owner, xattrs, hardlinks, privileges, all, none")
-	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // the flag is there
+	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // the flag exists
 }
 
 func completePreserve(_ *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {

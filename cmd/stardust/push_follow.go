@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// following pushes until it is interrupted, which is no failure, and reports
-// each push.
+// following pushes until it is interrupted, which is not a failure, and reports each
+// push.
 func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectstore.Store, to place) error {
 	collector := bucketmetrics.NewCollector(p.env.now)
 	stop, err := p.serveMetrics(ctx, collector)
@@ -48,7 +48,7 @@ func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectst
 	return err
 }
 
-// serveMetrics serves them until stop is called, if that is asked for.
+// serveMetrics serves the metrics until stop is called, if that is asked for.
 func (p *pushing) serveMetrics(ctx context.Context, collector prometheus.Collector) (stop func(), err error) {
 	if p.metrics == "" {
 		return func() {}, nil

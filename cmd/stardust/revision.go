@@ -76,7 +76,7 @@ func (r *revision) view(db *stardust.DB) (*stardust.Snapshot, error) {
 	return db.AsOf(number)
 }
 
-// revisionOf finds a tag, or else the last revision by a time.
+// revisionOf finds a tag, or else the last revision at or before a time.
 func revisionOf(db *stardust.DB, text string) (int64, error) {
 	number, err := db.TagRevision(text)
 	if !isMissing(err) {

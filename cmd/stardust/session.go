@@ -107,8 +107,8 @@ func openFailure(file string, err error) error {
 	return err
 }
 
-// closeFailure says what became of what was done before a database could not be
-// closed well.
+// closeFailure explains what happened to earlier work when a database fails to close
+// cleanly.
 func closeFailure(file string, err error) error {
 	var e *stardust.Error
 	if errors.As(err, &e) && e.Code == stardust.CodeNoSpace {

@@ -21,7 +21,7 @@ func newStage(e *env, dir, source string) *stage {
 	shown.outTerminal = true // people watch, even through a pipe
 	shown.errTerminal = false
 	shown.quiet = true
-	shown.indexes = "" // what it imports goes with its directory
+	shown.indexes = "" // what it imports is removed with its directory
 	return &stage{env: &shown, dir: dir, source: source}
 }
 
@@ -82,7 +82,7 @@ func (s *stage) epilogue(keep bool) {
 	s.say("$ %s --help", program)
 }
 
-// programName returns what starts this program again.
+// programName returns the command that starts this program again.
 func programName() string {
 	path, err := os.Executable()
 	if err == nil && strings.Contains(path, string(filepath.Separator)+"go-build") {

@@ -16,9 +16,9 @@ func (e *env) withStore(ctx context.Context, rawURL string, fn func(objectstore.
 	return e.openStore(ctx, rawURL, rawURL, true, fn)
 }
 
-// openStore opens the store at storeURL, which stands for what text says, and
-// calls fn with it. What fails for a passing reason is repeated a few times. A
-// local directory that is missing is made, unless it must exist.
+// openStore opens the store at storeURL, which stands for what text says, and calls fn
+// with it. Transient failures are retried a few times. A local directory that is
+// missing is made, unless it must exist.
 func (e *env) openStore(ctx context.Context, text, storeURL string, exists bool, fn func(objectstore.Store) error) error {
 	store, end, err := openURL(ctx, text, storeURL, exists, commandRetries)
 	if err != nil {
@@ -43,8 +43,8 @@ func openURL(ctx context.Context, text, storeURL string, exists bool, retries ob
 	return store, closer.Close, nil
 }
 
-// withPrefix opens what lies under a URL, as a store. A local directory that is
-// missing is made when it is to be written to, and refused otherwise.
+// withPrefix opens everything under a URL as a store. A local directory that is missing
+// is made when it is to be written to, and refused otherwise.
 func (e *env) withPrefix(ctx context.Context, rawURL string, write bool, fn func(objectstore.Store) error) error {
 	store, end, err := openPrefix(ctx, rawURL, write, commandRetries)
 	if err != nil {

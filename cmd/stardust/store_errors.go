@@ -48,8 +48,8 @@ func aboutOpening(rawURL string, err error) error {
 	return named
 }
 
-// innermostCall returns the call of a store that failed first, and why it did.
-// The call is empty when err is not one's error.
+// innermostCall returns the call of a store that failed first, and why it did. The call
+// is empty when err did not come from a store call.
 func innermostCall(err error) (objectstore.Error, error) {
 	var innermost objectstore.Error
 	for {

@@ -60,8 +60,8 @@ func (w *partWriter) stream(ctx context.Context, r io.Reader, sizeOf func(number
 	})
 }
 
-// readPart fills part. Its error is io.EOF only at the end that r itself has:
-// io.ReadFull would make the same of an end and of a source that was cut off.
+// readPart fills part. Its error is io.EOF only if r itself returned it: io.ReadFull
+// would not distinguish a normal end from a truncated source.
 func readPart(r io.Reader, part []byte) (n int, err error) {
 	for n < len(part) && err == nil {
 		var more int

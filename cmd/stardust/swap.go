@@ -15,8 +15,8 @@ func isThere(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// swap moves a database and what lies beside it aside, and another into its
-// place. When the second step fails, the first is undone.
+// swap moves a database and its side files aside, and another into its place. When the
+// second step fails, the first is undone.
 func swap(file, aside, with string) (err error) {
 	var moved []string
 	defer func() {

@@ -16,7 +16,7 @@ type transferFlags struct {
 	workers  int
 	problems int
 	json     bool
-	quiet    bool // no word of what is skipped
+	quiet    bool // don't report skipped files
 }
 
 func (t *transferFlags) addFlags(cmd *cobra.Command) {
@@ -113,8 +113,8 @@ func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, 
 // done returns how many files a transfer has done.
 func done(r *stardust.TransferReport) int64 { return r.Created + r.Updated + r.Moved + r.Unchanged }
 
-// changeLine is a change as log and diff print them. Place returns the path to
-// print of one beneath what is transferred.
+// changeLine is a change as log and diff print them. Place returns the path to print
+// for a path within the transfer.
 func changeLine(e *env, place func(string) string, c *stardust.TransferChange) string {
 	line := mark(string(c.Action)) + " "
 	if c.From != "" {
@@ -127,7 +127,7 @@ func changeLine(e *env, place func(string) string, c *stardust.TransferChange) s
 	return line
 }
 
-// change returns what prints changes in a dry run.
+// change returns the callback that prints changes in a dry run.
 func (t *transferFlags) change(e *env, place func(string) string, dry bool) func(stardust.TransferChange) {
 	if !dry || t.json {
 		return nil
@@ -151,8 +151,8 @@ type outcome struct {
 	Problems    []outcomeProblem `json:"problems,omitempty"`
 }
 
-// outcomeProblem is one problem of an outcome. Its path is escaped, because
-// local names may be no UTF-8, which JSON cannot hold.
+// outcomeProblem is one problem of an outcome. Its path is escaped, because local names
+// may be invalid UTF-8, which JSON cannot hold.
 type outcomeProblem struct {
 	Path    string `json:"path"`
 	Reason  string `json:"reason"`

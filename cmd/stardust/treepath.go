@@ -41,8 +41,8 @@ func (s *session) directoryAt(p string) (stardust.Record, error) {
 	return r, err
 }
 
-// comparePaths orders paths as a walk does: by names, not by bytes, so that what
-// is in a directory follows it at once.
+// comparePaths orders paths as a walk does: by names, not by bytes, so that a
+// directory's contents follow it immediately.
 func comparePaths(a, b string) int {
 	for i := 0; i < len(a) && i < len(b); i++ {
 		if a[i] == b[i] {

@@ -26,7 +26,7 @@ func (e *env) unlock(ctx context.Context, store objectstore.Store, db *stardust.
 	return bucketdb.Encrypt(ctx, store, with)
 }
 
-// unlockNew is unlock for a push, which may begin the database.
+// unlockNew is unlock for a push, which may create the database.
 func (e *env) unlockNew(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
 	with, err := e.newEncryption()
 	if err != nil {
@@ -42,7 +42,8 @@ func (e *env) unlockNew(ctx context.Context, store objectstore.Store, db *stardu
 	return unlocked, err
 }
 
-// isKeyError reports whether something is encrypted, and not with what was given.
+// isKeyError reports whether an error means that data is encrypted and none of the
+// given keys opens it.
 func isKeyError(err error) bool {
 	coded, ok := errors.AsType[*stardust.Error](err)
 	return ok && (coded.Code == stardust.CodeKeyRequired || coded.Code == stardust.CodeWrongKey)

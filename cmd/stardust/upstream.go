@@ -23,7 +23,8 @@ const upstreamRetries objectstore.Retries = 3
 type opened struct {
 	*stardust.DB
 	ends []func() error // the last one first
-	// refreshed says that it is open for reading, and may take what is new in --upstream.
+	// refreshed says that it is open for reading, and may pull new commits from
+	// --upstream.
 	refreshed bool
 	// bucket opens the store of which it is a replica; nil if none is needed.
 	bucket func(context.Context) (objectstore.Store, error)
@@ -47,9 +48,9 @@ func openFile(file string, options *stardust.Options) (*opened, error) {
 	return &opened{DB: db, ends: []func() error{db.Close}}, nil
 }
 
-// openToRead opens a database for reading. With --upstream it brings what is new there,
-// if the bucket answers. A file that has only a part of its content reads the rest from
-// --upstream, or from where it came.
+// openToRead opens a database for reading. With --upstream it pulls new commits, if the
+// bucket answers. A file that has only a part of its content reads the rest from
+// --upstream, or from its origin.
 func (e *env) openToRead(ctx context.Context, file string, options *stardust.Options) (*opened, error) {
 	if err := e.giveKeys(options); err != nil {
 		return nil, err
@@ -67,7 +68,8 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 			return nil, err
 		}
 	}
-	// What comes from the bucket stays in the file, unless others are writing there.
+	// Content fetched from the bucket stays in the file, unless others are writing
+	// there.
 	if !exists(file) {
 		return nil, e.noReplica(file)
 	}
@@ -104,8 +106,8 @@ func (e *env) noReplica(file string) error {
 		file, e.name(redacted(e.upstream)), file)
 }
 
-// refresh brings what is new in --upstream. When that does not answer, the file is as it
-// was.
+// refresh pulls new commits from --upstream. If that does not respond, the file is
+// unchanged.
 func (e *env) refresh(ctx context.Context, db *opened) error {
 	url, err := place{text: e.upstream}.lasting()
 	if err != nil {
@@ -127,8 +129,8 @@ func (e *env) refresh(ctx context.Context, db *opened) error {
 	return aboutStore(e.upstream, err)
 }
 
-// fetchFor lets a database read from the bucket what its file lacks. The bucket
-// is not asked before that.
+// fetchFor lets a database read missing content from the bucket. The bucket is not
+// contacted until then.
 func (e *env) fetchFor(ctx context.Context, db *opened) error {
 	url := e.upstream
 	if url == "" {
@@ -251,7 +253,7 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 		return nil, aboutStore(e.upstream, err)
 	}
 	if !exists(file) {
-		// Who writes one file does not wait for all others.
+		// Writing one file should not wait for all the others to download.
 		_, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{URL: url, Keep: bucketdb.KeepRead, Problem: e.problem})
 		switch {
 		case err == nil:

@@ -36,7 +36,7 @@ type form struct {
 	policy *policy.Policy // nil when nobody signed
 }
 
-// post serves PostObject. What signs it is in the form.
+// post serves PostObject. The signature is in the form.
 func (x forms) post() error {
 	if err := x.allowPage(); err != nil {
 		return err
@@ -215,8 +215,8 @@ func (f *formFile) check(ended bool) error {
 	return nil
 }
 
-// write stores the file, as p verifies it: in one write, or in parts if it is long.
-// Nothing is stored of a file that differs from what the form promises.
+// write stores the file, as p verifies it: in one write, or in parts if it is long. A
+// file that differs from what the form declares is not stored.
 func (x forms) write(file *formFile, p *auth.Payload, attributes objectstore.Attributes, tags map[string]string) (*objectstore.PutResult, error) {
 	piece := min(formPiece, x.options.MaxBufferedBytes, x.r.ContentLength+1)
 	release, err := x.takeMemory(piece)

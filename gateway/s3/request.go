@@ -57,7 +57,8 @@ func (q *request) lookup(name string) (string, bool) {
 	return "", false
 }
 
-// owner is who S3's documents name as the owner of everything: the key that asks.
+// owner is who S3's documents name as the owner of everything: the requesting access
+// key.
 func (q *request) owner() string {
 	if q.identity.AccessKey == "" {
 		return "anonymous"

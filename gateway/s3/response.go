@@ -36,7 +36,7 @@ func (w *response) writeStatus(status int) {
 	w.w.WriteHeader(status)
 }
 
-// writeEmpty sends a success that says nothing.
+// writeEmpty sends an empty success response.
 func (w *response) writeEmpty() {
 	w.w.Header().Set("Content-Length", "0")
 	w.writeStatus(http.StatusOK)
@@ -58,8 +58,8 @@ func (w *response) writeDocument(status int, d any) error {
 	return nil
 }
 
-// stall lets a write to the client take at most the duration from now on; zero
-// or less means forever. Not every ResponseWriter can; a server's can.
+// stall lets a write to the client take at most the duration from now on; zero or less
+// means forever. Not every ResponseWriter supports this; a server's does.
 func (w *response) stall(limit time.Duration) {
 	if w.timeout < 0 {
 		return

@@ -106,7 +106,7 @@ func (x *exchange) routeObject() (operation, error) {
 	return operation{}, x.methodNotAllowed("OBJECT")
 }
 
-// notImplemented answers what S3 has and this endpoint does not.
+// notImplemented answers S3 operations that this endpoint lacks.
 func (x *exchange) notImplemented() error {
 	return s3err.NotImplemented.New()
 }

@@ -86,7 +86,7 @@ func (x tags) get() error {
 	}
 	tags, err := x.tagsOf(x.bucket, x.path)
 	if errors.Is(err, objectstore.ErrUnsupported) {
-		// Without tags an object has none: clients that copy ask for them.
+		// If the Store has no tag support, report none: clients that copy ask for them.
 		_, err = x.stat()
 	}
 	if err != nil {
@@ -158,9 +158,9 @@ func (x tags) delete() error {
 	return nil
 }
 
-// set gives an object other tags. A Store takes tags only with a write, so the
-// object is written again over the version that was read: a write in between is
-// not lost but makes this one fail.
+// set replaces an object's tags. A Store takes tags only with a write, so the object is
+// written again over the version that was read: a write in between is not lost but
+// makes this one fail.
 func (x tags) set(tags map[string]string) error {
 	if err := x.onlyLatest(); err != nil {
 		return err

@@ -84,8 +84,8 @@ func (u *uploadSums) of(id completedUpload) (c checksum.Algorithm, kind string, 
 	return known.checksum, known.kind, parts
 }
 
-// wanted returns the checksum that the parts of an upload come with, and the
-// kind of the whole's.
+// wanted returns the checksum that the parts of an upload come with, and the kind of
+// the whole object's checksum.
 func (u *uploadSums) wanted(id completedUpload) (c checksum.Algorithm, kind string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -174,7 +174,7 @@ func sizesText(parts []objectstore.Part) string {
 	return b.String()
 }
 
-// maxSizesText bounds what an object's metadata has of its parts, in bytes.
+// maxSizesText bounds the list of part sizes in an object's metadata, in bytes.
 const maxSizesText = 2 << 10
 
 // partRange returns the range of a part from what sizesText wrote, and how many
@@ -223,8 +223,8 @@ func (s objectSum) metadata(parts []objectstore.Part) map[string]string {
 	return kept
 }
 
-// checkWhole compares the checksums that a completion names, of parts and of the
-// whole, with those of what was uploaded. What can't be compared, since this
+// checkWhole compares the checksums that a completion names, of parts and of the whole,
+// with those of what was uploaded. A checksum that can't be compared, since this
 // endpoint was started after the parts were uploaded or they came without that
 // checksum, is refused: the client asked for the comparison.
 func (x multiparts) checkWhole(id completedUpload, named []namedPart, parts []objectstore.Part, promised objectSum) (sum objectSum, err error) {

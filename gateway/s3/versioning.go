@@ -17,7 +17,7 @@ func (q *request) version() string {
 	return ""
 }
 
-// versionFailure tells a version that is not there from an object that is not.
+// versionFailure distinguishes a missing version from a missing object.
 func versionFailure(err error, o *objectstore.GetOptions) error {
 	if errors.Is(err, objectstore.ErrNotFound) && o.Version != "" {
 		return s3err.NoSuchVersion.Wrap(err)
@@ -25,8 +25,8 @@ func versionFailure(err error, o *objectstore.GetOptions) error {
 	return err
 }
 
-// onlyLatest refuses a request about another version than the latest, where a Store
-// knows nothing but that.
+// onlyLatest refuses a request for any version but the latest, where a Store has only
+// that one.
 func (x *exchange) onlyLatest() error {
 	if x.version() == "" {
 		return nil
@@ -50,7 +50,7 @@ func (x settings) versioning() error {
 	return x.writeDocument(http.StatusOK, document.VersioningConfiguration{Status: "Enabled"})
 }
 
-// putVersioning serves PutBucketVersioning, which can only ask for what is so already.
+// putVersioning serves PutBucketVersioning, which can only ask for the current state.
 func (x settings) putVersioning() error {
 	if !x.options.Versioned {
 		return s3err.NotImplemented.New()

@@ -3,7 +3,8 @@
 //
 // There are only a few nouns:
 //
-//   - A [Sidecar] is a mirror, the S3 endpoint in front of it, and the pages that show how it is doing. It is an http.Handler.
+//   - A [Sidecar] is a mirror, the S3 endpoint in front of it, and the pages that
+//     show how it is doing. It is an http.Handler.
 //   - Its database is the SlateDB whose SSTs it keeps, when its policy is one
 //     for SlateDB.
 //   - It is ready once it is warm: when everything that its policy keeps is local.

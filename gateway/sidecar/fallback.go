@@ -11,8 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// fallback keeps trouble with the local disk from the clients: it costs them
-// only speed.
+// fallback hides local disk failures from the clients: it costs them only speed.
 //
 // A read that the mirror can't serve because its disk failed goes upstream.
 //

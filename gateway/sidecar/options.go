@@ -62,9 +62,9 @@ type Options struct {
 
 	// Now is the clock of signatures; nil means time.Now.
 	Now func() time.Time
-	// Logger gets what an operator may want to know, also from the mirror and
-	// the policy, unless they have their own; at level Debug every request and
-	// every call to the upstream. Nil discards it.
+	// Logger receives messages for operators, also from the mirror and the policy,
+	// unless they have their own; at level Debug every request and every call to the
+	// upstream. Nil discards them.
 	Logger *slog.Logger
 }
 
@@ -86,7 +86,7 @@ func (o *Options) check() error {
 	return nil
 }
 
-// policy returns the mirror's policy, and SlateDB's when it is that.
+// policy returns the mirror's policy, and the SlateDB policy if it is one.
 func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 	if o.Database == nil {
 		return o.Policy, nil

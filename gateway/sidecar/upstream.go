@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
-// upstream returns the upstream as the sidecar calls it: counted and timed, logged
-// when the log is that detailed, and within the bounds. What a call waits for them
-// does not count as its time.
+// upstream returns the upstream as the sidecar calls it: counted and timed, logged when
+// the log is that detailed, and within the bounds. Time spent waiting for those bounds
+// does not count toward a call's duration.
 func (o *Options) upstream(collectors *objectmetrics.Collectors) objectstore.Store {
 	store := objectmetrics.New(o.Upstream, collectors)
 	if o.Logger.Enabled(context.Background(), slog.LevelDebug) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// warmState says how far the first warming is.
+// warmState is the progress of the initial warming.
 type warmState string
 
 const (
@@ -82,8 +82,8 @@ func (s *Sidecar) warmOnce(ctx context.Context) (warmState, error) {
 	return warmed, nil
 }
 
-// state returns how far the warming is. A database that was made after the
-// start is warm: its manifests passed through here.
+// state returns the progress of warming. A database that was made after the start is
+// warm: its manifests passed through here.
 func (s *Sidecar) state() warmState {
 	state := s.warm.Load().state
 	if state == idle && s.database != nil && s.database.Status().ManifestID != 0 {

@@ -14,15 +14,15 @@ import (
 // The attributes under these names belong to no single plugin: any plugin that
 // keeps files may read and write them, and so may a patch.
 const (
-	// NameFile is what a file system knows of a file or directory: [File].
+	// NameFile is the file system metadata of a file or directory: [File].
 	NameFile = "stardust/file"
 	// NameHTTP is what clients are told about a file's content: contentType,
 	// contentEncoding, contentLanguage, contentDisposition, cacheControl and
 	// expires, all text.
 	NameHTTP = "stardust/http"
-	// NameMetadata is metadata that users of an object store gave, by names.
+	// NameMetadata is metadata set by users of an object store, keyed by name.
 	NameMetadata = "stardust/metadata"
-	// NameTags are tags that users of an object store gave, by names.
+	// NameTags are tags set by users of an object store, keyed by name.
 	NameTags = "stardust/tags"
 	// NameDAV are the properties that WebDAV clients define.
 	NameDAV = "stardust/dav"
@@ -44,7 +44,7 @@ const (
 	MaxTarget = 4095
 )
 
-// File is what a file system knows of a file or directory. The zero value knows nothing.
+// File is the file system metadata of a file or directory. The zero value means none.
 type File struct {
 	Type    string    // Symlink, or empty for a plain file or a directory
 	HasMode bool      // whether Mode is known
@@ -78,9 +78,8 @@ type wire struct {
 // maxMode is the greatest mode.
 const maxMode = 0o7777
 
-// Encode returns the attribute's value as compact JSON, or nil when it would say
-// nothing. A time that RFC 3339 cannot hold, before the year 0 or after 9999, is
-// left out.
+// Encode returns the attribute's value as compact JSON, or nil when it would be empty.
+// A time that RFC 3339 cannot hold, before the year 0 or after 9999, is left out.
 func (f *File) Encode() ([]byte, error) {
 	w := wire{Type: f.Type, Owner: f.Owner, Xattrs: f.Xattrs, Link: f.Link, Sparse: f.Sparse}
 	if f.HasMode {
@@ -127,14 +126,14 @@ func Decode(text []byte) (File, error) {
 	return f, nil
 }
 
-// special are the bits of a mode that package io/fs has elsewhere.
+// special are the bits of a mode that package io/fs stores at other positions.
 var special = [...]struct {
 	bit  uint32
 	mode fs.FileMode
 }{{0o4000, fs.ModeSetuid}, {0o2000, fs.ModeSetgid}, {0o1000, fs.ModeSticky}}
 
-// ModeBits returns the permissions of a mode as chmod has them, with setuid, setgid
-// and sticky.
+// ModeBits returns the permissions of a mode as chmod bits, with setuid, setgid and
+// sticky.
 func ModeBits(m fs.FileMode) uint32 {
 	bits := uint32(m.Perm())
 	for _, s := range special {
@@ -145,7 +144,7 @@ func ModeBits(m fs.FileMode) uint32 {
 	return bits
 }
 
-// FileMode returns permissions that chmod has as package io/fs has them.
+// FileMode converts chmod bits to an fs.FileMode.
 func FileMode(bits uint32) fs.FileMode {
 	m := fs.FileMode(bits & 0o777)
 	for _, s := range special {
@@ -156,8 +155,8 @@ func FileMode(bits uint32) fs.FileMode {
 	return m
 }
 
-// SetMode takes over a file's permissions.
+// SetMode sets the permissions from a file mode.
 func (f *File) SetMode(m fs.FileMode) { f.HasMode, f.Mode = true, ModeBits(m) }
 
-// FileMode returns the permissions as package io/fs has them.
+// FileMode returns the permissions as an fs.FileMode.
 func (f *File) FileMode() fs.FileMode { return FileMode(f.Mode) }

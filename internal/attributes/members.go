@@ -18,7 +18,7 @@ const (
 	Basic = MemberType | MemberMode | MemberMTime
 )
 
-// names returns how the members are called in the attribute's value.
+// names returns the members' names in the attribute's value.
 func (m Members) names() []string {
 	names := make([]string, 0, len(memberNames))
 	for i, name := range memberNames {

@@ -82,8 +82,7 @@ type Cell struct {
 	Values []Value
 }
 
-// Cells yields the cells whose records are whole. What a record has on other
-// pages is read with read.
+// Cells yields the cells whose records are intact. Overflow pages are read with read.
 func (p *Page) Cells(read Reader) iter.Seq[Cell] {
 	return func(yield func(Cell) bool) {
 		if p.Kind == TableInterior {
@@ -153,7 +152,7 @@ func (p *Page) gather(b []byte, size int, read Reader) ([]byte, bool) {
 	return record, true
 }
 
-// local returns how many bytes of a record lie on the page itself.
+// local returns how many bytes of a record are stored on the page itself.
 func (p *Page) local(size int) int {
 	most := p.usable - 35
 	if p.Kind != TableLeaf {

@@ -84,8 +84,8 @@ func decodeValue(t int64, body []byte) (Value, int, bool) {
 	return Value{}, 0, false
 }
 
-// varint reads one of SQLite's integers of 1 to 9 bytes. It returns 0 bytes when
-// b ends within.
+// varint reads one of SQLite's integers of 1 to 9 bytes. It returns 0 bytes when b ends
+// in the middle of it.
 func varint(b []byte) (int64, int) {
 	v := uint64(0)
 	for i := range min(9, len(b)) {

@@ -42,7 +42,7 @@ const worthAsking = 16
 // transaction.
 func (t *Tx) isNew(entity int64) bool { return t.last != 0 && entity > t.last }
 
-// keepRecord returns a record as the log keeps it. The first compressed one
+// keepRecord returns a record in the form stored in the log. The first compressed one
 // raises the tables to compressedVersion.
 func (t *Tx) keepRecord(record []byte) ([]byte, error) {
 	kept, err := t.conn.packer.packed(record)
@@ -95,7 +95,7 @@ func (t *Tx) applyEntity(id, entity int64, facts []Fact) error {
 	return t.putNode(&old, existed, &now)
 }
 
-// applyNodeFact sets what one of the tree's own attributes says.
+// applyNodeFact applies a fact about one of the tree's own attributes.
 func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 	switch {
 	case f.Attribute == AttributeParent && f.Value.Kind == Int:

@@ -21,7 +21,7 @@ type LostChild struct {
 // too. The error does not wrap ErrCorrupt.
 func (v *View) ChildrenAround(parent int64) (children []Node, lost []LostChild, err error) {
 	names := make(map[int64]map[string]bool)
-	var blind error // an index did not come to its end
+	var blind error // an index could not be read to the end
 	collect := func(s *sqlite3.Stmt) (bool, error) {
 		entity, name := s.ColumnInt64(0), string(s.ColumnRawBlob(1))
 		if names[entity] == nil {

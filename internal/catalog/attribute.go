@@ -76,7 +76,7 @@ func (t *Tx) isShort() (bool, error) {
 }
 
 // shortUntil returns the short form of when an attribute ends, which takes no space
-// while it holds.
+// while the attribute is current.
 func shortUntil(until int64) int64 {
 	if until == forever {
 		return 0
@@ -92,8 +92,9 @@ func longUntil(column int64) int64 {
 	return column
 }
 
-// What a file system knows of a file is nearly always a JSON text of this form, in a fifth
-// of its length: a byte that begins no JSON text, the permissions, and nanoseconds since 1970.
+// File metadata is nearly always JSON text of this form. The short form takes a fifth
+// of the space: a byte that begins no JSON text, the permissions, and nanoseconds since
+// 1970.
 const (
 	modeAndTime     = 1
 	modeAndTimeSize = 1 + 2 + 8

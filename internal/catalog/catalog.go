@@ -20,15 +20,15 @@ type Options struct {
 	// Made, when not nil, is called within the transaction that makes the tables of
 	// a new file.
 	Made func(*Tx) error
-	// Damage, when not nil, says which page SQLite has just been refused as damaged:
-	// its own errors don't.
+	// Damage, when not nil, reports which page just failed to read as damaged, since
+	// SQLite's own errors don't.
 	Damage func() error
 	// Begin, when not nil, is called before the tables of a new file are made, and
 	// tables of an older version are left for Upgrade.
 	Begin func() error
 }
 
-// busyTimeout bounds the wait for locks that other processes hold for moments.
+// busyTimeout bounds the wait for locks that other processes hold briefly.
 const busyTimeout = 30 * time.Second
 
 // Catalog is the tables of one database. All methods but Close may be called
@@ -126,8 +126,8 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if err != nil {
 		return nil, translate(fmt.Errorf("open the catalog: %w", err))
 	}
-	// Another process that opens, closes or recovers the file holds SQLite's
-	// locks for moments; no one else writes, so waiting always ends.
+	// Another process that opens, closes or recovers the file holds SQLite's locks
+	// briefly; no one else writes, so waiting always ends.
 	if err := sq.BusyTimeout(busyTimeout); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
@@ -144,8 +144,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	return made, nil
 }
 
-// borrow takes a connection from a pool, making it when it's new, and returns
-// the function that gives it back.
+// borrow takes a connection from a pool, opening it on first use.
 func (c *Catalog) borrow(ctx context.Context, pool chan *conn, readOnly bool) (*conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

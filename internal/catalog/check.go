@@ -22,7 +22,7 @@ func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	return c.counts, err
 }
 
-// CheckTree is Check of only the rows of the tree, its history and the log, for
+// CheckTree is Check restricted to the rows of the tree, its history and the log, for
 // rows that SQLite itself has just copied into empty tables.
 func (v *View) CheckTree(ctx context.Context, problem func(error)) error {
 	c := checker{view: v, problem: problem}
@@ -217,8 +217,8 @@ func (c *checker) log() error {
 		})
 }
 
-// forgotten checks that the ranges of forgotten revisions lie apart from each
-// other, each before one that is kept.
+// forgotten checks that the ranges of forgotten revisions are separate, each followed
+// by a kept revision.
 func (c *checker) forgotten() error {
 	all, err := c.view.Gaps()
 	if err != nil {

@@ -17,8 +17,8 @@ type Chunk struct {
 	Stored int64
 }
 
-// Local reports whether the file has the chunk. What a partial file lacks has the offset
-// 0, where no record can be.
+// Local reports whether the file has the chunk. A chunk missing from a partial file has
+// offset 0, where no record can be.
 func (c *Chunk) Local() bool { return c.Offset != 0 }
 
 // Kept returns how many bytes the file has for the chunk.
@@ -29,15 +29,15 @@ func (c *Chunk) Kept() int64 {
 	return c.Stored
 }
 
-// sizeBits is how many bits of the column size are the chunk's size. The bits above
-// are Stored when that is less, and otherwise zeros, as in all rows of tables before
+// sizeBits is how many bits of the size column are the chunk's size. The bits above are
+// Stored when that is less, and otherwise zeros, as in all rows of tables before
 // version 3.
 const (
 	sizeBits = 32
 	sizeMask = 1<<sizeBits - 1
 )
 
-// sizes returns the column size.
+// sizes returns the value of the size column.
 func (c *Chunk) sizes() int64 {
 	if c.Stored == c.Size {
 		return c.Size
@@ -45,7 +45,7 @@ func (c *Chunk) sizes() int64 {
 	return c.Stored<<sizeBits | c.Size
 }
 
-// setSizes is the reverse of sizes, and reports whether these can be sizes.
+// setSizes is the reverse of sizes, and reports whether the sizes are valid.
 func (c *Chunk) setSizes(column int64) bool {
 	c.Size, c.Stored = column&sizeMask, column>>sizeBits
 	if c.Stored == 0 {
@@ -78,9 +78,9 @@ func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 // ChunkTotals are sums over all stored chunks.
 type ChunkTotals struct {
 	Chunks int64
-	Bytes  int64 // that they have
-	Stored int64 // bytes that are kept of them
-	// Missing and MissingBytes are those of them that the file lacks.
+	Bytes  int64 // their total size
+	Stored int64 // their size as stored
+	// Missing and MissingBytes count the chunks that the file lacks.
 	Missing, MissingBytes int64
 }
 
@@ -130,8 +130,8 @@ func (t *Tx) MoveChunk(id, offset, stored int64) error {
 	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizes(), c.sum().sum(), id)
 }
 
-// allow raises the tables to version 3 before the first compressed chunk is
-// named: older software must not take them for its own.
+// allow raises the tables to version 3 before the first compressed chunk is referenced:
+// older software must not accept them.
 func (t *Tx) allow(c *Chunk) error {
 	if c.Size < 0 || c.Size > sizeMask || c.Stored <= 0 || c.Stored > c.Size {
 		return corrupt("chunk %v of %d bytes cannot have %d stored", c.Digest, c.Size, c.Stored)

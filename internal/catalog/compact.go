@@ -12,7 +12,8 @@ import (
 // written.
 const settleTimeout = 500 * time.Millisecond
 
-// vacuumPart is the part of the pages that must be free for Vacuum to rewrite the rest.
+// vacuumPart is the fraction of the pages that must be free for Vacuum to rewrite the
+// rest.
 const vacuumPart = 8
 
 // Shorten gives tables of an older version the smaller indexes, and leaves others as they

@@ -8,33 +8,32 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Forgetting is what goes when all revisions but some are forgotten: the
+// Forgetting lists what is removed when all revisions but some are forgotten: the
 // versions that no kept revision shows, the payloads that only these versions
-// named, and the chunks that only these payloads had.
+// referenced, and the chunks that only these payloads had.
 type Forgetting struct {
 	Versions     int64 // of nodes
 	Payloads     []Payload
 	PayloadBytes int64
 	Chunks       []Chunk
 	ChunkBytes   int64
-	Transactions int64 // of which nothing is left
+	Transactions int64 // removed entirely
 
 	keep     []int64 // ascending
 	gaps     Gaps    // as they will be
 	affected map[int64]bool
 }
 
-// keeps reports whether a kept revision lies from one id to, but not including,
-// another.
+// keeps reports whether a kept revision is in the range [from, until).
 func (f *Forgetting) keeps(from, until int64) bool {
 	i, _ := slices.BinarySearch(f.keep, from)
 	return i < len(f.keep) && f.keep[i] < until
 }
 
-// Forgetting finds out what would go if only these revisions were kept:
-// ascending, each a transaction's and readable, the last one among them. With
-// unnamed, the payloads that no file ever named go, too. It fails while rows that say
-// what is in use are damaged.
+// Forgetting computes what would be removed if only these revisions were kept:
+// ascending, each a transaction's and readable, the last one among them. With unnamed,
+// the payloads that no file ever referenced are removed, too. It fails while rows that
+// say what is in use are damaged.
 func (v *View) Forgetting(keep []int64, unnamed bool) (*Forgetting, error) {
 	f := &Forgetting{keep: keep, affected: make(map[int64]bool)}
 	if err := v.findGaps(f); err != nil {
@@ -98,8 +97,8 @@ func (v *View) findGaps(f *Forgetting) error {
 	return nil
 }
 
-// findVersions finds the versions that go, the nodes that they are of, and the
-// payloads that they name.
+// findVersions finds the versions to remove, their nodes, and the payloads they
+// reference.
 func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	err := v.conn.query(`SELECT `+versionColumns+versionJoin+`ORDER BY n.entity, n.revision`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -129,8 +128,9 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	})
 }
 
-// findUnnamed adds the payloads that neither a node nor a version names. It reads the tables
-// themselves, and namedStill their indexes: content goes only if both agree.
+// findUnnamed adds the payloads that neither a node nor a version references. It reads
+// the tables themselves, and namedStill reads their indexes: content is removed only if
+// both agree.
 func (v *View) findUnnamed(payloads map[int64]bool) error {
 	return v.conn.query(`SELECT id FROM payload
 		EXCEPT SELECT payload FROM node NOT INDEXED EXCEPT SELECT payload FROM version NOT INDEXED`,
@@ -140,7 +140,7 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 		})
 }
 
-// namedStill reports whether a node, or a version that stays, names a payload.
+// namedStill reports whether a node or a kept version references a payload.
 func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
 	err = v.conn.query(`SELECT 1 FROM node WHERE payload = ? LIMIT 1`,
 		func(*sqlite3.Stmt) (bool, error) { named = true; return false, nil }, payload)
@@ -154,7 +154,7 @@ func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) 
 	return named, err
 }
 
-// findPayloads lists the payloads that go, and those of their chunks that no other
+// findPayloads lists the payloads to remove, and those of their chunks that no other
 // payload has.
 func (v *View) findPayloads(f *Forgetting, going map[int64]bool) error {
 	if len(going) == 0 {

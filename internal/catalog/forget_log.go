@@ -7,8 +7,8 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// rewriteLog leaves of every transaction what led to a version that stays.
-// The rows of nodes, versions and attributes are as they will be.
+// rewriteLog reduces every transaction to the facts that led to a kept version. The
+// node, version and attribute rows are already in their final state.
 func (t *Tx) rewriteLog(f *Forgetting) error {
 	const page, pageFacts = 256, 16 << 10
 	for next, more := int64(1), true; more; {
@@ -34,7 +34,7 @@ func (t *Tx) rewriteLog(f *Forgetting) error {
 	return nil
 }
 
-// rewrite leaves of a transaction what led to versions that stay.
+// rewrite reduces a transaction to the facts that led to kept versions.
 func (t *Tx) rewrite(f *Forgetting, tr *Transaction) error {
 	var facts []Fact
 	touched := false
@@ -74,7 +74,7 @@ func (t *Tx) rewrite(f *Forgetting, tr *Transaction) error {
 	return t.conn.exec(`UPDATE log SET record = ?, crc = ? WHERE id = ?`, record, logSum(tr.ID, record).sum(), tr.ID)
 }
 
-// factsOf returns what a transaction did to an entity, by the rows that stay.
+// factsOf returns what a transaction did to an entity, according to the remaining rows.
 func (t *Tx) factsOf(entity, transaction int64) ([]Fact, error) {
 	facts, name, err := t.nodeFacts(entity, transaction)
 	if err != nil || name == "" && entity != Root {
@@ -90,7 +90,7 @@ func (t *Tx) factsOf(entity, transaction int64) ([]Fact, error) {
 			facts = append(facts, Retract(entity, a.Name))
 		}
 	}
-	if len(facts) == 0 && entity != Root { // it is as it was, of another revision
+	if len(facts) == 0 && entity != Root { // unchanged except for its revision
 		facts = append(facts, String(entity, AttributeName, name))
 	}
 	return facts, err

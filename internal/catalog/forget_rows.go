@@ -7,10 +7,10 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Forget does what Forgetting found, in the same transaction, and raises the
-// tables to compressedVersion. What stays reads as if nothing else had ever
-// happened: a version reaches to the next one that stays, and a transaction's
-// record has the facts that lead from one to the other.
+// Forget carries out a Forgetting, in the same transaction, and raises the tables to
+// compressedVersion. The remaining history reads as if nothing else had ever happened:
+// a version extends to the next kept one, and a transaction's record has the facts that
+// lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
 	if f.gaps == nil { // every revision stays
 		return t.dropRows(f)
@@ -35,7 +35,7 @@ func (t *Tx) Forget(f *Forgetting) error {
 	return t.SetGaps(f.gaps)
 }
 
-// SetGaps says which revisions were forgotten, and raises the tables to
+// SetGaps records which revisions were forgotten, and raises the tables to
 // compressedVersion.
 func (t *Tx) SetGaps(gaps Gaps) error {
 	if err := translate(t.conn.sq.Exec(schemaSince2)); err != nil {
@@ -58,7 +58,7 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 	return nil
 }
 
-// dropRows removes the payloads and chunks that go.
+// dropRows removes the forgotten payloads and chunks.
 func (t *Tx) dropRows(f *Forgetting) error {
 	// The largest id first: it is noted, and the others need no note then.
 	for _, p := range slices.Backward(f.Payloads) {
@@ -74,8 +74,8 @@ func (t *Tx) dropRows(f *Forgetting) error {
 	return nil
 }
 
-// forgetVersions removes the versions of a node that go, and lets those that stay
-// reach to the next one.
+// forgetVersions removes a node's forgotten versions and extends each kept version to
+// the next.
 func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
 	var all []Version
 	err := t.conn.query(`SELECT `+versionColumns+versionJoin+`WHERE n.entity = ? ORDER BY n.revision`,
@@ -92,11 +92,11 @@ func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
 	if err != nil {
 		return err
 	}
-	end, removed := all[len(all)-1].Until, !live // where the next one that stays begins
+	end, removed := all[len(all)-1].Until, !live // where the next kept version begins
 	if live {
 		end = now.Revision
 	}
-	var starts []int64 // of those that stay, descending
+	var starts []int64 // of the kept versions, descending
 	if live {
 		starts = append(starts, end)
 	}
@@ -121,7 +121,7 @@ func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
 	return t.forgetAttributes(f, entity, starts)
 }
 
-// moveEnd lets a version reach to another revision.
+// moveEnd changes the revision at which a version ends.
 func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
 	v.Until, v.Removed = until, removed
 	flag := int64(0)
@@ -132,7 +132,8 @@ func (t *Tx) moveEnd(v *Version, until int64, removed bool) error {
 		v.Until, flag, v.sum().sum(), v.Entity, v.Revision)
 }
 
-// attributes are an entity's, of all times, those of one name in order.
+// attributes returns an entity's past and present attribute rows, in order within each
+// name.
 func (t *Tx) attributes(entity int64) (all []AttributeRow, err error) {
 	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? ORDER BY name, revision`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -144,8 +145,8 @@ func (t *Tx) attributes(entity int64) (all []AttributeRow, err error) {
 }
 
 // forgetAttributes does to a node's attributes what was done to its versions: they
-// begin and end with one that stays. Starts are where these begin, and where the
-// last one ends if the node was removed.
+// begin and end with a kept version. Starts are where these begin, and where the last
+// one ends if the node was removed.
 func (t *Tx) forgetAttributes(f *Forgetting, entity int64, starts []int64) error {
 	all, err := t.attributes(entity)
 	if err != nil {
@@ -177,14 +178,14 @@ func (t *Tx) forgetAttributes(f *Forgetting, entity int64, starts []int64) error
 	return nil
 }
 
-// forgetNotes removes the forgotten notes about the database as a whole. Each
-// that stays reaches to the next that stays, if no other value came in between.
+// forgetNotes removes the forgotten notes about the database as a whole. Each kept note
+// extends to the next kept one, if no other value came in between.
 func (t *Tx) forgetNotes(f *Forgetting) error {
 	all, err := t.attributes(Root)
 	if err != nil {
 		return err
 	}
-	var next AttributeRow // that stays
+	var next AttributeRow // the next kept note
 	for _, a := range slices.Backward(all) {
 		if !f.keeps(a.Revision, a.Until) {
 			if err := t.dropAttribute(Root, &a); err != nil {

@@ -25,9 +25,9 @@ func (e *ForgottenError) Error() string {
 	return fmt.Sprintf("revision %d was forgotten; the kept ones next to it are %d and %d", e.Revision, e.Before, e.After)
 }
 
-// gap is a range of revisions that were forgotten. Between two gaps, or beside
-// one, lie revisions that are kept; ids of entities just after one of these show
-// it, too, and belong to no gap.
+// gap is a range of revisions that were forgotten. The revisions between or next to
+// gaps are kept. Entity ids just after a kept revision resolve to it, and belong to no
+// gap.
 type gap struct {
 	first, last int64
 	time        time.Time // of the first
@@ -72,7 +72,7 @@ func scanGap(s *sqlite3.Stmt, g *gap) error {
 	return nil
 }
 
-// gapAt returns the gap in which a revision lies, and whether there is one.
+// gapAt returns the gap that contains a revision, and whether there is one.
 func (v *View) gapAt(revision int64) (g gap, found bool, err error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return g, false, err
@@ -89,7 +89,7 @@ func (v *View) gapAt(revision int64) (g gap, found bool, err error) {
 // Gaps are ranges of forgotten revisions.
 type Gaps []gap
 
-// Gaps returns those that there are, in order.
+// Gaps returns all gaps, in order.
 func (v *View) Gaps() (all Gaps, err error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return nil, err
@@ -115,8 +115,8 @@ func (v *View) HasForgotten() (bool, error) {
 	return last != 0, err
 }
 
-// KeptBefore returns the last revision before an id that can be read; zero, the
-// empty tree, when there is none. What lies between two gaps can.
+// KeptBefore returns the last revision before an id that can be read; zero, the empty
+// tree, when there is none. Revisions between two gaps are readable.
 func (v *View) KeptBefore(id int64) (int64, error) {
 	for {
 		kept, err := v.conn.number(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
@@ -165,7 +165,8 @@ func (v *View) Revisions() (list []Revision, err error) {
 	for i := range list {
 		if err == nil && list[i].Same { // so far only its first fact is known
 			err = v.Transactions(list[i].ID, func(t *Transaction) bool {
-				// The first one that a forget left has no fact when its tree is empty.
+				// The first transaction left by a forget has no facts if its tree is
+				// empty.
 				first := i == len(list)-1 && len(t.Facts) == 0
 				list[i].Same = !first && !t.ofNodes()
 				return false
@@ -178,7 +179,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 // Has reports whether a revision was forgotten. The ranges are in order.
 func (g Gaps) Has(revision int64) bool { return g.KeptFrom(revision) != revision }
 
-// KeptFrom is [View.KeptFrom] of ranges that are in order.
+// KeptFrom is [View.KeptFrom] for sorted ranges.
 func (g Gaps) KeptFrom(revision int64) int64 {
 	i, _ := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.last, r) })
 	if i < len(g) && g[i].first <= revision {
@@ -210,9 +211,9 @@ func (g Gaps) Fit(transactions []int64) Gaps {
 	return fit
 }
 
-// RevisionAt returns the last revision that was committed at a time or before, by
-// the clock of those who wrote, and whether there is one. The error is a
-// *ForgottenError when that revision was forgotten.
+// RevisionAt returns the last revision that was committed at or before a time, by the
+// writers' clocks, and whether there is one. The error is a *ForgottenError when that
+// revision was forgotten.
 func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error) {
 	all, err := v.Gaps()
 	if err != nil {

@@ -45,8 +45,8 @@ func (v *View) History(entity int64, fn func(*Version) bool) error {
 		}, entity, v.at)
 }
 
-// ChildVersions calls fn with every version that a directory's children have had, of the
-// names from one on, in name order, until fn returns false.
+// ChildVersions calls fn with every version that a directory's children have had,
+// starting at the name from, in name order, until fn returns false.
 func (v *View) ChildVersions(parent int64, from string, fn func(*Version) bool) error {
 	const where = `WHERE n.parent = ?1 AND n.name >= ?2 AND n.revision <= ?3`
 	return v.conn.query(`SELECT `+nodeColumns+`, NULL, NULL`+nodeJoin+where+`
@@ -83,8 +83,8 @@ func (v *View) Transactions(from int64, fn func(*Transaction) bool) error {
 		}, from, v.at)
 }
 
-// Attributes calls fn with an entity's attributes beyond the tree's own, in
-// name order, until fn returns false. The value is compact JSON, and the caller's.
+// Attributes calls fn with an entity's attributes beyond the tree's own, in name order,
+// until fn returns false. The value is compact JSON, and belongs to the caller.
 func (v *View) Attributes(entity int64, fn func(name string, value []byte) bool) error {
 	at := min(v.at, forever-1)
 	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute

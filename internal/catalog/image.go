@@ -9,8 +9,8 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// imageTables are the tables of an image: the log, and what applying its transactions
-// makes.
+// imageTables are the tables of an image: the log, and the tables derived from its
+// transactions.
 func imageTables() []string { return []string{"log", "node", "version", "attribute"} }
 
 // imageVersion is the newest version of tables that an image has a part of.
@@ -23,8 +23,8 @@ func ImageDSN(path string) string {
 }
 
 // WriteImage copies the log, and the tables of the tree and its history, as they are
-// now, to a new SQLite file of their own, without indexes. It returns how far the
-// database had come.
+// now, to a new SQLite file of their own, without indexes. It returns the database's
+// position.
 func (c *Catalog) WriteImage(ctx context.Context, path string) (at Position, err error) {
 	to, err := openImage(path)
 	if err != nil {
@@ -33,7 +33,7 @@ func (c *Catalog) WriteImage(ctx context.Context, path string) (at Position, err
 	defer func() { err = errors.Join(err, to.close()) }()
 	to.sq.SetInterrupt(ctx)
 	err = to.execAll(
-		// Whoever finds the file incomplete makes another.
+		// An incomplete file is simply recreated.
 		`PRAGMA journal_mode = OFF`, `PRAGMA synchronous = OFF`, `PRAGMA trusted_schema = OFF`,
 		`ATTACH `+sqlite3.Quote(c.dsn)+` AS source`, `BEGIN`)
 	if err != nil {
@@ -106,10 +106,10 @@ func (c *conn) execAll(statements ...string) error {
 	return nil
 }
 
-// LoadImage copies the rows of an image into tables that have no transactions yet,
-// but all payloads that the image names, in one durable commit. check sees the
-// tables before, and may refuse them. What is wrong with the image is an error that
-// wraps ErrCorrupt or ErrNewer, and changes nothing.
+// LoadImage copies the rows of an image into tables that have no transactions yet, but
+// have all payloads that the image references, in one durable commit. check sees the
+// tables before the commit, and may refuse them. A bad image causes an error that wraps
+// ErrCorrupt or ErrNewer, and changes nothing.
 func (c *Catalog) LoadImage(ctx context.Context, path string, check func(*Tx) error) error {
 	got, err := c.borrow(ctx, c.writer, false)
 	if err != nil {

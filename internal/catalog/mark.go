@@ -66,7 +66,7 @@ func (v *View) heads(fn func(*recordHead) bool) error {
 			if d.bad || version != recordVersion && version != packedVersion || id != s.ColumnInt64(0) {
 				return false, corrupt("transaction %d: its record is not one", s.ColumnInt64(0))
 			}
-			// What is said about the database is too short to be compressed.
+			// A record about the database is too short to be compressed.
 			about := version == recordVersion && (d.uvarint() == 0 || d.uvarint() == uint64(Root))
 			return fn(&recordHead{id, time.Unix(0, at), about}), nil
 		}, header, v.at)

@@ -12,7 +12,7 @@ const (
 	// packedVersion begins a record in the log that is compressed.
 	packedVersion = 2
 	// leastPacked is the size from which a record is compressed: shorter ones do not
-	// leave their page.
+	// overflow their page.
 	leastPacked = 4 << 10
 	// maxUnpacked bounds what is allocated for a record. The largest of ours, a commit
 	// of 4096 nodes with names of 4096 bytes, has about 17 MB, and attributes.
@@ -38,7 +38,7 @@ func newPacker() *packer {
 	}
 }
 
-// packed returns a record as the log keeps it: compressed, except the id and
+// packed returns a record in the form stored in the log: compressed, except the id and
 // time at its beginning, when that is shorter.
 func (p *packer) packed(record []byte) ([]byte, error) {
 	if len(record) < leastPacked {
@@ -57,7 +57,7 @@ func (p *packer) packed(record []byte) ([]byte, error) {
 	return out, nil
 }
 
-// record returns the record that the log keeps. It may share memory with it.
+// record unpacks a record stored in the log. The result may share memory with kept.
 func (p *packer) record(kept []byte) ([]byte, error) {
 	if len(kept) == 0 || kept[0] != packedVersion {
 		return kept, nil
@@ -80,8 +80,8 @@ func (p *packer) record(kept []byte) ([]byte, error) {
 	return out, nil
 }
 
-// splitRecord returns a record's version, id and time, and what follows. Of one that
-// is not well-formed, what follows is empty.
+// splitRecord returns a record's version, id and time, and the rest. The rest is empty
+// for a malformed record.
 func splitRecord(record []byte) (head, rest []byte) {
 	d := recordDecoder{b: record}
 	d.byte()

@@ -8,21 +8,22 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// A file may hold only a part of its chunks: the others lie in packs of the bucket of
-// which it is a replica. For that, it notes where each chunk lies that the bucket has.
+// A file may hold only some of its chunks; the others are stored in packs in the bucket
+// that it replicates. To find them, it records the location of every chunk in the
+// bucket.
 
 // SettingKeep is the setting of how much of the content a partial file keeps.
 const SettingKeep = "keep"
 
-// Place says where in a pack a chunk's bytes lie.
+// Place says where in a pack a chunk's bytes are stored.
 type Place struct {
 	Chunk  int64 // row id
 	Offset int64 // in the pack
-	Stored int64 // bytes that the pack has for it
+	Stored int64 // size as stored in the pack
 	Codec  byte
 }
 
-// Places are where some chunks lie in one pack.
+// Places are the locations of some chunks in one pack.
 type Places struct {
 	Pack   [16]byte // its name
 	Size   int64    // of the pack
@@ -127,7 +128,7 @@ func (v *View) IsPartial() (bool, error) {
 	return version >= partialVersion, err
 }
 
-// PutPlaces notes where chunks lie in a pack. The tables are those of a partial file.
+// PutPlaces records the locations of chunks in a pack. The file must be partial.
 func (t *Tx) PutPlaces(p *Places) error {
 	for run := range slices.Chunk(p.Chunks, placesTogether) {
 		first, chunks := run[0].Chunk, encodePlaces(run)
@@ -155,8 +156,8 @@ func scanPlaces(s *sqlite3.Stmt) (*Places, error) {
 	return p, err
 }
 
-// PlacesOf returns where a chunk lies, among others in the same pack, or nil when that
-// is not known. The tables are those of a partial file.
+// PlacesOf returns the location of a chunk, along with others in the same pack, or nil
+// if it is unknown. The file must be partial.
 func (v *View) PlacesOf(chunk int64) (p *Places, err error) {
 	err = v.conn.query(`SELECT `+placeColumns+` FROM place WHERE first <= ? ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -172,8 +173,8 @@ func (v *View) PlacesOf(chunk int64) (p *Places, err error) {
 	return p, nil
 }
 
-// LastPlaced returns the last chunk of which the place is known, or 0. The tables are
-// those of a partial file.
+// LastPlaced returns the last chunk whose place is known, or 0. The file must be
+// partial.
 func (v *View) LastPlaced() (chunk int64, err error) {
 	err = v.conn.query(`SELECT `+placeColumns+` FROM place ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
@@ -186,12 +187,12 @@ func (v *View) LastPlaced() (chunk int64, err error) {
 	return chunk, err
 }
 
-// LocalChunks is Chunks of those that the file has.
+// LocalChunks is Chunks restricted to the chunks that the file has.
 func (v *View) LocalChunks(after int64, fn func(*Chunk) bool) error {
 	return v.someChunks(`SELECT `+chunkColumns+` FROM chunk WHERE id > ? AND offset > 0 ORDER BY id`, after, fn)
 }
 
-// MissingChunks is Chunks of those that the file lacks.
+// MissingChunks is Chunks restricted to the chunks that the file lacks.
 func (v *View) MissingChunks(after int64, fn func(*Chunk) bool) error {
 	return v.someChunks(`SELECT `+chunkColumns+` FROM chunk WHERE id > ? AND offset = 0 ORDER BY id`, after, fn)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// Remains are rows that were found on single pages, whatever led to them. Each
-// is proved by its own checksum, which also tells which table it is of. A row may
-// be an old one, of a page that is free by now. All of it is in memory.
+// Remains are rows found on individual pages, however those were reached. Each is
+// verified by its own checksum, which also identifies its table. A row may be stale,
+// from a page that is now free. All of it is in memory.
 type Remains struct {
 	Chunks     map[int64]Chunk
 	Payloads   map[int64]Payload
@@ -19,22 +19,23 @@ type Remains struct {
 	Attributes map[int64][]AttributeRow
 	Log        map[int64]*Transaction
 	Gaps       Gaps // in no order
-	// Digests are the entries of the indexes by digest: the digests of the chunk or
-	// of the payload that has a row id. Their page proves them.
+	// Digests are the entries of the indexes by digest: the digests of the chunk or of
+	// the payload that has a row id. They are verified by their page.
 	Digests map[int64][]digest.Digest
-	// Beginnings are such entries of tables that have the first 8 bytes of digests there.
+	// Beginnings are the same entries for tables that index only the first 8 bytes of
+	// digests.
 	Beginnings map[int64][]Beginning
 
 	packer *packer
 }
 
-// Beginning is what an index has of a digest.
+// Beginning is the prefix of a digest that an index stores.
 type Beginning [8]byte
 
-// BeginningOf returns a digest's.
+// BeginningOf returns a digest's prefix.
 func BeginningOf(d digest.Digest) Beginning { return Beginning(d[:]) }
 
-// NewRemains returns none.
+// NewRemains returns an empty Remains.
 func NewRemains() *Remains {
 	return &Remains{
 		Chunks: make(map[int64]Chunk), Payloads: make(map[int64]Payload),

@@ -12,7 +12,7 @@ type Position struct {
 	Transaction, Chunk, Payload int64
 }
 
-// Position returns how far the tables have come.
+// Position returns the tables' current position.
 func (v *View) Position() (p Position, err error) {
 	if p.Transaction, err = v.conn.number(`SELECT max(id) FROM log`); err != nil {
 		return p, err
@@ -84,8 +84,8 @@ func (t *Tx) ReplayPayload(id int64, d digest.Digest, size int64, entries []Chun
 	})
 }
 
-// SkipTo makes the ids of the next chunks and payloads lie beyond a position,
-// as if rows up to it had existed and been removed.
+// SkipTo makes the ids of the next chunks and payloads start beyond a position, as if
+// rows up to it had existed and been removed.
 func (t *Tx) SkipTo(to Position) error {
 	at, err := t.Position()
 	if err == nil && at.Chunk < to.Chunk {
@@ -122,7 +122,7 @@ func (v *View) Origin() (o Origin, found bool, err error) {
 	return o, found, err
 }
 
-// SetOrigin notes of which database the tables are a replica.
+// SetOrigin records which database the tables replicate.
 func (t *Tx) SetOrigin(o Origin) error {
 	err := t.conn.sq.Exec(`CREATE TABLE IF NOT EXISTS origin(
 		id       INTEGER PRIMARY KEY,

@@ -49,7 +49,7 @@ func (v *View) removedRow(kind rowKind) (id int64, err error) {
 
 func removedSum(kind rowKind, id int64) *rowsum { return newRowsum('r').ints(int64(kind), id) }
 
-// removeRow notes that the row of an id is about to go, before a statement
+// removeRow notes that a row is about to be removed. Call it before the statement that
 // removes it.
 func (t *Tx) removeRow(kind rowKind, id int64) error {
 	largest, err := t.removedRow(kind)
@@ -61,7 +61,7 @@ func (t *Tx) removeRow(kind rowKind, id int64) error {
 		int64(kind), id, removedSum(kind, id).sum())
 }
 
-// DropChunk removes a chunk's row. No manifest may name it. Its id is not used
+// DropChunk removes a chunk's row. No manifest may reference it. Its id is not used
 // again.
 func (t *Tx) DropChunk(id int64) error {
 	if err := t.removeRow(kindChunk, id); err != nil {
@@ -71,7 +71,7 @@ func (t *Tx) DropChunk(id int64) error {
 }
 
 // DropPayload removes a payload's row and its manifest. No node or version may
-// name it. Its id is not used again.
+// reference it. Its id is not used again.
 func (t *Tx) DropPayload(id int64) error {
 	t.published = nil
 	if err := t.removeRow(kindPayload, id); err != nil {

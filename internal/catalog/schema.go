@@ -1,12 +1,11 @@
 package catalog
 
-// The tables' version is kept in SQLite's user_version. New tables are ones of
-// shortVersion. Older ones are raised: to removedVersion by the next writer; to
-// compressedVersion by the first Forget, since earlier software would read a
-// past that no longer exists, and by the first compressed chunk, which it could
-// not read; and to shortVersion by Shorten. Those of a file that may lack
-// chunks have partialVersion, and shortVersion again once it has all. No other
-// version is ever lowered.
+// The tables' version is kept in SQLite's user_version. New tables have shortVersion.
+// Older ones are raised: to removedVersion by the next writer; to compressedVersion by
+// the first Forget, since earlier software would read a past that no longer exists, and
+// by the first compressed chunk, which it could not read; and to shortVersion by
+// Shorten. Those of a file that may lack chunks have partialVersion, and shortVersion
+// again once it has all its chunks. No other version is ever lowered.
 const (
 	removedVersion    = 2
 	compressedVersion = 3

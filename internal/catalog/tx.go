@@ -11,7 +11,7 @@ type Tx struct {
 	last int64
 	// rows are the largest ids that rows of each kind ever had, zero while not looked up.
 	rows [kindPayload + 1]int64
-	// published are payloads that got their rows here, not all of them.
+	// published holds some of the payloads inserted by this Tx.
 	published map[digest.Digest]Payload
 }
 

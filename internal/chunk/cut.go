@@ -7,12 +7,12 @@ const (
 	Max    = 4 << 20
 )
 
-// Cut returns the length of the next chunk of a payload; window has the bytes
-// after the last cut. It returns 0 if that cannot be known without more bytes;
-// with Max bytes it always can. final says that the payload ends with the
-// window. Cut neither keeps nor changes the window, and may be called
-// concurrently. It takes time in proportion to the chunk, so callers with small
-// pieces should let some come together first: see [Worthwhile].
+// Cut returns the length of the next chunk of a payload; window has the bytes after the
+// last cut. It returns 0 if that cannot be known without more bytes; with Max bytes it
+// always can. final says that the payload ends with the window. Cut neither keeps nor
+// changes the window, and may be called concurrently. It takes time in proportion to
+// the chunk, so callers with small pieces should accumulate some first: see
+// [Worthwhile].
 func Cut(window []byte, final bool) int {
 	n := min(len(window), Max)
 	if n <= Min {
@@ -23,7 +23,7 @@ func Cut(window []byte, final bool) int {
 	}
 	cut := search(window[:n])
 	if cut == n && n < Max && !final {
-		return 0 // the window's end alone is no cut
+		return 0 // the window's end alone is not a cut
 	}
 	return cut
 }

@@ -1,4 +1,4 @@
-// Package chunk cuts payloads into chunks where their content says so.
+// Package chunk cuts payloads into chunks at content-defined boundaries.
 //
 // A chunk is a run of 256 KiB to 4 MiB of a payload; only the last one may be
 // shorter. Where a payload is cut depends on the bytes since the last cut and on

@@ -12,9 +12,9 @@ const (
 	maskAll = 0x9249249249249000 // from Normal on
 )
 
-// Four stretches are searched at a time, each by a hash of its own, since one hash alone
-// waits for itself at each byte. A cut is rare: where one is found, the four are searched again
-// one after the other, to find the first.
+// Four stretches are searched at a time, each by a hash of its own, since a single hash
+// depends on its previous value at each byte. A cut is rare: where one is found, the
+// four are searched again one after the other, to find the first.
 const (
 	stretch = 4 << 10
 	lanes   = 4

@@ -62,7 +62,7 @@ func (c *Container) beginNotes() error {
 	defer c.notes.Unlock()
 	c.log0.holder = thisProcess()
 	if c.keys != nil {
-		c.log0.holder.Host = "" // nobody without the key is to learn where the file is used
+		c.log0.holder.Host = "" // don't reveal the host to anyone without the key
 	}
 	if err := c.writeNote(holderOff); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
 	}
 	c.durable = true
 	// From here on the range stays taken, whatever happens: a slot that may have
-	// reached the disk names it.
+	// reached the disk refers to it.
 	if err := c.replaceSuper(next); err != nil {
 		return err
 	}
@@ -141,12 +141,12 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
 // notePage returns a page that begins with a note.
 func notePage(n []byte) []byte { return append(n, make([]byte, PageSize-noteSize)...) }
 
-// Accepted returns what is missing from a file that was opened all the same
-// because the options said so; otherwise nil. Its pages may be of different
-// times then.
+// Accepted returns an error describing what is missing if the options allowed an
+// incomplete file to be opened, and nil otherwise. Such a file's pages may date from
+// different times.
 func (c *Container) Accepted() error { return c.side.accepted }
 
-// Recovered reports whether commits were found in a log that somebody left.
+// Recovered reports whether commits were found in a leftover log.
 func (c *Container) Recovered() bool {
 	return c.side.fate == logOurs && !errors.Is(c.side.accepted, ErrLogMissing)
 }

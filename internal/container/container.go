@@ -31,8 +31,8 @@ type Container struct {
 	hook      Hook
 	log       *slog.Logger
 
-	mode    os.FileMode // of the file, and so of what lies beside it
-	damaged bool        // one slot was, when the file was opened
+	mode    os.FileMode // of the file, and so of its side files
+	damaged bool        // one slot was damaged when the file was opened
 	settled bool        // see Settled
 
 	// side is set when the file is opened, and does not change after.
@@ -42,10 +42,10 @@ type Container struct {
 
 	notes       sync.Mutex // guards log0 and behind, and the writing of notes
 	log0        note       // the note as it is at the head
-	behind      mark       // the log that the trailer's note has
+	behind      mark       // the log recorded in the trailer's note
 	trailerNote atomic.Int64
 
-	// pages is where SQLite's pages lie. It is replaced as a whole.
+	// pages is where SQLite's pages are stored. It is replaced as a whole.
 	pages atomic.Pointer[extents]
 
 	// lastDamage is the page that was found damaged last.
@@ -55,7 +55,7 @@ type Container struct {
 
 	mu      sync.Mutex // guards what follows
 	super   superblock // as it is on the disk
-	slot    int        // the slot that is known to be whole
+	slot    int        // the slot that is known to be intact
 	durable bool       // that slot is known to be on the disk
 	tail    int64      // where the next range is taken from
 	closed  bool
@@ -67,7 +67,7 @@ func (c *Container) Path() string { return c.path }
 // Stat describes the open file, even if something else is at its path by now.
 func (c *Container) Stat() (fs.FileInfo, error) { return c.disk.file.Stat() }
 
-// Identity returns 16 random bytes that tell this file from every other.
+// Identity returns 16 random bytes that distinguish this file from every other.
 func (c *Container) Identity() [16]byte { return c.identity }
 
 // Format returns the version of the file's format.
@@ -142,8 +142,8 @@ func (c *Container) settle() error {
 			return err
 		}
 	}
-	// No sync: the holder's name is for people; the lock decides. What the note
-	// says about the log was made durable when the log ended.
+	// No sync: the holder's name is informational; the lock is authoritative. What the
+	// note says about the log was made durable when the log ended.
 	c.notes.Lock()
 	defer c.notes.Unlock()
 	c.log0.holder = Holder{}
@@ -156,7 +156,7 @@ func (c *Container) leave() error {
 		return nil
 	}
 	if err := c.locks.set(presentByte, true); err != nil {
-		return nil // somebody else has it open, or we may not write: theirs to remove
+		return nil // open elsewhere, or we may not write: leave removal to others
 	}
 	info, err := os.Stat(c.logPath())
 	switch {

@@ -73,10 +73,10 @@ func writeEmpty(d *disk, o *Options) error {
 	return d.sync(SyncNew)
 }
 
-// writeBlankPages fills an extent with pages of zeros that have their checksums.
-// Their space is taken for real: a full disk shows here and not in the middle
-// of a checkpoint. A page of SQLite's that is all zeros, as a power cut may leave
-// it, does not match its checksum, but one that was never written does.
+// writeBlankPages fills an extent with pages of zeros that have their checksums. Their
+// space is actually allocated: a full disk shows here and not in the middle of a
+// checkpoint. A page of SQLite's that is all zeros, as a power cut may leave it, does
+// not match its checksum, but one that was never written does.
 func writeBlankPages(d *disk, sums pageSums, e Extent, off int64) error {
 	const batch = 256 << 10
 	buf := make([]byte, min(batch, e.Size))

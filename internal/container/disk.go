@@ -44,10 +44,10 @@ func (d *disk) writePage(off int64, page []byte) error {
 
 // sync makes everything written before durable, and the file's size.
 //
-// After a failed sync the kernel has forgotten what it could not write, so a
-// later good one proves nothing about it. Whoever writes the heap's records
-// learns of the failure from this error; SQLite might not be the one that
-// called, so its pages are remembered as lost until it is told, by syncPages.
+// After a failed sync the kernel has forgotten what it could not write, so a later good
+// one proves nothing about it. The heap's writer learns of the failure from this error.
+// SQLite might not be the caller, so its pages are marked as lost until syncPages tells
+// it.
 func (d *disk) sync(why SyncReason) error {
 	d.mu.Lock()
 	begun := d.pages

@@ -15,14 +15,14 @@ func writePieces(f *os.File, off int64, pieces [][]byte) error {
 	return movePieces(f, off, pieces, "pwritev", unix.Pwritev, f.WriteAt)
 }
 
-// readPieces fills the pieces from bytes that lie one after the other. It
-// returns io.EOF when the file ends before.
+// readPieces fills the pieces from consecutive bytes. It returns io.EOF if the file
+// ends too early.
 func readPieces(f *os.File, off int64, pieces [][]byte) error {
 	return movePieces(f, off, pieces, "preadv", unix.Preadv, f.ReadAt)
 }
 
-// movePieces reads or writes the pieces: all with one system call, and what the
-// kernel leaves of that, one by one.
+// movePieces reads or writes the pieces: all with one system call, then any remainder
+// one by one.
 func movePieces(f *os.File, off int64, pieces [][]byte, name string, all func(int, [][]byte, int64) (int, error), one func([]byte, int64) (int, error)) error {
 	if len(pieces) == 1 {
 		_, err := one(pieces[0], off)

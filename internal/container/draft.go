@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-// ErrNotDraft says that the file is no draft that was left behind, but in use.
+// ErrNotDraft means that the file is in use, not an abandoned draft.
 var ErrNotDraft = errors.New("it is not what an interrupted call left behind")
 
-// Finish says that a draft is complete. It counts when the Container is closed.
+// Finish marks a draft as complete. This takes effect when the Container is closed.
 func (c *Container) Finish() error {
 	if err := c.Begin(); err != nil {
 		return err
@@ -21,10 +21,9 @@ func (c *Container) Finish() error {
 	return c.writeBothNotes(SyncLogEnd)
 }
 
-// RemoveDraft removes a draft that a killed process left, and what lies beside
-// it. It is fine when there is none. The error is a *LockedError when somebody
-// is still filling it, and wraps ErrNotDraft, or says what the file is, when it
-// is no draft.
+// RemoveDraft removes a draft left by a killed process, and its side files. A missing
+// draft is not an error. The error is a *LockedError when somebody is still filling it,
+// and wraps ErrNotDraft, or says what the file is, when it is not a draft.
 func RemoveDraft(path string) error {
 	info, err := os.Lstat(path)
 	switch {

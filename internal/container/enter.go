@@ -37,11 +37,11 @@ func (c *Container) enterWriter(timeout time.Duration) error {
 	return c.lockError(c.locks.wait(presentByte, false, timeout, nil))
 }
 
-// enterReader decides how to read: beside a writer as that one does, otherwise
-// as the log says. Where nothing can be created beside the file, or the disk is
-// full, SQLite cannot make its shared memory, and a log that is not the file's own
-// must not be read; the file is read at rest then, and stays so while we hold the
-// pin.
+// enterReader decides how to read: the same way as the writer if there is one,
+// otherwise according to the log's state. Where nothing can be created beside the file,
+// or the disk is full, SQLite cannot make its shared memory, and a log that is not the
+// file's own must not be read; the file is read at rest then, and stays so while we
+// hold the pin.
 func (c *Container) enterReader(o Options) error {
 	over := time.Now().Add(max(o.LockTimeout, readyTimeout)) //nolint:forbidigo // waits for another process
 	for {
@@ -75,7 +75,7 @@ func (c *Container) enterReader(o Options) error {
 		case err == nil && c.immutable:
 			return nil
 		case err == nil:
-			c.immutable = true // look once more, now that nobody can come
+			c.immutable = true // check again, now that no writer can open the file
 		case errors.Is(err, errLockTaken) && time.Now().Before(over): //nolint:forbidigo // as above
 			time.Sleep(lockPoll) //nolint:forbidigo // nothing announces the end of a lock
 		default:
@@ -84,8 +84,8 @@ func (c *Container) enterReader(o Options) error {
 	}
 }
 
-// beside reports whether a writer is at work. It waits until the writer knows
-// which log is the file's own, and reads the log's name.
+// beside reports whether a writer is active. It waits until the writer knows which log
+// is the file's own, and reads the log's name.
 func (c *Container) beside(over time.Time) (bool, error) {
 	if c.immutable {
 		return false, nil // we hold the pin
@@ -108,7 +108,7 @@ func (c *Container) beside(over time.Time) (bool, error) {
 			_, _, err := c.load()
 			return true, err
 		case c.super.version == oldestVersion && kind == noteOld:
-			return true, nil // a program of that time does not say more
+			return true, nil // software of that version records nothing more
 		case time.Now().After(over): //nolint:forbidigo // waits for another process
 			return false, c.lockError(errLockTaken)
 		}
@@ -128,7 +128,7 @@ func (c *Container) lockError(err error) error {
 	return locked
 }
 
-// lies reports whether anything has that name.
+// lies reports whether anything exists at path.
 func (c *Container) lies(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)

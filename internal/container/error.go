@@ -29,8 +29,7 @@ var (
 	ErrLogDamaged = errors.New("the write-ahead log is damaged")
 	// ErrTornCopy: the file is a copy that was made while somebody wrote.
 	ErrTornCopy = errors.New("the file was copied while it was written")
-	// ErrOccupied: files of somebody else have the names that the file's log
-	// needs.
+	// ErrOccupied: unrelated files have the names that the file's log needs.
 	ErrOccupied = errors.New("names that the database needs are taken")
 	// ErrNotRecovered: the file was not closed cleanly, and opening it only for
 	// reading is not enough here to recover its write-ahead log.

@@ -24,7 +24,7 @@ func (x extents) capacity() (n int64) {
 	return n
 }
 
-// locate returns where in the file a page of SQLite's database lies, given its
+// locate returns where in the file a page of SQLite's database is stored, given its
 // offset there. It reports false when the offset lies beyond the extents.
 func (x extents) locate(off int64) (int64, bool) {
 	if off < 0 {

@@ -2,8 +2,8 @@ package container
 
 import "os"
 
-// Holder says which process has a file open for writing. It is for people:
-// the lock decides, this may be out of date.
+// Holder says which process has a file open for writing. It is informational and may be
+// out of date; the lock is authoritative.
 type Holder struct {
 	PID  int64
 	Host string

@@ -10,7 +10,7 @@ const (
 	OpWrite OpKind = iota + 1
 	OpTruncate
 	OpPunch   // a range becomes a hole
-	OpSync    // everything written to the file before is durable after
+	OpSync    // makes all earlier writes to the file durable
 	OpCreate  // the file appears under its name
 	OpRemove  // the file's name disappears
 	OpSyncDir // names in the directory are durable

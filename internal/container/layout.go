@@ -29,12 +29,12 @@ const (
 	holderOff = slots * PageSize
 	headSize  = holderOff + PageSize // the first byte of extents and records
 
-	// The trailer lies after the last extent: a copy of the superblock, and
-	// the second note at the beginning of a page of its own.
+	// The trailer follows the last extent: a copy of the superblock, and the second
+	// note at the beginning of a page of its own.
 	trailerSize = 2 * PageSize
 
-	// An extent is at least minExtent bytes, or the eighth part of what SQLite
-	// has already. At that growth the list of extents never outgrows its slot.
+	// An extent is at least minExtent bytes, or one eighth of SQLite's current
+	// capacity. At that growth rate the list of extents never outgrows its slot.
 	minExtent  = 256 << 10
 	growthPart = 8
 )

@@ -46,8 +46,8 @@ func openLocks(path string) (*locks, error) {
 	return &locks{f}, nil
 }
 
-// wait tries to get a lock until it has it, ready says stop, or the time is
-// over; then it returns errLockTaken.
+// wait tries to get a lock until it has it, ready says stop, or the timeout expires;
+// then it returns errLockTaken.
 func (l *locks) wait(at int64, exclusive bool, timeout time.Duration, ready func() bool) error {
 	over := time.NewTimer(timeout)
 	defer over.Stop()

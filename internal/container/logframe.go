@@ -21,7 +21,7 @@ func framePage(off int64) (int64, bool) {
 	return n / frameSize, n >= 0 && n%frameSize == 0
 }
 
-// checksumBefore returns where the checksum lies that a frame's continues.
+// checksumBefore returns the offset of the checksum that frame n's checksum continues.
 func checksumBefore(n int64) int64 {
 	if n == 0 {
 		return logChecksum
@@ -29,8 +29,8 @@ func checksumBefore(n int64) int64 {
 	return logHeader + (n-1)*frameSize + frameChecksum
 }
 
-// checkFrame compares a frame with its checksum. The log is written by a machine
-// that is little endian, WebAssembly, whatever machine it runs on.
+// checkFrame compares a frame with its checksum. The log is written by WebAssembly
+// code, which is little endian on every host.
 func checkFrame(frame []byte, before [8]byte) bool {
 	s1, s2 := binary.BigEndian.Uint32(before[:]), binary.BigEndian.Uint32(before[4:])
 	s1, s2 = logSum(frame[:frameCovered], s1, s2)

@@ -7,27 +7,27 @@ import (
 	"strings"
 )
 
-// scannedLog is what a look at a whole write-ahead log found.
+// scannedLog is the result of scanning an entire write-ahead log.
 type scannedLog struct {
 	exists bool
 	size   int64
-	header bool    // its header is whole
+	header bool    // its header is intact
 	salts  [8]byte // of the header
-	// commits are the frames up to the last commit of which everything before is
-	// whole; sum is the checksum of the last of them.
+	// commits is the number of frames up to the last commit with no damage before it;
+	// sum is the checksum of the last of them.
 	commits uint64
 	sum     [8]byte
-	// sums are the checksums after as many frames as were asked for.
+	// sums are the checksums at the requested frame counts.
 	sums map[uint64][8]byte
-	// broken says that a frame before a commit that once was acknowledged is not
-	// what was written: no crash leaves that.
+	// broken means that a frame before an acknowledged commit is corrupt, which no
+	// crash can cause.
 	broken bool
 	bad    uint64 // that frame, from 1
 }
 
 // A log's header and what SQLite writes there.
 const (
-	logMagic = 0x377f0682 // and, where the checksums are big endian, one more
+	logMagic = 0x377f0682 // plus one if the checksums are big endian
 	logSalts = 16
 )
 
@@ -44,7 +44,7 @@ func looksLikeLog(p []byte) bool {
 	return first == 0 || first&^1 == logMagic
 }
 
-// wholeHeader checks the header's own checksum, which the frames' continue.
+// wholeHeader checks the header's own checksum, which seeds the frames' checksums.
 func wholeHeader(p []byte) bool {
 	if len(p) < logHeader || binary.BigEndian.Uint32(p) != logMagic || binary.BigEndian.Uint32(p[8:]) != PageSize {
 		return false
@@ -91,18 +91,18 @@ func scanLog(r io.ReaderAt, size int64, salts [8]byte, asked ...uint64) (*scanne
 // logWalk goes from frame to frame.
 type logWalk struct {
 	scan     *scannedLog
-	before   [8]byte // the checksum that the next frame's continues, as stored
-	whole    bool    // all frames so far are
+	before   [8]byte // the stored checksum that seeds the next frame's
+	whole    bool    // all frames so far are intact
 	firstBad uint64
-	// committed says that the frame before is whole by itself, comes after the
-	// first bad one, and ends a commit.
+	// committed says that the previous frame is itself intact, comes after the first
+	// bad one, and ends a commit.
 	committed bool
 }
 
-// frame looks at frame n. A commit is synced before the next begins. So a whole
-// frame that goes on from a whole commit proves that everything before that
-// commit was on the disk once; what a failed or torn commit leaves does not go
-// on from the frame before it.
+// frame checks frame n. A commit is synced before the next begins. So an intact frame
+// that chains from an intact commit proves that everything before that commit was once
+// on the disk; the remains of a failed or torn commit do not chain from the preceding
+// frame.
 func (w *logWalk) frame(n uint64, p []byte) {
 	s := w.scan
 	good := [8]byte(p[8:]) == s.salts && binary.BigEndian.Uint32(p) != 0 && checkFrame(p, w.before)
@@ -121,7 +121,7 @@ func (w *logWalk) frame(n uint64, p []byte) {
 		}
 		w.committed = false
 		return
-	case w.firstBad == 0 && !s.header && n == 1: // the header is lost: nothing goes on from it
+	case w.firstBad == 0 && !s.header && n == 1: // the header is lost: nothing chains from it
 		w.committed = false
 		return
 	}

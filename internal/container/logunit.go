@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// The log of an encrypted file begins with logKind, and has what SQLite would see in
-// units, each encrypted by itself: the log's header, then of each frame its header and
-// its page, as SQLite writes them. A unit is bound to its number.
+// The log of an encrypted file begins with logKind, and stores SQLite's log in
+// separately encrypted units: the log's header, then each frame's header and page, as
+// SQLite writes them. A unit is bound to its number.
 const (
 	logKind = "\x89Stardust WAL\r\n\x1a"
 
@@ -40,8 +40,8 @@ func unitAt(off int64) logUnit {
 	return u
 }
 
-// plainLogSize returns how much of a log SQLite sees, given the file's size. A unit that
-// is not whole is not there.
+// plainLogSize returns how much of a log SQLite sees, given the file's size. A partial
+// unit does not count.
 func plainLogSize(size int64) int64 {
 	if size < sealedLogHeader {
 		return 0
@@ -63,9 +63,10 @@ func sealedLogSize(size int64) int64 {
 	return last.at + last.size + seal.Overhead
 }
 
-// logReader reads the log of an encrypted file as if it were a plain one. What does not
-// open reads as zeros, which match none of SQLite's checksums: as after a crash, that
-// is the log's end, and an error where a page must be. It may be used concurrently.
+// logReader reads the log of an encrypted file as if it were a plain one. A unit that
+// fails to decrypt reads as zeros, which match none of SQLite's checksums: as after a
+// crash, that is the log's end, and an error where a page must be. It may be used
+// concurrently.
 type logReader struct {
 	file io.ReaderAt
 	keys *seal.Keys
@@ -101,7 +102,7 @@ func (r *logReader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// open returns the content of a unit, in the memory of what is encrypted.
+// open decrypts a unit in place and returns its content.
 func (r *logReader) open(u logUnit, sealed []byte) []byte {
 	message := sealed[seal.SaltSize:]
 	plain, err := r.keys.Log.At(sealed[:seal.SaltSize]).Open(message[:0], message, 0, u.context())
@@ -116,7 +117,7 @@ func (u logUnit) context() []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(u.number))
 }
 
-// seal returns what lies in the file for a unit.
+// seal returns the encrypted bytes stored for a unit.
 func (u logUnit) seal(keys *seal.Keys, plain []byte) []byte {
 	s := keys.Log.New()
 	p := make([]byte, 0, int64(len(logKind))+u.size+seal.Overhead)

@@ -39,8 +39,8 @@ const headerSize = 100
 
 // ReadAt implements vfs.File.
 //
-// The header is answered without the disk: after a crash in a checkpoint the
-// first page may be torn, and whole only in the log, of which SQLite learns later.
+// The header is served without reading the disk: after a crash in a checkpoint the
+// first page may be torn, and intact only in the log, of which SQLite learns later.
 func (f *mainFile) ReadAt(p []byte, off int64) (n int, err error) {
 	if off == 0 && len(p) == headerSize {
 		return copy(p, firstPage(f.c.reserved)), nil
@@ -99,8 +99,8 @@ func (f *mainFile) locate(off int64) (int64, error) {
 	if at, ok := f.c.pages.Load().locate(off); ok {
 		return at, nil
 	}
-	// SQLite takes a page after the end for one of zeros. If the first page
-	// says that the database reaches further, the list of extents is not whole.
+	// SQLite treats a page past the end as zeros. If the first page says that the
+	// database reaches further, the list of extents is incomplete.
 	switch size, err := f.Size(); {
 	case err != nil:
 		return 0, err
@@ -188,9 +188,9 @@ func (f *mainFile) SizeHint(size int64) error { return f.grow(size) }
 // says; pages after it stay ours.
 func (f *mainFile) Truncate(size int64) error { return f.grow(size) }
 
-// Size implements vfs.File. When the first page is torn, which is right after a
-// crash in a checkpoint and damage otherwise, any size that is not zero makes
-// SQLite go on: to the log, or to reading that page.
+// Size implements vfs.File. When the first page is torn, which is expected after a
+// crash in a checkpoint and damage otherwise, any size that is not zero makes SQLite go
+// on: to the log, or to reading that page.
 func (f *mainFile) Size() (int64, error) {
 	size, err := f.size()
 	if errors.Is(err, ErrPage) {
@@ -240,8 +240,8 @@ func writeError(err error) error {
 	return vfs.SystemError(err, sqlite3.IOERR_WRITE)
 }
 
-// DeviceCharacteristics implements vfs.File. Parts of pages are not to be read
-// past the checksum, and batches are not atomic here.
+// DeviceCharacteristics implements vfs.File. Partial page reads would bypass the
+// checksum, so they are not allowed, and batches are not atomic here.
 func (f *mainFile) DeviceCharacteristics() vfs.DeviceCharacteristic {
 	d := f.File.DeviceCharacteristics() & vfs.IOCAP_POWERSAFE_OVERWRITE
 	if f.c.immutable {

@@ -5,9 +5,9 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 )
 
-// beginLog is called before SQLite writes a log's header: from here on the log
-// with these salts is the file's, and all that the one before it held is in the
-// file. Both notes say so, durably, before the log can hold anything.
+// beginLog is called before SQLite writes a log's header: from here on the log with
+// these salts is the file's, and all of the previous log's content is in the file. Both
+// notes say so, durably, before the log can hold anything.
 func (c *Container) beginLog(header []byte) error {
 	salts := [8]byte(header[logSalts:])
 	c.notes.Lock()
@@ -19,8 +19,8 @@ func (c *Container) beginLog(header []byte) error {
 	return c.writeBothNotes(SyncLog)
 }
 
-// endLog is called before a log is removed or emptied whose pages are all in the
-// file, durably.
+// endLog is called before removing or emptying a log whose pages are all durably in the
+// file.
 func (c *Container) endLog() error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
@@ -31,9 +31,9 @@ func (c *Container) endLog() error {
 	return c.writeBothNotes(SyncLogEnd)
 }
 
-// reachLog notes that commits up to m are durable, before they are acknowledged.
-// A note that is lost in a power cut asks for less than there is, which does
-// no harm, so it is not synced; nor does it matter when it cannot be written.
+// reachLog notes that commits up to m are durable, before they are acknowledged. A note
+// that is lost in a power cut merely understates the log's length, which does no harm,
+// so it is not synced; nor does it matter when it cannot be written.
 func (c *Container) reachLog(m mark) {
 	c.notes.Lock()
 	defer c.notes.Unlock()
@@ -46,8 +46,8 @@ func (c *Container) reachLog(m mark) {
 	}
 }
 
-// beginCheckpoint is called before pages of the file change: the trailer's
-// note, which lies after them, first says how much of the log they may hold.
+// beginCheckpoint is called before pages of the file change: the trailer's note, which
+// follows them, first records how much of the log they may hold.
 func (c *Container) beginCheckpoint() error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
@@ -93,6 +93,6 @@ func (c *Container) changeable() error {
 	return vfs.SystemError(ErrReadOnly, sqlite3.READONLY)
 }
 
-// logHidden says that SQLite must not see the log that lies there. A reader that
-// would have to be kept from one reads the file at rest.
+// logHidden reports whether the existing log must be hidden from SQLite. A reader that
+// must not see the log reads the file at rest instead.
 func (c *Container) logHidden() bool { return c.side.hidden && !c.readOnly && !c.begun.Load() }

@@ -6,11 +6,11 @@ import (
 	"hash/crc32"
 )
 
-// note says who has the file open and which write-ahead log belongs to it. It
-// is kept twice: at the head, where every commit brings it up to date, and in
-// the trailer, after all pages, where it is written before a checkpoint changes
-// the first of them. A copy of the file, made while somebody writes, has the
-// one from before its pages and the other from after.
+// note says who has the file open and which write-ahead log belongs to it. It is kept
+// twice: at the head, where every commit brings it up to date, and in the trailer,
+// after all pages, where it is written before a checkpoint changes the first of them.
+// In a copy of the file made during writes, the first note predates the pages and the
+// second postdates them.
 type note struct {
 	holder   Holder
 	sequence uint64 // grows with every note that is written
@@ -21,16 +21,16 @@ type note struct {
 	moved    bool // the trailer has a new place; this one is out of date
 }
 
-// mark is a place in a write-ahead log. Without salts there is no log.
+// mark is a position in a write-ahead log. Without salts there is no log.
 type mark struct {
 	salts  [8]byte // of the log's header, as they are there
-	frames uint64  // how many frames it has at least, all of them whole
+	frames uint64  // minimum number of frames, all intact
 	sum    [8]byte // the checksum of the last of them, which covers all before
 }
 
 func (m mark) exists() bool { return m.salts != [8]byte{} }
 
-// further returns which of two marks in the same log demands more of it.
+// further returns which of two marks in the same log is further along.
 func further(a, b mark) mark {
 	if b.frames > a.frames {
 		return b
@@ -38,8 +38,7 @@ func further(a, b mark) mark {
 	return a
 }
 
-// A note's fields. The first four are those of format version 1, which had no
-// more than them.
+// A note's fields. The first four are those of format version 1, which had no others.
 const (
 	noteChecksum = 0
 	notePID      = 4
@@ -95,7 +94,7 @@ func decodeMark(p []byte) mark {
 	}
 }
 
-// noteKind is what lies where a note should be.
+// noteKind classifies the bytes found at a note's position.
 type noteKind int
 
 const (

@@ -48,8 +48,8 @@ func Open(path string, o Options) (*Container, error) {
 	return c, nil
 }
 
-// resolve returns the absolute path without symbolic links; the last element
-// need not exist. SQLite's files lie beside the real file.
+// resolve returns the absolute path without symbolic links; the last element need not
+// exist. SQLite's files are next to the real file.
 func resolve(path string) (string, error) {
 	if path == "" {
 		return "", fmt.Errorf("open: %w: the path is empty", fs.ErrInvalid)
@@ -132,8 +132,8 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	return c, err
 }
 
-// openFile opens the database's file. It looks first: opening a pipe may wait
-// forever, and a device does what it likes.
+// openFile opens the database's file. It checks the type first: opening a pipe may wait
+// forever, and a device may do anything.
 func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, 0, fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)

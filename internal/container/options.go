@@ -33,7 +33,7 @@ type Options struct {
 	Watch seal.Watch
 	// LockTimeout is how long to wait for another writer to close the file.
 	LockTimeout time.Duration
-	// Logger gets what a person may want to know; nil discards it.
+	// Logger receives informational messages; nil discards them.
 	Logger *slog.Logger
 	// Hook, for tests, sees every change on its way to the disk.
 	Hook Hook

@@ -46,8 +46,8 @@ func (s pageSums) stamp(page []byte, off int64) {
 	binary.LittleEndian.PutUint32(page[PageSize-ReservedBytes:], s.sum(page, off))
 }
 
-// check reports whether a page is the one that was written at off. An encrypted one
-// is decrypted in place, or lost.
+// check reports whether a page is the one that was written at off. An encrypted one is
+// decrypted in place, or destroyed if that fails.
 func (s pageSums) check(page []byte, off int64) bool {
 	if s.cipher != nil {
 		const end = PageSize - seal.SaltSize
@@ -64,9 +64,9 @@ func pageContext(off int64) []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(off/PageSize+1))
 }
 
-// firstPage returns the first page of an empty SQLite database: one page, write
-// ahead log, the reserved bytes, UTF-8, no tables. Made here, no connection ever
-// has to choose these settings. See "Database File Format" of SQLite's manual.
+// firstPage returns the first page of an empty SQLite database: one page, write ahead
+// log, the reserved bytes, UTF-8, no tables. Because it is built here, no connection
+// ever has to choose these settings. See "Database File Format" of SQLite's manual.
 func firstPage(reserved int) []byte {
 	p := make([]byte, PageSize)
 	copy(p, "SQLite format 3\x00")

@@ -7,9 +7,9 @@ import (
 	"os"
 )
 
-// placed returns ErrMoved when the file that is open is not the one at its path.
-// What is written then would be lost with it, or its log would stay behind. Nothing
-// but that counts: a directory that can't be searched any more says nothing.
+// placed returns ErrMoved when the file that is open is not the one at its path. Later
+// writes would be lost with it, or its log would be left behind. Other failures, such
+// as a directory that is no longer searchable, are ignored.
 func (c *Container) placed() error {
 	at, err := os.Lstat(c.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

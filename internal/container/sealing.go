@@ -24,8 +24,8 @@ func (s *Sealing) check() error {
 	return nil
 }
 
-// errWrongSum is wrapped by the error of a superblock that somebody without the key
-// has changed.
+// errWrongSum is wrapped by the error of a superblock that was modified without the
+// key.
 var errWrongSum = errors.New("it is not as somebody with the key wrote it")
 
 // The kinds of things that have a keyed sum.
@@ -67,10 +67,9 @@ func (c *Container) Sealing() *Sealing {
 // Keys returns what the file is encrypted with, nil for a plain one.
 func (c *Container) Keys() *seal.Keys { return c.keys }
 
-// SetSlots replaces the slots of an encrypted file with what change makes of
-// them. Once it returns, none of the old ones is left in the file, only perhaps
-// in blocks that the disk itself keeps. After a crash either all old ones are
-// there or all new ones.
+// SetSlots replaces the slots of an encrypted file with the result of change. Once it
+// returns, none of the old ones is left in the file, only perhaps in blocks that the
+// disk itself keeps. After a crash either all old ones are there or all new ones.
 func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,9 +164,8 @@ func checkNote(p []byte, keys *seal.Keys) bool {
 	return keys == nil || seal.Same(keys.Sum(sumNote, p[notePID:noteSum]), p[noteSum:noteSum+seal.SumSize])
 }
 
-// markSum returns what a mark has for the checksum of a frame. The checksum is
-// computed from what the log holds, so an encrypted file has a keyed hash of
-// it.
+// markSum returns the value a mark stores for the checksum of a frame. The checksum is
+// computed from what the log holds, so an encrypted file has a keyed hash of it.
 func markSum(sum [8]byte, keys *seal.Keys) [8]byte {
 	if keys == nil {
 		return sum

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Punch gives the whole pages of a range that nothing names back to the file
-// system. It reports false where that cannot be done. The range reads as zeros, or as
-// what it held, until something is written to it.
+// Punch gives the whole pages of an unreferenced range back to the file system. It
+// reports false where that cannot be done. The range reads as zeros, or as what it
+// held, until something is written to it.
 func (c *Container) Punch(off, n int64) (bool, error) {
 	if !c.begun.Load() {
 		return false, ErrReadOnly
@@ -28,10 +28,10 @@ func (c *Container) Sizes() (size, stored int64, err error) {
 	return info.Size(), storedBytes(info), nil
 }
 
-// TrimPages takes away extents after the end of SQLite's database, and returns
-// what is free then. Only whole extents go, so that their list never outgrows
-// its slot. All of the database must be in the file, with nothing in its log,
-// and nobody may write to it meanwhile. Readers have the same pages at the same places.
+// TrimPages removes extents after the end of SQLite's database, and returns the freed
+// ranges. Only whole extents are removed, so that their list never outgrows its slot.
+// All of the database must be in the file, with nothing in its log, and nobody may
+// write to it meanwhile. Readers have the same pages at the same places.
 func (c *Container) TrimPages() ([]Extent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +67,8 @@ func (c *Container) TrimPages() ([]Extent, error) {
 // TrailerSize is how many bytes a trailer takes.
 const TrailerSize = trailerSize
 
-// LowestTrailer returns where a trailer can lie at the earliest, and where it lies.
+// LowestTrailer returns the lowest possible offset of a trailer, and its current
+// offset.
 func (c *Container) LowestTrailer() (earliest, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,8 +79,8 @@ func (c *Container) LowestTrailer() (earliest, now int64) {
 	return earliest, c.super.trailer
 }
 
-// LowerTrailer puts the trailer at a place of TrailerSize bytes that nothing else
-// has, and returns the one that is free then.
+// LowerTrailer moves the trailer to an unused range of TrailerSize bytes and returns
+// the range that this frees.
 func (c *Container) LowerTrailer(at int64) (Extent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

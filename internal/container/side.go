@@ -15,9 +15,9 @@ import (
 type side struct {
 	names    logNames
 	fate     logFate
-	hidden   bool   // SQLite must not see the log that lies there
-	closed   bool   // whoever had the file last closed it, by what its notes say
-	accepted error  // what is lacking, when the caller took the older state
+	hidden   bool   // SQLite must not see the existing log
+	closed   bool   // according to its notes, the file's last user closed it
+	accepted error  // what is missing, if the caller accepted the older state
 	memory   []byte // the shared memory as it was, nil when there was none
 	recalled bool   // memory is known
 }
@@ -25,11 +25,11 @@ type side struct {
 func (c *Container) logPath() string    { return c.path + c.side.names.log() }
 func (c *Container) memoryPath() string { return c.path + c.side.names.memory() }
 
-// Beside returns the paths of the files that lie beside an open one.
+// Beside returns the paths of the open file's side files.
 func (c *Container) Beside() []string { return []string{c.logPath(), c.memoryPath()} }
 
-// chooseNames picks names for log and shared memory that no stranger's file has.
-// Names in use stay. looksOurs says that a log must be there.
+// chooseNames picks names for the log and shared memory that no unrelated file has.
+// Names already in use are kept.
 func (c *Container) chooseNames(n *note, kind noteKind) error {
 	if kind == noteWhole && n.log.exists() {
 		c.side.names = n.names
@@ -52,7 +52,7 @@ func (c *Container) chooseNames(n *note, kind noteKind) error {
 		c.path+usualNames.log(), c.path+usualNames.memory(), c.path+otherNames.log(), c.path+otherNames.memory())
 }
 
-// nameIsFree reports whether nothing lies there, or only what SQLite could have
+// nameIsFree reports whether path is unused or holds only a file that SQLite could have
 // left.
 func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	info, err := os.Lstat(path)
@@ -67,7 +67,7 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrPermission) {
-		return true, nil // whoever may read it finds out
+		return true, nil // left to a process that may read it
 	}
 	if err != nil {
 		return false, err
@@ -81,9 +81,8 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	return ours(p[:n]), nil
 }
 
-// looksLikeMemory reports whether these are the first bytes of SQLite's shared
-// memory: its version, in the order of a machine that is little endian, or
-// nothing yet.
+// looksLikeMemory reports whether these are the first bytes of SQLite's shared memory:
+// its version, in little-endian byte order, or nothing yet.
 func looksLikeMemory(p []byte) bool {
 	if len(p) < 4 {
 		return len(p) == 0
@@ -215,8 +214,8 @@ func (c *Container) readNote(off int64) (note, noteKind, error) {
 	return n, kind, nil
 }
 
-// recall keeps the shared memory that a process left, so that a refusal leaves
-// it as it was. Whoever opens it first rebuilds it.
+// recall saves the leftover shared memory, so that a refused open leaves it as it was.
+// Whoever opens it first rebuilds it.
 func (c *Container) recall() error {
 	p, err := os.ReadFile(c.memoryPath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -249,8 +248,8 @@ func (c *Container) restore() error {
 	return errors.Join(err, f.Close())
 }
 
-// setAside gives a stranger's log a name that says so, and keeps a copy of the
-// file's own log if that is damaged.
+// setAside renames a foreign log to mark it as such, and keeps a copy of the file's own
+// log if that is damaged.
 func (c *Container) setAside() error {
 	_, err := os.Lstat(c.logPath())
 	if errors.Is(err, fs.ErrNotExist) {

@@ -9,8 +9,8 @@ import (
 // logNames says what the log and the shared memory are called.
 type logNames byte
 
-// The names are the file's with these endings. The second kind is used when a
-// stranger's file has a name of the first.
+// The names are the file's with these suffixes. The second kind is used when an
+// unrelated file has a name of the first.
 const (
 	usualNames logNames = iota
 	otherNames
@@ -23,7 +23,7 @@ func (n logNames) memory() string { return [...]string{"-shm", "-stardust-shm"}[
 // journal is what SQLite calls a rollback journal, which no database here has.
 const journal = "-journal"
 
-// SideSuffixes returns the endings of the names that the log and the shared memory of
+// SideSuffixes returns the suffixes of the names that the log and the shared memory of
 // the file at path have, when nobody has it open.
 func SideSuffixes(path string) []string {
 	names := usualNames
@@ -33,8 +33,7 @@ func SideSuffixes(path string) []string {
 	return []string{names.log(), names.memory()}
 }
 
-// AllSideSuffixes returns the endings of all names that a database's own files
-// beside it may have.
+// AllSideSuffixes returns every suffix that a database's side files may have.
 func AllSideSuffixes() []string {
 	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal}
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Take takes n bytes from the tail and returns where they begin, at a multiple
-// of 64. Nothing is written: what lies there is whatever the caller writes. After
-// a crash ranges that nothing names are free again.
+// Take takes n bytes from the tail and returns where they begin, at a multiple of 64.
+// Nothing is written: the caller fills the range. After a crash, unreferenced ranges
+// are free again.
 func (c *Container) Take(n int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,16 +53,16 @@ func (c *Container) SetTail(end int64) error {
 	if c.readOnly || end == c.tail {
 		return nil
 	}
-	if !c.begun.Load() { // the file is cut when it may be changed
+	if !c.begun.Load() { // the file is truncated once changes are allowed
 		c.tail = end
 		return nil
 	}
 	return c.cut(end)
 }
 
-// GiveBack cuts the file down to from, after which nothing is in use, unless something
-// was taken since it ended at end. What other processes were promised of it stays,
-// unless all of it is to go. It returns where the file is cut, end when it isn't.
+// GiveBack truncates the file to from, after which nothing is in use, unless space was
+// taken since the file ended at end. The size promised to other processes is kept
+// unless all is set. It returns the new end, or end if nothing was truncated.
 func (c *Container) GiveBack(from, end int64, all bool) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,8 +106,8 @@ func (c *Container) cut(end int64) error {
 	return nil
 }
 
-// CheckEnd returns ErrTruncated when the file is shorter than end. Call it with
-// the end of the last record that the catalog names before anything is written.
+// CheckEnd returns ErrTruncated when the file is shorter than end. Call it with the end
+// of the last record that the catalog references before anything is written.
 func (c *Container) CheckEnd(end int64) error {
 	size, err := c.disk.size()
 	if err != nil {
@@ -140,13 +140,13 @@ func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
 	return c.disk.write(off, pieces...)
 }
 
-// ReadAt reads len(p) bytes at off. It returns io.EOF when the file ends before.
+// ReadAt reads len(p) bytes at off. It returns io.EOF when the file ends too early.
 func (c *Container) ReadAt(p []byte, off int64) (int, error) {
 	return c.disk.readAt(p, off)
 }
 
-// ReadPieces fills the pieces with the bytes at off, one after the other. It
-// returns io.EOF when the file ends before.
+// ReadPieces fills the pieces with the bytes at off, one after the other. It returns
+// io.EOF when the file ends too early.
 func (c *Container) ReadPieces(off int64, pieces ...[]byte) error {
 	return readPieces(c.disk.file, off, pieces)
 }
@@ -155,8 +155,8 @@ func (c *Container) ReadPieces(off int64, pieces ...[]byte) error {
 // since the last good Sync may be lost, even when a later Sync succeeds.
 func (c *Container) Sync() error { return c.disk.sync(SyncRecords) }
 
-// growPages adds room for SQLite's database up to need bytes. The new pages are
-// on the disk before the superblock names them, and the superblock is before
+// growPages adds room for SQLite's database up to need bytes. The new pages are on the
+// disk before the superblock references them, and the superblock is on the disk before
 // SQLite uses them.
 func (c *Container) growPages(need int64) error {
 	c.mu.Lock()
@@ -194,9 +194,9 @@ func (c *Container) untake(from int64, e Extent) {
 	}
 }
 
-// writeSuper makes a new superblock durable and then says so. The slot known to
-// be whole is written last, as a copy, once the other one is safe. c.mu is held
-// or nobody else has the Container yet.
+// writeSuper makes a new superblock durable and then makes it current. The slot known
+// to be intact is written last, as a copy, once the other one is safe. c.mu is held or
+// nobody else has the Container yet.
 func (c *Container) writeSuper(list extents, tail int64) error {
 	next := c.super
 	next.extents, next.tail = list, tail
@@ -207,8 +207,8 @@ func (c *Container) writeSuper(list extents, tail int64) error {
 func (c *Container) replaceSuper(next superblock) error {
 	next.generation = c.super.generation + 1
 	if !c.durable {
-		// Found when the file was opened, the slot may be one that a process
-		// wrote just before it died, of which only the kernel knows.
+		// A slot found at open may have been written by a process just before it died,
+		// and exist only in the kernel's cache.
 		if err := c.disk.sync(SyncSuperblock); err != nil {
 			return err
 		}

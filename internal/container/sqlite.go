@@ -22,10 +22,10 @@ func (c *Container) DSN() string {
 	return dsn
 }
 
-// Pragmas returns the settings that every connection needs. A commit is durable
-// when it returns; damage that checksums cannot see is looked for; a file that a
-// stranger made cannot call functions; nothing is spilled to other files; none
-// of it is mapped into memory, past the checksums.
+// Pragmas returns the settings that every connection needs. A commit is durable when it
+// returns; SQLite checks for damage that checksums cannot detect; an untrusted file
+// cannot call functions; nothing is spilled to other files; and nothing is
+// memory-mapped, which would bypass the checksums.
 func Pragmas() []string {
 	return []string{
 		`PRAGMA synchronous = FULL`,
@@ -38,9 +38,8 @@ func Pragmas() []string {
 	}
 }
 
-// checkpoint writes a log that was left back into the file. SQLite does so
-// itself when the last connection to close may write and no other process
-// reads.
+// checkpoint writes a leftover log back into the file. SQLite does so itself when the
+// last connection to close may write and no other process reads.
 func (c *Container) checkpoint() error {
 	info, err := os.Stat(c.logPath())
 	if err != nil || info.Size() == 0 {

@@ -16,14 +16,14 @@ type superblock struct {
 	identity   [16]byte // random, of this file only
 	tail       int64    // the file is at least this long
 	extents    extents
-	trailer    int64       // where the trailer lies; 0 in version 1, which has none
+	trailer    int64       // offset of the trailer; 0 in version 1, which has none
 	slots      []seal.Slot // of an encrypted file
 }
 
-// encrypted reports whether the file is.
+// encrypted reports whether the file is encrypted.
 func (s *superblock) encrypted() bool { return s.version == EncryptedVersion }
 
-// reservedBytes returns what SQLite leaves to us of each page.
+// reservedBytes returns how many bytes of each page SQLite leaves to us.
 func (s *superblock) reservedBytes() int {
 	if s.encrypted() {
 		return EncryptedReserved
@@ -39,7 +39,7 @@ func (s *superblock) maxExtents() int {
 	return maxExtents
 }
 
-// noteOffset returns where the second note lies, or 0.
+// noteOffset returns the offset of the second note, or 0.
 func (s *superblock) noteOffset() int64 {
 	if s.trailer == 0 {
 		return 0
@@ -47,7 +47,7 @@ func (s *superblock) noteOffset() int64 {
 	return s.trailer + PageSize
 }
 
-// fixedEnd returns the end of what is neither a record nor free.
+// fixedEnd returns the end of the ranges that are neither records nor free space.
 func (s *superblock) fixedEnd() int64 {
 	end := int64(headSize)
 	for _, e := range s.reserved() {
@@ -65,8 +65,8 @@ func (s *superblock) reserved() []Extent {
 	return ranges
 }
 
-// A slot's fields. Magic, version and checksum stay where they are in every
-// later format, so that a newer file is told from a damaged one.
+// A slot's fields. Magic, version and checksum stay where they are in every later
+// format, so that a newer file can be distinguished from a damaged one.
 const (
 	sbVersion    = 16
 	sbPageSize   = 20
@@ -135,9 +135,9 @@ func (s *superblock) decodeSlots(p []byte) error {
 	return nil
 }
 
-// decodeSlot reads one slot. The error is ErrNotDatabase when the slot does not
-// begin with the magic, ErrNewer when it is whole but of a later version, and
-// ErrDamaged otherwise.
+// decodeSlot reads one slot. The error is ErrNotDatabase when the slot does not begin
+// with the magic, ErrNewer when it is intact but of a later version, and ErrDamaged
+// otherwise.
 func decodeSlot(p []byte) (*superblock, error) {
 	if len(p) < len(magic) || string(p[:len(magic)]) != magic {
 		return nil, ErrNotDatabase
@@ -194,7 +194,7 @@ func decodeSlot(p []byte) (*superblock, error) {
 	return s, nil
 }
 
-// checkTrailer says whether the trailer can lie where it does.
+// checkTrailer validates the trailer's offset.
 func (s *superblock) checkTrailer() error {
 	switch {
 	case s.trailer == 0:
@@ -210,13 +210,13 @@ func (s *superblock) checkTrailer() error {
 	return nil
 }
 
-// slotReader reads the slots of a file, whole or cut.
+// slotReader reads the slots of a file, which may be truncated.
 type slotReader func(p []byte, off int64) (n int, err error)
 
-// readSuperblock returns the newest whole superblock and the slot that holds
-// it. damaged says that the other slot is not a whole copy of some generation.
-// With keys, which an encrypted file has once it is unlocked, a slot is whole
-// only if its writer had them.
+// readSuperblock returns the newest intact superblock and the slot that holds it.
+// damaged says that the other slot is not an intact copy of some generation. With keys,
+// which an encrypted file has once it is unlocked, a slot is intact only if its writer
+// had them.
 func readSuperblock(read slotReader, keys *seal.Keys) (s *superblock, slot int, damaged bool, err error) {
 	var refusal error
 	p := make([]byte, PageSize)
@@ -237,7 +237,7 @@ func readSuperblock(read slotReader, keys *seal.Keys) (s *superblock, slot int, 
 			s, slot = found, i
 		}
 	}
-	// A newer slot beside an old one is what an upgrade leaves: it decides.
+	// An upgrade leaves a newer slot beside an old one; the newer one wins.
 	if s == nil || isNewer(refusal) {
 		return nil, 0, false, refusal
 	}

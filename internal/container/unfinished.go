@@ -14,8 +14,8 @@ const (
 	unfinishedSuffix = ".tmp"
 	// longestBase leaves room in a name of 255 bytes for what is added to it.
 	longestBase = 200
-	// unfinishedAge is how long nobody wrote to a file that a killed process left:
-	// making one takes milliseconds.
+	// unfinishedAge is how long a file must be unmodified to count as left by a killed
+	// process: creating one takes milliseconds.
 	unfinishedAge = time.Hour
 )
 
@@ -28,8 +28,8 @@ func unfinishedPrefix(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+base+".")
 }
 
-// removeUnfinished removes what processes left that were killed while making
-// this file. What cannot be removed does no harm.
+// removeUnfinished removes the leftovers of processes killed while creating this file.
+// Failing to remove them is harmless.
 func removeUnfinished(path string) {
 	prefix := unfinishedPrefix(path)
 	entries, err := os.ReadDir(filepath.Dir(path))

@@ -2,14 +2,14 @@ package container
 
 import "fmt"
 
-// logFate is what is to be done with the log that lies beside a file.
+// logFate says what to do with the log found next to a file.
 type logFate int
 
 const (
 	logAbsent  logFate = iota // there is none, or one that never began
 	logOurs                   // it is the file's own and complete
 	logSpent                  // it was the file's own, and all of it is in the file
-	logForeign                // it belongs to another file, or to another time of this one
+	logForeign                // it belongs to another file, or to another state of this one
 )
 
 // evidence is what is known of a file's log when nobody writes.
@@ -20,10 +20,9 @@ type evidence struct {
 	oneNote               bool // the file is of version 1, and has no trailer
 }
 
-// judge says what the log beside a file is. It never guesses: the file's notes
-// say which log belongs to it and how far that must reach, and an error that
-// wraps ErrLogMissing, ErrLogDamaged or ErrTornCopy says that something is
-// lacking.
+// judge classifies the log beside a file. It never guesses: the file's notes say which
+// log belongs to it and how far that must reach, and an error that wraps ErrLogMissing,
+// ErrLogDamaged or ErrTornCopy says that something is missing.
 func (e *evidence) judge() (logFate, error) {
 	head, unsure := e.head, false
 	// A trailer that moved leaves free space, which may hold a record by the time

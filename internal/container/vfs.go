@@ -22,8 +22,8 @@ func (d *database) system() vfs.VFS { return vfs.Find("") }
 // doing so again might find another file.
 func (d *database) FullPathname(name string) (string, error) { return name, nil }
 
-// Access implements vfs.VFS. A rollback journal is never ours: one that lies
-// beside the file must not be played back into it.
+// Access implements vfs.VFS. A rollback journal is never ours: one found next to the
+// file must not be played back into it.
 func (d *database) Access(name string, flags vfs.AccessFlag) (bool, error) {
 	switch {
 	case strings.HasSuffix(name, journal), d.c.immutable:
@@ -90,7 +90,7 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	if d.c.immutable {
 		return m, flags, nil
 	}
-	// Made here, it gets the database's permissions and not those of a new file.
+	// Creating it here gives it the database's permissions and not those of a new file.
 	if f, err := os.OpenFile(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode); err == nil {
 		_ = f.Close() // it was only made
 	}

@@ -80,8 +80,8 @@ func (w *Wreck) survey(with *seal.Credentials) error {
 	return w.readLog()
 }
 
-// searchTrailer looks at every page for a copy of the superblock that lies where
-// it says.
+// searchTrailer looks at every page for a copy of the superblock that is at its own
+// recorded offset.
 func (w *Wreck) searchTrailer() (newest *superblock, err error) {
 	const window = 1 << 20
 	buf := make([]byte, window)
@@ -146,8 +146,8 @@ func (w *Wreck) Pages() int64 {
 	return n
 }
 
-// Page fills p with a page of SQLite's database, counted from 1, and reports
-// whether it is whole.
+// Page fills p with a page of SQLite's database, counted from 1, and reports whether it
+// is intact.
 func (w *Wreck) Page(number int64, p []byte) (bool, error) {
 	if frame, ok := w.frames[number]; ok {
 		_, err := w.plain.ReadAt(p[:PageSize], logHeader+frame*frameSize+frameHeader)
@@ -210,7 +210,7 @@ func (w *Wreck) GiveBack(_, end int64, _ bool) (int64, error) { return end, nil 
 // CheckEnd returns ErrReadOnly.
 func (w *Wreck) CheckEnd(int64) error { return ErrReadOnly }
 
-// Reserved returns nothing: whatever lies there may be looked at.
+// Reserved returns nothing: the entire file may be scanned.
 func (w *Wreck) Reserved() []Extent { return nil }
 
 // WriteAt returns ErrReadOnly.

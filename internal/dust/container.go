@@ -15,7 +15,7 @@ type container struct {
 	seen   map[string]struct{}
 }
 
-// fewNames is up to how many names an object's names are compared one by one.
+// fewNames is the largest number of names in an object that is searched linearly.
 const fewNames = 16
 
 // has reports whether name is among names, those of the object so far, and

@@ -52,16 +52,15 @@
 //
 // # Errors and limits
 //
-// In both formats two members of one name in an object, more than [MaxDepth]
-// arrays and objects within each other, invalid UTF-8, a lone half of a
-// surrogate pair (\ud800), a control character in a string, and anything after
-// the value are errors. All of them are a [SyntaxError].
+// In both formats two members with the same name in an object, more than [MaxDepth]
+// nested arrays and objects, invalid UTF-8, a lone half of a surrogate pair (\ud800), a
+// control character in a string, and anything after the value are errors. All of them
+// are a [SyntaxError].
 //
 // Reading takes time and memory in proportion to the text and does not recurse.
 package dust
 
-// MaxDepth is how many arrays and objects may be within each other, the
-// outermost included.
+// MaxDepth is the maximum nesting depth of arrays and objects, the outermost included.
 const MaxDepth = 128
 
 // Format is one of the two formats.

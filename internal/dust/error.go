@@ -53,7 +53,7 @@ func quote(s string) string {
 	return strconv.Quote(s[:cut]) + "..."
 }
 
-// found says what stands at offset in text, for a message.
+// found describes what is at offset in text, for a message.
 func found(text string, offset int) string {
 	if offset == len(text) {
 		return "found the end of the text"

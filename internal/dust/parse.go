@@ -6,9 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// Parse returns the value that text writes in format, or a [*SyntaxError].
-// It makes one copy of text, which the strings of the value share; the caller
-// may reuse text at once.
+// Parse returns the value that text encodes in format, or a [*SyntaxError]. It makes
+// one copy of text, which the strings of the value share; the caller may reuse text at
+// once.
 func Parse(text []byte, format Format) (Value, error) {
 	if format != DUST && format != JSON {
 		return Value{}, fmt.Errorf("dust: unknown format %d", format)
@@ -170,7 +170,7 @@ func (p *parser) key(c *container) error {
 	return p.apart()
 }
 
-// value reads a value that is whole at once, or opens a container.
+// value reads a scalar value, or opens a container.
 func (p *parser) value() error {
 	start := p.pos
 	switch c := p.peek(); c {
@@ -227,7 +227,7 @@ func (p *parser) close() {
 
 func (p *parser) innermost() *container { return &p.open[len(p.open)-1] }
 
-// wantedKey says what may stand in the place of a key of c, for a message.
+// wantedKey says what is expected as a key of c, for a message.
 func (p *parser) wantedKey(c *container) string {
 	key := "a key"
 	if p.strict {
@@ -239,7 +239,7 @@ func (p *parser) wantedKey(c *container) string {
 	return key + " or }"
 }
 
-// wantedValue says what may stand in the place of a value, for a message.
+// wantedValue says what is expected as a value, for a message.
 func (p *parser) wantedValue() string {
 	if len(p.open) == 0 {
 		return "a value"

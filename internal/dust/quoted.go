@@ -100,7 +100,7 @@ func (p *parser) unicodeEscape(offset int) (rune, int, error) {
 	return 0, 0, p.fail(offset, `\u%04x is half of a surrogate pair without its other half`, r)
 }
 
-// hex4 returns the number that s, which begins with \uXXXX, has there.
+// hex4 returns the number in the \uXXXX escape that s begins with.
 func hex4(s string) (rune, bool) {
 	if len(s) < len(`\uXXXX`) || s[0] != '\\' || s[1] != 'u' {
 		return 0, false

@@ -79,8 +79,8 @@ func NewBool(b bool) Value {
 // NewInt returns an integer.
 func NewInt(i int64) Value { return Value{num: uint64(i), ref: Int} }
 
-// NewString returns the string s, which must be valid UTF-8: what is not
-// prints as U+FFFD.
+// NewString returns the string s, which must be valid UTF-8: invalid bytes print as
+// U+FFFD.
 func NewString(s string) Value {
 	return Value{num: uint64(len(s)), ref: textRef(unsafe.StringData(s))}
 }
@@ -125,13 +125,13 @@ func (v Value) Kind() Kind {
 	return Null
 }
 
-// Bool returns the boolean v is, and whether it is one.
+// Bool returns v as a boolean, and whether it is one.
 func (v Value) Bool() (b, ok bool) {
 	return v.num == 1, v.Kind() == Bool
 }
 
-// Int returns the integer v is, and whether it is one: false for a number that
-// no int64 holds, and for one with a fraction or an exponent, such as 1.0.
+// Int returns v as an integer, and whether it is one: false for a number that no int64
+// holds, and for one with a fraction or an exponent, such as 1.0.
 func (v Value) Int() (int64, bool) {
 	if v.Kind() != Int {
 		return 0, false
@@ -139,8 +139,8 @@ func (v Value) Int() (int64, bool) {
 	return int64(v.num), true
 }
 
-// Literal returns the number v is as the formats write it, digit for digit,
-// and whether v is a number (an Int or a Number).
+// Literal returns v's number as the formats write it, digit for digit, and whether v is
+// a number (an Int or a Number).
 func (v Value) Literal() (string, bool) {
 	switch r := v.ref.(type) {
 	case literalRef:
@@ -153,7 +153,7 @@ func (v Value) Literal() (string, bool) {
 	return "", false
 }
 
-// Text returns the string v is, and whether it is one.
+// Text returns v as a string, and whether it is one.
 func (v Value) Text() (string, bool) {
 	if r, ok := v.ref.(textRef); ok {
 		return unsafe.String(r, int(v.num)), true

@@ -34,8 +34,8 @@ func wordLength(s string) int {
 	return i
 }
 
-// likeComment reports whether a word in the place of a key is what begins a comment
-// elsewhere.
+// likeComment reports whether a word in the place of a key would begin a comment in
+// other languages.
 func likeComment(s string) bool { return s == "#" || len(s) > 1 && s[:2] == "//" }
 
 // isBare reports whether the printer writes the string s as a word. It is

@@ -3,15 +3,15 @@
 // Its nouns:
 //
 //   - A record is one chunk: a header that names it, checksums of its blocks of
-//     64 KiB, and its bytes, or what is left of each block when it is compressed.
-//   - A [Location] says where a record lies, how large its chunk is and how much
+//     64 KiB, and its bytes, or each block in compressed form.
+//   - A [Location] gives a record's offset, how large its chunk is and how much
 //     of it is stored. The catalog keeps it; the heap keeps no index of its own.
-//   - Free ranges are those that no location names. They are known from
+//   - Free ranges are those that no location refers to. They are known from
 //     [Heap.SetLive] on, and reused.
 //
 // A record that was appended is durable after the next good [Heap.Sync], and only then
-// may a catalog name it. Records that no catalog references become free space the next
-// time the file is opened.
+// may a catalog reference it. Records that no catalog references become free space the
+// next time the file is opened.
 //
 // docs/formats.md describes every byte.
 package heap

@@ -11,8 +11,8 @@ import (
 type free struct {
 	size  map[int64]int64 // by where a range begins
 	begin map[int64]int64 // by where a range ends
-	// classes lists where ranges begin by the binary logarithm of their size.
-	// Ranges that have gone are skipped when they are met.
+	// classes lists where ranges begin by the binary logarithm of their size. Stale
+	// entries are skipped when encountered.
 	classes [63][]int64
 	total   int64
 }
@@ -67,7 +67,7 @@ func (f *free) take(n int64) (int64, bool) {
 		for i := len(list) - 1; i >= 0 && i >= len(list)-8; i-- {
 			off := list[i]
 			size, ok := f.size[off]
-			if !ok || class(size) != c { // gone, or another one now
+			if !ok || class(size) != c { // removed, or now a different range
 				list[i] = list[len(list)-1]
 				list = list[:len(list)-1]
 				continue

@@ -19,22 +19,22 @@ type File interface {
 	Tail() int64
 	// SetTail says that nothing follows end, and cuts the file there.
 	SetTail(end int64) error
-	// GiveBack cuts the file down to from, of which nothing is in use, unless
-	// something was taken since it ended at end; it returns where the file is cut.
-	// What other processes were promised of it stays, unless all of it is to go.
+	// GiveBack truncates the file to from, after which nothing is in use, unless space
+	// was taken since the file ended at end; it returns the new end. The size promised
+	// to other processes is kept unless all is set.
 	GiveBack(from, end int64, all bool) (int64, error)
 	// CheckEnd fails when the file is shorter than end.
 	CheckEnd(end int64) error
 	// Punch gives the whole pages of a range back to the file system, and reports
 	// whether that can be done.
 	Punch(off, n int64) (bool, error)
-	// Reserved returns what is in use by others.
+	// Reserved returns the ranges in use by others.
 	Reserved() []container.Extent
 	// WriteAt writes the pieces one after the other.
 	WriteAt(off int64, pieces ...[]byte) error
 	// ReadAt reads len(p) bytes or returns an error.
 	ReadAt(p []byte, off int64) (int, error)
-	// ReadPieces fills the pieces from bytes one after the other.
+	// ReadPieces fills the pieces from consecutive bytes.
 	ReadPieces(off int64, pieces ...[]byte) error
 	// Sync makes what was written before durable.
 	Sync() error
@@ -55,19 +55,19 @@ const syncAhead = 64 << 20
 // concurrently. The file is the caller's, who closes it after the Heap.
 type Heap struct {
 	file     File
-	packers  chan *packer // that have nothing to do, nil when nothing is compressed
+	packers  chan *packer // idle packers; nil when nothing is compressed
 	unpacker *unpacker
 	sealer   *sealer // nil in a plain file
 
 	mu   sync.Mutex
 	free *free
-	// Records that are no longer named, and not free yet.
+	// Records that are no longer referenced, and not free yet.
 	retired []Location
 	// What was written since the last good sync, by offset. A failed sync moves
 	// it to suspect: the kernel may have dropped it.
 	fresh   map[int64]record
 	suspect map[int64]record
-	failed  uint64 // syncs
+	failed  uint64 // number of failed syncs
 	bytes   int64  // appended since the last sync began
 	ahead   bool   // a sync ahead is under way
 
@@ -80,7 +80,7 @@ type Heap struct {
 	live     func() error // calls SetLive
 }
 
-// record is what it takes to write a record again.
+// record holds the information needed to rewrite a record.
 type record struct {
 	location Location
 	digest   digest.Digest
@@ -95,10 +95,10 @@ func New(file File) *Heap {
 	}
 }
 
-// Append writes a chunk to the file, compressed if Compress was called and that
-// makes it smaller. It is durable, and may be named by a catalog, after a Sync that
-// begins later and succeeds. Many Appends write at the same time; data is not
-// copied and not kept. After an error the space is free again.
+// Append writes a chunk to the file, compressed if Compress was called and that makes
+// it smaller. It is durable, and may be referenced by a catalog, after a Sync that
+// begins later and succeeds. Many Appends write at the same time; data is not copied
+// and not kept. After an error the space is free again.
 func (h *Heap) Append(digest digest.Digest, data []byte) (Location, error) {
 	if len(data) > MaxSize {
 		return Location{}, fmt.Errorf("append a chunk of %d bytes: the largest has %d", len(data), MaxSize)
@@ -182,8 +182,8 @@ func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
 // release makes a record's range free. h.mu is held.
 func (h *Heap) release(loc Location) { h.free.add(loc.Offset, h.span(loc)) }
 
-// Free gives back the space of a record that neither a catalog names nor a
-// commit that may yet succeed. Its bytes may be overwritten at once.
+// Free gives back the space of a record referenced neither by a catalog nor by a commit
+// that may yet succeed. Its bytes may be overwritten at once.
 func (h *Heap) Free(loc Location) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -195,7 +195,7 @@ func (h *Heap) Free(loc Location) {
 // FreeBytes returns how many bytes of the file are free for new records, as far as
 // that can be known.
 func (h *Heap) FreeBytes() int64 {
-	_ = h.Learn() // then less is known
+	_ = h.Learn() // on failure, less free space is known
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.free.total

@@ -10,14 +10,13 @@ import (
 // span is a range of the file that is in use.
 type span struct{ begin, end int64 }
 
-// SetLive gives the heap, before anything is appended, every record that the
-// catalog names, in any order. What lies between them is free for new records,
-// and what follows them, records of uploads that were never published, is cut
+// SetLive gives the heap, before anything is appended, every record that the catalog
+// references, in any order. The space between them is free for new records, and
+// everything after them, that is, records of uploads that were never published, is cut
 // off. It takes 16 bytes of memory for each.
 //
-// The error wraps ErrCorrupt when records overlap each other or what else is in
-// the file, and the file's own error when it ends before they do. Nothing is
-// changed then.
+// The error wraps ErrCorrupt when records overlap each other or other parts of the
+// file, and the file's own error when it ends before they do. Nothing is changed then.
 func (h *Heap) SetLive(live iter.Seq[Location]) error {
 	used, err := h.usedSpans(live)
 	if err != nil {
@@ -39,7 +38,7 @@ func (h *Heap) SetLive(live iter.Seq[Location]) error {
 		return err
 	}
 	h.free = gaps
-	clear(h.fresh) // whatever was appended and is not named is gone
+	clear(h.fresh) // appended but unreferenced records are gone
 	clear(h.suspect)
 	return nil
 }
@@ -70,9 +69,9 @@ func (h *Heap) Learn() error {
 	return nil
 }
 
-// Retire notes records that no catalog names any more. Their bytes stay in
-// place, since other readers of the file may still use them. They are free when
-// the file is next opened, or after Reuse.
+// Retire notes records that no catalog references any more. Their bytes stay in place,
+// since other readers of the file may still use them. They are free when the file is
+// next opened, or after Reuse.
 func (h *Heap) Retire(gone []Location) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,9 +25,9 @@ func worthwhile(n int) int { return n * 31 / 32 }
 // memory, together with the decoder of one reader.
 const PackerMemory = 5 << 18
 
-// Compress makes Append compress, from now on, what gets smaller by it: up to
-// packers chunks at the same time, each in up to scratch bytes of memory. What
-// does not fit there is stored as it is. Call it before the first Append.
+// Compress makes Append compress chunks that get smaller, from now on: up to packers
+// chunks at the same time, each in up to scratch bytes of memory. A chunk that does not
+// fit there is stored as it is. Call it before the first Append.
 func (h *Heap) Compress(packers int, scratch int64) error {
 	ready := make(chan *packer, packers)
 	for range packers {

@@ -112,11 +112,11 @@ func (h *Heap) Copy(loc Location, digest digest.Digest, buffer []byte, to *Heap)
 	return to.write(head, buffer)
 }
 
-// ReadAt fills p from the bytes at off of the chunk with the given digest. The
-// record must name that digest before any of its checksums is trusted, so the
-// record of another chunk there is damage. The blocks that p touches are
-// compared with their checksums, which find accidents, not deceit: the chunk
-// must have been read with Read before. p must lie within the chunk.
+// ReadAt fills p from the bytes at off of the chunk with the given digest. The record
+// must name that digest before any of its checksums is trusted, so the record of
+// another chunk there is damage. The blocks that p touches are compared with their
+// checksums, which detect accidents, not tampering: the chunk must have been read with
+// Read before. p must lie within the chunk.
 func (h *Heap) ReadAt(loc Location, digest digest.Digest, p []byte, off int64) error {
 	if !loc.valid() || off < 0 || off > loc.Size || int64(len(p)) > loc.Size-off {
 		return at(loc, fmt.Errorf("%w: bytes %d to %d lie outside", ErrCorrupt, off, off+int64(len(p))))
@@ -131,14 +131,14 @@ func (h *Heap) ReadAt(loc Location, digest digest.Digest, p []byte, off int64) e
 	return h.readBlocks(head, loc, p, off)
 }
 
-// Probe checks whether a chunk's record seems whole, by its header and its last
-// block. It costs less than Read and proves less.
+// Probe checks whether a chunk's record seems intact, by its header and its last block.
+// It costs less than Read and proves less.
 func (h *Heap) Probe(loc Location, digest digest.Digest) error {
 	last := max(0, loc.Size-1) / BlockSize * BlockSize
 	return h.ReadAt(loc, digest, make([]byte, min(BlockSize, max(0, loc.Size-last))), last)
 }
 
-// readBlocks fills p from off. Blocks that p takes whole are read into it; the
+// readBlocks fills p from off. Blocks that p covers entirely are read into it; the
 // others go through a buffer.
 func (h *Heap) readBlocks(head *header, loc Location, p []byte, off int64) error {
 	var part []byte
@@ -248,7 +248,7 @@ func (h *Heap) readFull(p []byte, off int64) error {
 	return err
 }
 
-// cutOff says that a file which ends too early is damaged.
+// cutOff reports a premature end of file as damage.
 func cutOff(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: the file ends before it does", ErrCorrupt)

@@ -18,26 +18,27 @@ const BlockSize = 64 << 10
 // MaxSize is the largest chunk that a record can hold, in bytes.
 const MaxSize = 64 << 20
 
-// ErrCorrupt is wrapped by every error that means a record is not what it must
-// be: damaged, cut off, or another one. Errors of the disk do not wrap it.
+// ErrCorrupt is wrapped by every error that means a record is damaged, truncated, or
+// the wrong one. Errors of the disk do not wrap it.
 var ErrCorrupt = errors.New("stored chunk is damaged")
 
-// What begins every record: of a chunk as it is, and of one that is compressed.
+// The magic that begins every record: for an uncompressed chunk, and for a compressed
+// one.
 const (
 	plainMagic  = "SDc\x01"
 	packedMagic = "SDc\x02"
 )
 
-// The fields of a header. Everything is little endian. What is known of each
-// block follows headerFixed: its checksum, and before that, when the chunk is
-// compressed, the size of the block as stored. The header's own checksum is last.
+// The fields of a header. Everything is little endian. Per-block information follows
+// headerFixed: its checksum, and before that, when the chunk is compressed, the size of
+// the block as stored. The header's own checksum is last.
 const (
 	fieldSize   = 4
 	fieldDigest = 8
 	headerFixed = 40
 )
 
-// Location says where a record lies in the file.
+// Location says where a record is stored in the file.
 type Location struct {
 	Offset int64 // of the record's first byte
 	Size   int64 // of the chunk
@@ -116,7 +117,7 @@ func newHeader(digest digest.Digest, data []byte) *header {
 // blockSize returns how large a block of the chunk is.
 func (h *header) blockSize(i int) int64 { return min(BlockSize, h.size-int64(i)*BlockSize) }
 
-// place returns where a block lies in the record's body.
+// place returns a block's range in the record's body.
 func (h *header) place(i int) (begin, end int64) {
 	if h.ends == nil {
 		begin = int64(i) * BlockSize

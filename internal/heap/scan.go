@@ -20,10 +20,10 @@ type Found struct {
 // scanWindow is how many bytes Scan looks through at a time.
 const scanWindow = 1 << 20
 
-// Scan searches the whole file for records, without a catalog, to save what is
-// left of a file. It finds records in use, records that no catalog names and
-// older ones in free space, in the order of the file. The error is that of the
-// disk or of ctx, and ends the search.
+// Scan searches the whole file for records, without a catalog, to save what is left of
+// a file. It finds records in use, records that no catalog references and older ones in
+// free space, in the order of the file. The error is that of the disk or of ctx, and
+// ends the search.
 func (h *Heap) Scan(ctx context.Context) iter.Seq2[Found, error] {
 	return func(yield func(Found, error) bool) {
 		window := make([]byte, scanWindow+headerFixed)
@@ -103,7 +103,7 @@ func (h *Heap) readRawHeader(off, size int64) ([]byte, error) {
 	return raw, h.readFull(raw, off)
 }
 
-// notTheEnd drops the error of a file that ends.
+// notTheEnd drops an end-of-file error.
 func notTheEnd(err error) error {
 	if errors.Is(cutOff(err), ErrCorrupt) {
 		return nil

@@ -52,7 +52,8 @@ func (h *Heap) End(loc Location) int64 { return loc.End() + h.sealer.extra(loc.S
 // span returns how many bytes the record at a location occupies.
 func (h *Heap) span(loc Location) int64 { return aligned(h.End(loc) - loc.Offset) }
 
-// headerContext is what a record's header is bound to: its offset, and what lies before it.
+// headerContext is what a record's header is bound to: its offset, and the bytes before
+// it.
 func headerContext(off int64, prefix []byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(nil, uint64(off)), prefix[seal.SaltSize:sealedPrefix]...)
 }
@@ -90,7 +91,7 @@ func (s *sealer) write(file File, off int64, head *header, body []byte) error {
 }
 
 // unveil returns the first bytes of the header of the record that begins with p, and
-// reports whether one can.
+// reports whether a record can begin that way.
 func (s *sealer) unveil(p []byte) (head [headerFixed]byte, ok bool) {
 	if len(p) < sealedPrefix {
 		return head, false
@@ -147,7 +148,7 @@ func (h *Heap) walkSealed(head *header, loc Location, first, end int, into func(
 	})
 }
 
-// walkPieces hands the blocks of a record to use as they lie in the file.
+// walkPieces hands the blocks of a record to use as they are stored in the file.
 func (h *Heap) walkPieces(head *header, loc Location, first, end int, use func(i int, sealed []byte) error) error {
 	buffer := h.sealer.pieces.Get().(*[sealedPiece]byte)
 	defer h.sealer.pieces.Put(buffer)
@@ -224,7 +225,8 @@ func (h *Heap) readSealedChunk(loc Location, digest digest.Digest, data []byte) 
 			return nil
 		})
 	} else {
-		// The digest, of an encrypted row and header, covers what the tags do.
+		// The digest comes from an encrypted row and header, and covers the same bytes
+		// as the tags.
 		err = h.walkPieces(head, loc, 0, len(head.sums), func(i int, sealed []byte) error {
 			block := place(i)
 			head.sealed.Decrypt(block, sealed, uint32(i+1))

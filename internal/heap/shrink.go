@@ -17,7 +17,7 @@ func (h *Heap) Reuse() {
 	h.retired = nil
 }
 
-// Release makes ranges of the file free that were something else.
+// Release frees ranges of the file that held something other than records.
 func (h *Heap) Release(ranges ...container.Extent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -69,7 +69,7 @@ func (h *Heap) giveBack(all bool) error {
 	return err
 }
 
-// Holes returns the free ranges that there are, the last one first.
+// Holes returns the free ranges, the last one first.
 func (h *Heap) Holes() []container.Extent {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,13 +81,13 @@ func (h *Heap) Holes() []container.Extent {
 	return holes
 }
 
-// Punch gives what is still free of a range back to the file system, but keeps it
-// for new records. It reports false where that cannot be done.
+// Punch gives the still-free part of a range back to the file system, but keeps it for
+// new records. It reports false where that cannot be done.
 func (h *Heap) Punch(hole container.Extent) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.free.size[hole.Offset] != hole.Size {
-		return true, nil // something is in it by now
+		return true, nil // now in use
 	}
 	return h.file.Punch(hole.Offset, hole.Size)
 }

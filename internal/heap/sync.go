@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// Sync makes durable all records whose Append has returned. Callers that come
-// at the same time share the disk's work.
+// Sync makes durable all records whose Append has returned. Concurrent callers share
+// the disk's work.
 //
 // When the disk fails to sync, what was written since the last good Sync may be
 // gone although it can still be read, and a later sync of the file proves

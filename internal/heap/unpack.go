@@ -31,9 +31,9 @@ func newUnpacker() *unpacker {
 	}
 }
 
-// block fills p, of a block's size, from the block as stored, whose checksum it
-// compares. However long the frame claims to be, no more than p is written, and
-// no memory is taken for it.
+// block fills p, which has the block's size, from the stored block, and verifies its
+// checksum. However long the frame claims to be, no more than p is written, and no
+// memory is taken for it.
 func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	if err := h.checkBlock(i, stored); err != nil {
 		return err

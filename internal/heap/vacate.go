@@ -1,8 +1,8 @@
 package heap
 
-// Vacate is Free for records that have been in the file for some time. It also
-// gives their pages back to the file system, where that can make holes. Others
-// may still read what was there: they find that it is no longer their chunk.
+// Vacate is Free for records that have been in the file for some time. It also gives
+// their pages back to the file system, if it supports holes. Others may still read what
+// was there: they find that it is no longer their chunk.
 func (h *Heap) Vacate(gone []Location) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -19,8 +19,8 @@ func (h *Heap) Vacate(gone []Location) error {
 	return nil
 }
 
-// Used returns how many bytes of the file records take, those that are not named yet
-// included. It returns an error when that cannot be known.
+// Used returns how many bytes of the file records take, including those not yet
+// referenced. It returns an error when that cannot be known.
 func (h *Heap) Used() (int64, error) {
 	if err := h.Learn(); err != nil {
 		return 0, err

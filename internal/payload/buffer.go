@@ -15,8 +15,8 @@ type buffer struct {
 	// refs counts the users of the data besides its owner.
 	refs atomic.Int32
 
-	slab  *buffer // that the buffer is a piece of
-	piece int     // which
+	slab  *buffer // the slab that this buffer is a piece of
+	piece int     // index within the slab
 	taken uint16  // of a slab, which pieces are in use
 }
 
@@ -53,7 +53,7 @@ func classSize(size int64) int64 {
 	return int64((n>>shift + 1) << shift)
 }
 
-// idleBuffers are buffers that wait for somebody who needs one.
+// idleBuffers are buffers available for reuse.
 type idleBuffers struct {
 	classes [][]*buffer
 	bytes   int64

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// cache keeps what is known of chunks by row, the most recently used first. Its
-// values are immutable, so a reader may go on with evicted ones. Its memory is
-// reserved by those who put values in, and comes back by evict.
+// cache holds per-chunk values by row, the most recently used first. Its values are
+// immutable, so a reader may keep using evicted ones. Its memory is reserved by the
+// callers of put, and returned by evict.
 type cache[V any] struct {
 	cost func(V) int64 // in bytes
 	hold func(V)       // keeps a value that get returns from being used again

@@ -7,13 +7,14 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// compressShare is the part of the memory budget that compression may take for good.
+// compressShare is the fraction of the memory budget that compression may take
+// permanently.
 const compressShare = 8
 
-// Compress makes the store compress chunks, as many side by side as there are
-// processors and an eighth of the memory budget allows: that much of it is taken.
-// Where the eighth is too little for a large chunk, large ones are stored as they
-// are; below 2 MiB all are. Call it before the first upload.
+// Compress makes the store compress chunks, as many in parallel as there are processors
+// and an eighth of the memory budget allows: that much of it is taken. Where the eighth
+// is too little for a large chunk, large ones are stored as they are; below 2 MiB all
+// are. Call it before the first upload.
 func (s *Store) Compress() error {
 	share := s.memory.limit / compressShare
 	if share < 2*heap.PackerMemory {

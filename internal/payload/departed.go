@@ -73,8 +73,8 @@ func (d *departed) chunk(row int64) (catalog.Chunk, bool) {
 	return c, ok
 }
 
-// Depart is called before a commit that removes payloads, with the view that it
-// has: readers that have one of them open go on, also after it.
+// Depart is called before a commit that removes payloads, with that commit's view, so
+// that readers that have one of them open can continue afterward.
 func (s *Store) Depart(v *catalog.View, payloads []catalog.Payload) error {
 	for i := range payloads {
 		p := &payloads[i]

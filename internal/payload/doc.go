@@ -7,8 +7,8 @@
 //     uploads and reads may take.
 //   - An [Upload] takes a payload's bytes, cuts them into chunks, and hashes
 //     and stores these in parallel with its caller.
-//   - A [Draft] is what an upload ends in: a payload whose chunks are stored but
-//     that no row names. A commit publishes it, or it is abandoned.
+//   - A [Draft] is the result of an upload: a payload whose chunks are stored but
+//     that no row references. A commit publishes it, or it is abandoned.
 //   - A [Reader] reads a published payload: in sequence with chunks read ahead,
 //     or at any offset. It returns no byte that was not verified against a
 //     digest.

@@ -12,7 +12,7 @@ import (
 )
 
 // draftBlock is how many different chunks of one upload share a reservation of
-// draftBlockBytes from the memory budget: what a draft keeps of each.
+// draftBlockBytes from the memory budget: this covers the draft's per-chunk state.
 const (
 	draftBlock      = 4096
 	draftBlockBytes = draftBlock * 192
@@ -32,8 +32,8 @@ type Published struct {
 type Draft struct {
 	store     *Store
 	published Published
-	surplus   []heap.Location // what the last Publish did not need
-	doubt     bool            // whether it is published shows at the next open only
+	surplus   []heap.Location // records that the last Publish did not need
+	doubt     bool            // only the next open will show whether it was published
 	ended     bool
 
 	mu       sync.Mutex
@@ -46,7 +46,7 @@ type Draft struct {
 // draftChunk is a chunk of a draft. It is stored already, or has a new record in
 // the heap, or both when the stored one is damaged and the record heals it.
 type draftChunk struct {
-	first    int // the place that brought the chunk, and stores it
+	first    int // the position at which the chunk first arrived, which stores it
 	digest   digest.Digest
 	stored   stored
 	location heap.Location // of the new record, unless the stored one is intact
@@ -84,7 +84,7 @@ func (d *Draft) whole(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// reserve returns the next place in the payload's order.
+// reserve returns the next position in the payload's order.
 func (d *Draft) reserve() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,8 +113,8 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 	return nil
 }
 
-// claim puts a chunk in its place and reports whether that is the first of the
-// chunk's places.
+// claim records a chunk at its position and reports whether this is its first
+// occurrence.
 func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -164,9 +164,8 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 	})
 }
 
-// publish returns the row of a chunk, and whether it names the draft's own
-// record. What was seen when the chunk was stored may have changed: the row is
-// looked up again.
+// publish returns the row of a chunk, and whether it references the draft's own record.
+// What was seen when the chunk was stored may have changed: the row is looked up again.
 func (c *draftChunk) publish(tx *catalog.Tx) (row int64, used bool, err error) {
 	there, found, err := tx.ChunkByDigest(c.digest)
 	switch {
@@ -186,8 +185,8 @@ func (c *draftChunk) publish(tx *catalog.Tx) (row int64, used bool, err error) {
 	return there.ID, false, nil
 }
 
-// Settle ends a draft that is published. Records that turned out to be stored
-// already become free space, at the next open if an earlier commit may have named them.
+// Settle ends a draft that is published. Records that turned out to be stored already
+// become free space, at the next open if an earlier commit may have referenced them.
 func (d *Draft) Settle() {
 	if d.doubt {
 		d.surplus = nil
@@ -199,9 +198,9 @@ func (d *Draft) Settle() {
 // place. None of its records may be freed then.
 func (d *Draft) Doubt() { d.doubt = true }
 
-// Abandon ends a draft that is not to be published. Its records become free
-// space: at once, or after a Doubt at the next open. What is at the file's end
-// goes back to the disk, which it may have filled.
+// Abandon ends a draft that is not to be published. Its records become free space: at
+// once, or after a Doubt at the next open. Free space at the file's end goes back to
+// the disk, which it may have filled.
 func (d *Draft) Abandon() {
 	if d.ended {
 		return
@@ -215,7 +214,7 @@ func (d *Draft) Abandon() {
 		}
 	}
 	d.end(records)
-	_ = d.store.heap.Shrink() // the space is free in the file, then
+	_ = d.store.heap.Shrink() // on failure the space stays free within the file
 }
 
 // end gives back the draft's memory and some of its records, once.

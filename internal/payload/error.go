@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// What errors of this package mean. Their texts say what happened to which thing.
+// The kinds of errors in this package. Error messages say what happened to what.
 var (
 	// ErrDamaged: stored bytes are not what they must be. See [IsDamage].
 	ErrDamaged = errors.New("stored payload is damaged")
@@ -31,7 +31,7 @@ func IsDamage(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, heap.ErrCorrupt) || errors.Is(err, catalog.ErrCorrupt)
 }
 
-// problem reads as its text alone, and wraps its kind.
+// problem is an error that wraps its kind but prints only its own text.
 type problem struct {
 	kind error
 	text string

@@ -17,11 +17,11 @@ const idleKept = 16 << 20
 const leastIdle = 64 << 10
 
 // memory counts what uploads, chunks being read and the caches take, in bytes, and
-// keeps the sum within a limit. What is counted is what is allocated: buffers come
-// from here and go back here, where they wait for the next who needs one.
+// keeps the sum within a limit. What is counted is what is allocated: buffers come from
+// here and go back here, where they wait for reuse.
 type memory struct {
 	limit int64
-	fixed int64 // the part of the budget that is in use for good, and not in limit
+	fixed int64 // the part of the budget that is permanently in use, and not in limit
 	// reclaim gives back something that nobody needs, by release, put or evicted,
 	// and reports false when there is nothing left. It is called without mu.
 	reclaim func() bool
@@ -31,9 +31,9 @@ type memory struct {
 	idle    idleBuffers
 	medium  slabs // cut into buffers of mediumBuffer
 	small   slabs // cut into buffers of smallBuffer
-	kept    int64 // of used, by the caches, which give it back when asked
-	ahead   int64 // of used, by work that is under way and soon gives it back
-	waiting int   // those who wait for such work
+	kept    int64 // part of used held by the caches, which give it back on request
+	ahead   int64 // part of used held briefly by work in progress
+	waiting int   // callers waiting for such work
 	dropped int64 // buffers that are no longer counted, but not collected yet
 	changed chan struct{}
 }
@@ -42,7 +42,7 @@ func newMemory(limit int64, reclaim func() bool) *memory {
 	return &memory{limit: limit, reclaim: reclaim, changed: make(chan struct{})}
 }
 
-// takeForGood takes n bytes that never come back.
+// takeForGood reserves n bytes permanently.
 func (m *memory) takeForGood(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -50,7 +50,7 @@ func (m *memory) takeForGood(n int64) {
 	m.fixed += n
 }
 
-// held returns how many bytes are in use by more than the caches.
+// held returns how many bytes are in use other than by the caches.
 func (m *memory) held() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,7 +129,7 @@ func (m *memory) balanced() {
 	invariants.Check(m.kept >= 0 && m.used >= m.kept, "memory in use is %d bytes, of which the caches have %d", m.used, m.kept)
 }
 
-// evicted gives back n bytes of a cache's.
+// evicted gives back n bytes held by a cache.
 func (m *memory) evicted(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,7 +146,7 @@ func (m *memory) keep(n int64) {
 	m.kept += n
 }
 
-// wake lets the waiting ones look again. m.mu is held.
+// wake makes waiters check again. m.mu is held.
 func (m *memory) wake() {
 	if m.waiting > 0 {
 		close(m.changed)
@@ -159,16 +159,16 @@ func (m *memory) wake() {
 	}
 }
 
-// get returns a buffer with room for size bytes, at most chunk.Max. While only
-// work that gives its memory back by itself stands in the way, it waits for that,
-// or for the end of ctx. The error names what the buffer was for.
+// get returns a buffer with room for size bytes, at most chunk.Max. If the memory is
+// held only by work that will release it unprompted, get waits for that or until ctx is
+// done. The error names what the buffer was for.
 func (m *memory) get(ctx context.Context, size int64, what string) (*buffer, error) {
 	return m.await(ctx, what, size, func() *buffer { return m.whole(size) })
 }
 
-// working is get for an upload's buffer, of one of the sizes that these have. A
-// smaller one is a piece of a larger one where there is room for that, and
-// otherwise just as large as needed.
+// working is get for an upload's buffer, in one of the upload buffer sizes. A smaller
+// one is a piece of a larger one where there is room for that, and otherwise just as
+// large as needed.
 func (m *memory) working(ctx context.Context, size int64, what string) (*buffer, error) {
 	large := func() *buffer {
 		if m.used-m.kept-m.idle.bytes+workingBuffer > m.limit {

@@ -40,14 +40,14 @@ type pipeline struct {
 	// After a flush that failed half-way: the buffer was added, and this is the rest.
 	added bool
 	rest  []byte
-	lent  bool // and its use was given up, for it to come back as free
+	lent  bool // and it was released, so that it can come back as free
 	final bool // the last buffer was added
 
 	mu      sync.Mutex
 	changed sync.Cond
-	buffers int     // there are
+	buffers int     // number of buffers
 	wanted  bool    // the upload waits for a buffer
-	free    *buffer // the one that it gets
+	free    *buffer // the buffer that the upload gets
 	pending int     // chunks under way
 	failed  []piece
 	err     error // of the first of these
@@ -61,8 +61,8 @@ type piece struct {
 	from *buffer
 }
 
-// newPipeline starts a pipeline whose first buffer is the upload's own. What it was
-// given it stores, whether ctx ends or not: the upload's calls end with it.
+// newPipeline starts a pipeline whose first buffer is the upload's own. It stores its
+// input even if ctx is canceled; only the upload's calls end with ctx.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
 		store: s, draft: newDraft(s), buffers: 1,
@@ -152,8 +152,8 @@ func (p *pipeline) giveBack(b *buffer) {
 	}
 }
 
-// add sends a buffer through the pipeline: to the payload's hash what is not
-// hashed yet, and every chunk that can be cut. It returns the rest.
+// add sends a buffer through the pipeline: the unhashed bytes to the payload's hash,
+// and every chunk that can be cut. It returns the rest.
 func (p *pipeline) add(b *buffer, hashed int, final bool) (rest []byte) {
 	if len(b.data) > hashed {
 		b.refs.Add(1)
@@ -190,9 +190,9 @@ func (p *pipeline) retry() {
 	}
 }
 
-// flush adds a full buffer and returns one that begins with a copy of the rest.
-// If there may be no more buffers, it waits for one to come free. After an
-// error it is called with the same buffer.
+// flush adds a full buffer and returns one that begins with a copy of the rest. If no
+// more buffers are allowed, it waits for one to come free. After an error it is called
+// with the same buffer.
 func (p *pipeline) flush(b *buffer, hashed int) (*buffer, error) {
 	if p.added {
 		p.retry()
@@ -215,8 +215,8 @@ func (p *pipeline) flush(b *buffer, hashed int) (*buffer, error) {
 	return next, nil
 }
 
-// another returns one more buffer, or nil when there may be no more, or the
-// only one is about to come back.
+// another returns one more buffer, or nil when no more are allowed, or the only one is
+// about to come back.
 func (p *pipeline) another() *buffer {
 	p.mu.Lock()
 	may := p.buffers < pipelineBuffers && !p.lent && p.err == nil
@@ -233,8 +233,8 @@ func (p *pipeline) another() *buffer {
 	return b
 }
 
-// wait returns the next buffer that comes free. Its own one, when there is no
-// other, must come free, too.
+// wait returns the next buffer that comes free. If there is no other, the current
+// buffer must be released, too.
 func (p *pipeline) wait(current *buffer) (*buffer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

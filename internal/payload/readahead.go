@@ -11,8 +11,7 @@ import (
 // caller uses the current one.
 const readAheadChunks = 2
 
-// readAhead holds the chunk that sequential reads stand in, and those that come
-// next.
+// readAhead holds the chunk being read sequentially, and those that come next.
 type readAhead struct {
 	current *fetch
 	next    []*fetch // in order, adjacent

@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// ReadAt serves random reads: from the cache of verified chunks, from a chunk that
-// it reads and verifies whole the first time, or, later, from the blocks of the
-// file that hold the bytes and are still what they were.
+// ReadAt serves random reads: from the cache of verified chunks, from a chunk that it
+// reads and verifies whole the first time, or, later, from the blocks of the file that
+// hold the bytes and are unchanged.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int, err error) {
 	if err := r.check(); err != nil {
 		return 0, err

@@ -20,7 +20,7 @@ type Reader struct {
 	ahead    readAhead
 	writing  bool // a caller's writer has the current chunk
 	closed   atomic.Bool
-	reached  atomic.Int64 // where the last chunk ends that ReadAt read whole
+	reached  atomic.Int64 // end of the last chunk that ReadAt read in full
 
 	// mu guards what ReadAt shares with others.
 	mu      sync.Mutex
@@ -118,9 +118,9 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo writes all from the position on to w, until ctx ends. It tells errors of
-// the target from those of the payload. While w is writing, the reader may be
-// closed, by w or by somebody whom w tells.
+// WriteTo writes everything from the position on to w, until ctx ends. It distinguishes
+// errors of the target from those of the payload. While w is writing, the reader may be
+// closed, directly or indirectly by w.
 func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (total int64, target, err error) {
 	if err := r.check(); err != nil {
 		return 0, nil, err
@@ -155,7 +155,7 @@ func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (total int64, target,
 	return total, nil, nil
 }
 
-// Seek moves the position, as io.Seeker has it. It may lie beyond the end.
+// Seek moves the position, as io.Seeker specifies. It may lie beyond the end.
 func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	if err := r.check(); err != nil {
 		return 0, err

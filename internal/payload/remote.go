@@ -7,11 +7,11 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// Remote has the content elsewhere that is not in the file, or damaged there. Its methods
-// may be called concurrently.
+// Remote provides content that is missing from the file or damaged. Its methods may be
+// called concurrently.
 type Remote interface {
-	// Read fills data with the bytes of a chunk, compared with its digest. The error wraps
-	// ErrNotLocal when they are not elsewhere, either.
+	// Read fills data with the bytes of a chunk, verified against its digest. The error
+	// wraps ErrNotLocal when the remote does not have them either.
 	Read(ctx context.Context, c *catalog.Chunk, data []byte) error
 	// Expect says that chunks will be read soon, in this order. It does not wait for them.
 	Expect(ctx context.Context, chunks []catalog.ChunkRef)
@@ -22,7 +22,7 @@ type Remote interface {
 // attached is a Remote.
 type attached struct{ Remote }
 
-// SetRemote makes reads of what the file lacks go to a Remote; nil ends that.
+// SetRemote directs reads of missing content to a Remote; nil turns that off.
 func (s *Store) SetRemote(r Remote) {
 	if r == nil {
 		s.remote.Store(nil)
@@ -56,13 +56,14 @@ func (s *Store) used(chunk int64) {
 	}
 }
 
-// How much is expected ahead of a reader: as much as it has read, within these bounds.
+// How far ahead of a reader chunks are announced: as much as it has read, within these
+// bounds.
 const (
 	leastExpected = 4 << 20
 	mostExpected  = 16 << 20
 )
 
-// expect says that a chunk is about to be read, and what follows it after that.
+// expect says that a chunk is about to be read, and then the chunks that follow it.
 func (s *Store) expect(ctx context.Context, at span) {
 	r := s.remote.Load()
 	if r == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// Store is where payloads lie. All methods may be called concurrently.
+// Store stores payloads. All methods may be called concurrently.
 type Store struct {
 	catalog *catalog.Catalog
 	heap    *heap.Heap
@@ -39,11 +39,11 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 	return s
 }
 
-// Uploads returns how many large uploads the memory has room for side by side,
-// each at full speed.
+// Uploads returns how many large uploads the memory has room for in parallel, each at
+// full speed.
 func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * workingBuffer) }
 
-// Held returns how many bytes of memory are in use by more than the caches.
+// Held returns how many bytes of memory are in use other than by the caches.
 func (s *Store) Held() int64 { return s.memory.held() }
 
 // cachedChunk returns the bytes of a verified chunk, which the caller drops, or

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// Upload collects a payload's bytes in a buffer, cuts chunks off its front and
-// hands them to a pipeline that hashes and stores these. Its methods but Size
-// belong to one goroutine at a time.
+// Upload collects a payload's bytes in a buffer, cuts chunks off its front and hands
+// them to a pipeline that hashes and stores these. Its methods other than Size belong
+// to one goroutine at a time.
 //
 // A payload that fits in one buffer, as most do, is handled within Finish and
 // starts no goroutine.
@@ -117,9 +117,9 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	return n, nil
 }
 
-// ReadFrom appends all that r yields, until ctx ends. It tells errors of the
-// source, which leave the upload usable, from those of the upload. While r is
-// being read, the upload may be closed, by r or by somebody whom r tells.
+// ReadFrom appends all that r yields, until ctx ends. It distinguishes errors of the
+// source, which leave the upload usable, from those of the upload. While r is being
+// read, the upload may be closed, directly or indirectly by r.
 func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source, err error) {
 	for empty := 0; empty < 100; {
 		room, err := u.room(ctx, 0)
@@ -167,10 +167,10 @@ func (u *Upload) flush(ctx context.Context) error {
 	return nil
 }
 
-// Finish stores the rest, has commit publish the payload, and ends the upload.
-// commit runs the draft's Publish within a commit, and its Doubt when that failed
-// in a way that leaves open whether it took place. No memory of the upload's
-// buffers is held meanwhile. When commit fails, Finish may be called again.
+// Finish stores the rest, has commit publish the payload, and ends the upload. commit
+// runs the draft's Publish within a commit, and its Doubt when that failed in a way
+// that leaves it unknown whether it took place. No memory of the upload's buffers is
+// held meanwhile. When commit fails, Finish may be called again.
 func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Published, error) {
 	if err := u.complete(ctx); err != nil {
 		return Published{}, err

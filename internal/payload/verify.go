@@ -16,7 +16,7 @@ type span struct {
 	next  []catalog.ChunkRef // some of those that follow it in the payload
 }
 
-// Place returns where a chunk's record lies.
+// Place returns the location of a chunk's record.
 func Place(c *catalog.Chunk) heap.Location {
 	return heap.Location{Offset: c.Offset, Size: c.Size, Stored: c.Stored}
 }
@@ -27,7 +27,7 @@ func (at span) wrongSize(size int64) error {
 	return fail(ErrDamaged, "chunk row %d has %d bytes, its manifest says %d", at.row, size, at.size)
 }
 
-// check refuses a chunk that is larger than any can be.
+// check rejects a chunk that exceeds the maximum size.
 func (at span) check() error {
 	if at.size > chunk.Max {
 		return fail(ErrDamaged, "chunk row %d has %d bytes, more than a chunk can have", at.row, at.size)
@@ -59,12 +59,12 @@ func (s *Store) ReadChunk(ctx context.Context, row int64, data []byte) error {
 	return err
 }
 
-// CheckSize refuses a row of a chunk that is larger than any can be.
+// CheckSize rejects the row of a chunk that exceeds the maximum size.
 func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.check() }
 
 // ReadStored fills data with the verified bytes of a chunk, given its row as it was
 // some time ago. If the row no longer exists, the record is read where it was. gone
-// says that it is not there, either, which is no damage.
+// says that it is not there, either, which is not damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
 	// Never from the remote: a check would call a damaged file whole.
 	return s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
@@ -102,8 +102,8 @@ func (s *Store) withStored(ctx context.Context, c *catalog.Chunk, read func(*cat
 	return IsDamage(err), err
 }
 
-// readChunk fills data, of the chunk's size, with its verified bytes, and returns
-// its row. That is not a local one when the bytes came from elsewhere.
+// readChunk fills data, of the chunk's size, with its verified bytes, and returns its
+// row. The row is not local when the bytes came from elsewhere.
 func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Chunk, error) {
 	c, err := s.withChunk(ctx, at, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
 	if err == nil || c.ID == 0 {
@@ -114,9 +114,9 @@ func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Ch
 	return c, err
 }
 
-// withChunk calls read with a chunk's row, and returns that, or the zero value when there
-// is none. A damaged chunk is looked up a second time, since an upload may have healed
-// it, or it may have left the file.
+// withChunk calls read with a chunk's row, and returns the row, or the zero value when
+// there is none. A damaged chunk is looked up a second time, since an upload may have
+// healed it, or it may have left the file.
 func (s *Store) withChunk(ctx context.Context, at span, read func(*catalog.Chunk) error) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err

@@ -24,7 +24,7 @@ type vouched struct {
 // cost is what a vouched chunk takes of the memory budget, with its place in the
 // cache.
 func (v *vouched) cost() int64 {
-	const entry = 128 // the map's, the list's and the slices' own
+	const entry = 128 // overhead of the map, list and slices
 	return int64(unsafe.Sizeof(*v)) + 8*int64(cap(v.blocks)) + entry
 }
 
@@ -64,8 +64,8 @@ func (s *Store) forgetVouched() bool {
 // with 1/32 of 256 MiB they cover about 40 GiB.
 const vouchedShare = 32
 
-// readBlocks fills p from an offset of a chunk, by the blocks that hold it. It
-// reports false when a block is not what it was: then the whole chunk decides.
+// readBlocks fills p from an offset of a chunk, by the blocks that hold it. It reports
+// false when a block has changed; the whole chunk must then be verified.
 func (s *Store) readBlocks(p []byte, v *vouched, offset int64) (bool, error) {
 	var scratch *[blockSize]byte
 	for len(p) > 0 {

@@ -10,11 +10,12 @@ import (
 // and all when it is negative. A revision that any rule wants stays.
 type Policy struct {
 	Last int // the newest ones
-	// Of each of the newest hours, days, weeks, months and years that have any
-	// revision, the newest one.
+	// These keep the newest revision in each of the most recent hours, days, weeks,
+	// months and years that have one.
 	Hourly, Daily, Weekly, Monthly, Yearly int
-	// Within keeps those that are at most so much older than the newest, or than Now
-	// when that is earlier: a revision by a clock that was ahead must not end all others.
+	// Within keeps revisions at most this much older than the newest, or than Now when
+	// that is earlier: a revision stamped by a clock that was ahead must not expire all
+	// others.
 	Within time.Duration
 	Now    time.Time
 	// Zone says when a day begins; nil means UTC.
@@ -35,9 +36,9 @@ type rule struct {
 	begun  bool
 }
 
-// Reasons returns why each revision is kept, given their times, the newest
-// revision first; nil for those that are not. Clocks go back: what counts is the
-// order, and a period that comes again after another counts again.
+// Reasons returns why each revision is kept, given their times, the newest revision
+// first; nil for those that are not. Clocks can go backward: what counts is the order,
+// and a period that recurs after another counts again.
 func (p *Policy) Reasons(times []time.Time) [][]string {
 	rules := []*rule{
 		{name: "last", left: p.Last, period: func(i int, _ time.Time) string { return fmt.Sprint(i) }},

@@ -131,7 +131,7 @@ func (e *events) state(byID map[int64]*catalog.Transaction, n *catalog.Node) {
 	t.Facts = append(t.Facts, catalog.Int64(n.Entity, catalog.AttributeParent, n.Parent),
 		catalog.String(n.Entity, catalog.AttributeName, n.Name))
 	if n.File {
-		// The zero digest is of no payload: such a file is listed as lost.
+		// The zero digest matches no payload: such a file is listed as lost.
 		t.Facts = append(t.Facts, catalog.Digest(n.Entity, catalog.AttributeDigest, e.byID[n.Payload]))
 	}
 }

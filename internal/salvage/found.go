@@ -55,8 +55,8 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 	return f, nil
 }
 
-// nameBeginnings completes the beginnings of digests in the indexes, from the
-// digests of whole chunks and those in the log.
+// nameBeginnings completes the digest prefixes in the indexes, from the digests of
+// intact chunks and those in the log.
 func (f *Found) nameBeginnings() {
 	if len(f.Beginnings) == 0 {
 		return
@@ -81,7 +81,7 @@ func (f *Found) nameBeginnings() {
 	}
 }
 
-// pages reads whole pages of a wreck.
+// pages reads intact pages of a wreck.
 type pages struct {
 	w   *container.Wreck
 	err error
@@ -96,7 +96,7 @@ func (p *pages) read(number uint32) ([]byte, bool) {
 	return page, ok && err == nil
 }
 
-// readPages reads the rows of all pages that are whole and not free.
+// readPages reads the rows of all pages that are intact and not free.
 func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 	p := &pages{w: w}
 	first, firstWhole := p.read(1)
@@ -127,7 +127,7 @@ func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 	return p.err
 }
 
-// walkLog looks whether all transactions are there.
+// walkLog checks whether all transactions are there.
 func (f *Found) walkLog(p *pages) {
 	root := f.logRoot(p, 1)
 	if root == 0 {

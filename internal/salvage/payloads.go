@@ -34,9 +34,9 @@ type payloads struct {
 	byID map[int64]digest.Digest
 
 	whole   map[digest.Digest]*Payload
-	used    map[digest.Digest]bool     // chunks of whole payloads
+	used    map[digest.Digest]bool     // chunks of complete payloads
 	unnamed map[int64][]digest.Digest  // chunks whose row is lost, by size
-	broken  map[digest.Digest]struct{} // payloads that were there and are not whole
+	broken  map[digest.Digest]struct{} // payloads that existed but are incomplete
 }
 
 func newPayloads(f *Found, reader Reader) *payloads {
@@ -57,8 +57,8 @@ func newPayloads(f *Found, reader Reader) *payloads {
 	for id, row := range f.Payloads {
 		p.byID[id] = row.Digest
 	}
-	// An index by digest is one of chunks or of payloads; where a chunk's row says
-	// otherwise, it is the one of payloads.
+	// An index by digest covers either chunks or payloads; an entry that disagrees with
+	// the chunk's row is a payload's.
 	for id, digests := range f.Digests {
 		if _, ok := p.byID[id]; ok {
 			continue
@@ -160,8 +160,8 @@ func (p *payloads) assemble(ctx context.Context, d digest.Digest, id int64) (*Pa
 	return found, nil
 }
 
-// guess looks for a payload whose manifest is lost among chunks that got their
-// rows one after the other, as those of one upload do.
+// guess looks for a payload whose manifest is lost among chunks with consecutive rows,
+// like those of one upload.
 func (p *payloads) guess(ctx context.Context, d digest.Digest) (*Payload, error) {
 	for _, id := range p.ids[d] {
 		row, ok := p.Payloads[id]
@@ -248,7 +248,7 @@ func (p *payloads) verify(ctx context.Context, found *Payload) (bool, error) {
 	return digest.Digest(sum.Sum(nil)) == found.Digest, nil
 }
 
-// orphans returns the chunks that no whole payload has, as payloads.
+// orphans returns the chunks that no complete payload has, as payloads.
 func (p *payloads) orphans() []digest.Digest {
 	var list []digest.Digest
 	for d := range p.Stored {

@@ -25,11 +25,11 @@ type Plan struct {
 	Transactions []*catalog.Transaction
 	Gaps         catalog.Gaps // revisions that were forgotten
 
-	// Files and Directories are those of the tree as it ends.
+	// Files and Directories are the counts in the final tree.
 	Files, Directories int64
 	// LostFiles are left out of it.
 	LostFiles []LostFile
-	// Incomplete are payloads that are not whole, whether files name them or not.
+	// Incomplete are payloads with missing parts, whether files reference them or not.
 	Incomplete []digest.Digest
 	// Unsure are nodes whose latest state is not known; they are in the lost and
 	// found directory, in their last known state.
@@ -86,7 +86,7 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 	return plan, nil
 }
 
-// hints learns from the transactions which payload a row id was of.
+// hints learns from the transactions which payload a row id belonged to.
 func (p *payloads) hints(known []*catalog.Transaction) {
 	type state struct{ entity, revision int64 }
 	rows := make(map[state]int64)
@@ -203,7 +203,7 @@ func (plan *Plan) count(t *tree, p *payloads) {
 	slices.SortFunc(plan.Payloads, func(a, b *Payload) int { return p.offset(a, b) })
 }
 
-// offset orders payloads as they lie in the damaged file.
+// offset orders payloads by their position in the damaged file.
 func (p *payloads) offset(a, b *Payload) int {
 	at := func(x *Payload) int64 {
 		if len(x.Chunks) == 0 {

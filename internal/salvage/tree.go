@@ -27,8 +27,8 @@ type node struct {
 	others map[string][]byte
 }
 
-// tree follows the transactions, and keeps the rules of a tree where what is
-// known contradicts them.
+// tree follows the transactions, and enforces the tree's invariants where the recovered
+// data contradicts them.
 type tree struct {
 	nodes    map[int64]*node
 	children map[place]int64 // of live nodes
@@ -48,8 +48,8 @@ func isAttribute(f *catalog.Fact) bool {
 	return true
 }
 
-// apply returns what a transaction is in the new database; all or parts of it
-// may not apply there.
+// apply returns the form that a transaction takes in the new database; all or parts of
+// it may not apply there.
 func (t *tree) apply(tr *catalog.Transaction) *catalog.Transaction {
 	t.extra = nil
 	var facts []catalog.Fact
@@ -137,7 +137,7 @@ func (t *tree) vacate(entity int64, at place) {
 	}
 }
 
-// facts are all that makes a node.
+// facts returns all the facts that define a node.
 func (n *node) facts(entity int64) []catalog.Fact {
 	facts := []catalog.Fact{
 		catalog.Int64(entity, catalog.AttributeParent, n.parent),
@@ -152,7 +152,7 @@ func (n *node) facts(entity int64) []catalog.Fact {
 	return facts
 }
 
-// fit finds a place where a node can be, when its own is not known, or cannot be.
+// fit finds a valid place for a node whose own place is unknown or impossible.
 func (t *tree) fit(entity int64, n *node) {
 	if !n.named {
 		n.parent, n.name, n.named = t.lostAndFound(), "entity-"+strconv.FormatInt(entity, 10), true
@@ -168,7 +168,7 @@ func (t *tree) fit(entity int64, n *node) {
 	}
 }
 
-// above reports whether a node is a directory or one above it.
+// above reports whether a node is the given directory or one of its ancestors.
 func (t *tree) above(entity, directory int64) bool {
 	for range len(t.nodes) + 1 {
 		if directory == entity {
@@ -200,7 +200,7 @@ func (t *tree) directory(entity int64) {
 	t.extra = append(t.extra, n.facts(entity)...)
 }
 
-// lostAndFound returns the directory for what has no place, and makes it.
+// lostAndFound returns the directory for nodes without a place, creating it if needed.
 func (t *tree) lostAndFound() int64 {
 	if t.made {
 		return t.attic

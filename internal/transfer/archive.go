@@ -15,8 +15,8 @@ var (
 	errEmpty     = errors.New("the archive is empty: it has not even its end mark, so what was to write it may have failed")
 )
 
-// archive reads the entries of a tar archive and notices when it was cut between two
-// of them, which tar.Reader takes for its end.
+// archive reads the entries of a tar archive and notices when it was truncated between
+// two of them, which tar.Reader mistakes for its end.
 type archive struct {
 	*tar.Reader
 	from  *bufio.Reader
@@ -30,8 +30,8 @@ func newArchive(from io.Reader) *archive {
 	return a
 }
 
-// Next is that of tar.Reader. An archive ends with two blocks of zeros; one is enough,
-// as for other programs.
+// Next is like tar.Reader.Next. An archive ends with two blocks of zeros; one is
+// enough, as for other programs.
 func (a *archive) Next() (*tar.Header, error) {
 	if a.read == 0 {
 		if err := a.checkCompressed(); err != nil {
@@ -47,7 +47,7 @@ func (a *archive) Next() (*tar.Header, error) {
 		return header, err
 	case a.read == 0:
 		return nil, &SourceError{errEmpty}
-	case a.zeros < tarBlock || a.read-before < tarBlock: // less is what fills the last entry's block
+	case a.zeros < tarBlock || a.read-before < tarBlock: // anything less is the last entry's padding
 		return nil, &SourceError{errNoEnd}
 	}
 	return nil, err
@@ -58,7 +58,7 @@ const tarBlock = 512
 
 // checkCompressed says what to do about an archive that is compressed.
 func (a *archive) checkCompressed() error {
-	begin, _ := a.from.Peek(6) // what is wrong shows when it is read
+	begin, _ := a.from.Peek(6) // any error surfaces on the next read
 	for _, kind := range []struct{ magic, program string }{
 		{"\x1f\x8b", "gzip"}, {"BZh", "bzip2"}, {"\xfd7zXZ\x00", "xz"}, {"\x28\xb5\x2f\xfd", "zstd"},
 	} {

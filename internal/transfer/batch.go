@@ -6,16 +6,16 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
-// What one commit of an import writes at most: items, and bytes of content that
-// become durable with it.
+// Limits on one commit of an import: items, and bytes of content that become durable
+// with it.
 const (
 	batchItems = 1024
 	batchBytes = 256 << 20
 )
 
-// batch commits what the walk and the workers bring, many at a time. When the
-// caller gives up, what has arrived is committed all the same, so that the next
-// import has less to do.
+// batch commits the items from the walk and the workers, many at a time. When the
+// caller cancels, items already received are still committed, so that the next import
+// has less to do.
 func (im *importer) batch(ctx, caller context.Context) error {
 	var items []*Item
 	var size int64
@@ -42,8 +42,8 @@ func (im *importer) batch(ctx, caller context.Context) error {
 	}
 }
 
-// commitLast commits a batch, and the last one of an import that removes little
-// together with what it removes.
+// commitLast commits a batch. If it is the last one and the import has few removals,
+// they join the same commit.
 func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
 	if !last || !im.o.Delete || len(im.late) > 0 || len(im.gone) > batchItems {
 		return im.commit(ctx, items, nil)
@@ -59,8 +59,8 @@ func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) er
 	return im.commit(ctx, items, &r)
 }
 
-// commit writes a batch and reports what became of it. With a remover it also
-// removes what that has.
+// commit writes a batch and reports the outcome. With a remover it also applies the
+// pending removals.
 func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error {
 	var nodes []Gone
 	if r != nil {
@@ -98,7 +98,7 @@ func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error
 	return nil
 }
 
-// committed reports what became of an item.
+// committed reports an item's outcome.
 func (im *importer) committed(item *Item) {
 	if item.aside && item.Err == nil {
 		return

@@ -7,9 +7,8 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// describe sets what a file system knows of a file or directory besides its
-// name and content: nothing, if it knows neither permissions nor times. open,
-// which may be nil, is the file.
+// describe sets an item's file system metadata: none if the file system has neither
+// permissions nor times. open, which may be nil, is the file.
 func (im *importer) describe(item *Item, open fs.File) {
 	s := &item.stat
 	f := attributes.File{MTime: s.mtime, Sparse: item.holes}
@@ -19,7 +18,7 @@ func (im *importer) describe(item *Item, open fs.File) {
 	}
 	switch {
 	case s.mode.Type() == fs.ModeSymlink:
-		f.Type = attributes.Symlink // whose permissions say nothing
+		f.Type = attributes.Symlink // a link's permissions are meaningless
 	case s.mode.Perm() == 0 && s.mtime.IsZero():
 		return
 	default:
@@ -40,7 +39,7 @@ func (im *importer) describe(item *Item, open fs.File) {
 	}
 	text, err := f.Encode()
 	if err != nil {
-		return // of nothing that is set here
+		return // cannot happen for the fields set here
 	}
 	item.Attributes = text
 }
@@ -52,11 +51,11 @@ func (im *importer) describeDirectory(item *Item) {
 		return
 	}
 	dir, _, err := im.openKind(item.path, fs.ModeDir)
-	if err != nil { // its listing says so, too
+	if err != nil { // listing it reports the error, too
 		im.describe(item, nil)
 		item.Speaks &^= attributes.MemberXattrs
 		return
 	}
 	im.describe(item, dir)
-	_ = dir.Close() // reading loses nothing
+	_ = dir.Close() // only read from
 }

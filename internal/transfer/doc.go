@@ -2,7 +2,7 @@
 // out of it.
 //
 //   - An import walks a file system, stores the content of its files in
-//     parallel, and names what it stored in batches, each of which is one
+//     parallel, and adds them to the tree in batches, each of which is one
 //     commit.
 //   - An export walks the tree and writes its files in parallel into a directory
 //     of the operating system, each under a temporary name first.

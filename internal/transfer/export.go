@@ -23,7 +23,7 @@ type ExportOptions struct {
 	Delete bool
 	// Sparse turns zeros into holes in every file, not only in those that had some.
 	Sparse bool
-	// Preserve selects what else is restored of files.
+	// Preserve selects which additional file metadata is restored.
 	Preserve Preserve
 	// Exclude, when not nil, says what is neither exported nor removed, by paths
 	// beneath the export; with DeleteExcluded it is removed.
@@ -67,8 +67,8 @@ type exporter struct {
 	sparse   bool
 	preserve Preserve
 	from     Source
-	// links are files of several names, and linkOrder those that have some that
-	// are still to be made.
+	// links are files with several names; linkOrder lists those with names still to be
+	// created.
 	links     map[linkGroup]*linkedNames
 	linkOrder []*linkedNames
 	// directories are those that were made or found, with Delete.
@@ -99,7 +99,7 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 		group.Go(func() error { return ex.write(ctx) })
 	}
 	err = group.Wait()
-	for f := range ex.files { // what an error left behind
+	for f := range ex.files { // drain items left by an error
 		f.dir.release()
 	}
 	if err == nil && len(ex.linkOrder) > 0 {
@@ -141,9 +141,8 @@ func (ex *exporter) top(to string) (*openDir, error) {
 	return top, nil
 }
 
-// describe gives the directories that were made their permissions and times,
-// those further in first: until then they could be written, and changed as they
-// were.
+// describe gives the directories that were made their permissions and times, innermost
+// first: until then they had to be writable, and writing changed their times.
 func (ex *exporter) describe(to string) error {
 	root, err := os.OpenRoot(to)
 	if err != nil {
@@ -183,8 +182,7 @@ func (ex *exporter) describeOne(in *os.Root, node *Node) error {
 	return err
 }
 
-// makeAll makes a directory and those that lead to it, and reports whether it
-// was missing.
+// makeAll makes a directory and its parents, and reports whether it was missing.
 func makeAll(path string) (made bool, err error) {
 	_, missing := os.Stat(path)
 	return missing != nil, os.MkdirAll(path, 0o777)
@@ -197,7 +195,7 @@ func (ex *exporter) clean(d *openDir, path string) {
 	}
 }
 
-// walk follows the tree, keeps the directories that it stands in open, and sends
+// walk follows the tree, keeps the directories on the current path open, and sends
 // files to the workers.
 func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error {
 	var path *chain
@@ -273,8 +271,8 @@ func (ex *exporter) excluded(node *Node) bool {
 	return out
 }
 
-// parent returns the directory that a path lies in, or nil when a dry run did not
-// make it.
+// parent returns the directory containing a path, or nil when a dry run did not make
+// it.
 func (ex *exporter) parent(path *chain, name string) (*openDir, error) {
 	if ex.barred != "" && strings.HasPrefix(name, ex.barred) {
 		return nil, errors.New("its directory cannot be made")
@@ -300,7 +298,7 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 	made, err := in.makeDirectory(node.Name, &node.Attributes, ex.replace)
 	if (made || ex.replace) && ex.preserve != (Preserve{}) || made && (node.Attributes.HasMode || !node.Attributes.MTime.IsZero()) {
 		describe := *node
-		if !made { // it keeps what it has
+		if !made { // an existing directory keeps its attributes
 			describe.Attributes.HasMode, describe.Attributes.MTime = false, time.Time{}
 		}
 		ex.made = append(ex.made, describe)
@@ -343,7 +341,7 @@ func (ex *exporter) planDirectory(node *Node, info fs.FileInfo) {
 func cleanChild(root *os.Root, name string) error {
 	child, err := openChild(root, name)
 	if err != nil {
-		return nil // what is written into it says why
+		return nil // writing into it will report the error
 	}
 	return errors.Join(RemoveTemporaries(child), child.Close())
 }
@@ -371,7 +369,7 @@ func (ex *exporter) write(ctx context.Context) error {
 	return nil
 }
 
-// written reports what became of a file, and whether the export ends with err.
+// written reports a file's outcome, and whether the export ends with err.
 func (ex *exporter) written(ctx context.Context, node *Node, outcome Outcome, err error) (end bool, _ error) {
 	if full(err) {
 		err = &EndError{err} // no other file would fare better

@@ -10,15 +10,15 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// linkGroup is what the names of one file have in common. A database may claim
-// that any files are one: files with different content are not.
+// linkGroup is what the names of one file have in common. A database may claim that any
+// files are linked, but files with different content never are.
 type linkGroup struct {
 	link   string
 	digest digest.Digest
 }
 
-// linkedNames are the names of one file: the first is written as any file, and the
-// others are made when it is there.
+// linkedNames are the names of one file: the first is written like any file, and the
+// others are linked once it exists.
 type linkedNames struct {
 	first  Node
 	there  bool // the first has its content; known once the workers are done
@@ -62,8 +62,8 @@ func (ex *exporter) makeLinks(ctx context.Context, top *openDir) error {
 	return nil
 }
 
-// makeOther makes one more name of a file. If there can be no link, it writes a
-// file of its own.
+// makeOther makes one more name of a file. If linking is impossible, it writes a
+// separate file.
 func (ex *exporter) makeOther(ctx context.Context, path *chain, group *linkedNames, node *Node) error {
 	dir, err := path.parent(node.Path)
 	if err != nil {
@@ -93,7 +93,7 @@ func (ex *exporter) makeOther(ctx context.Context, path *chain, group *linkedNam
 	return nil
 }
 
-// linkFile makes a name, unless it is one of the file's already.
+// linkFile creates a hard link, unless the name already refers to the file.
 func (ex *exporter) linkFile(ctx context.Context, top *os.Root, dir *openDir, group *linkedNames, node *Node) (Outcome, error) {
 	first, err := top.Lstat(group.first.Path)
 	if err != nil {
@@ -118,7 +118,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, dir *openDir, gr
 	return outcome, linkAside(top, group.first.Path, node.Path, dir.root, node.Name)
 }
 
-// linkAside makes a link under a temporary name and then gives it its own.
+// linkAside makes a link under a temporary name and then renames it.
 func linkAside(top *os.Root, first, path string, dir *os.Root, name string) error {
 	parent := parentOf(path)
 	for {

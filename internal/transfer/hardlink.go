@@ -14,12 +14,12 @@ func (s *stat) linked() bool { return s.exact && s.mode.IsRegular() && s.links >
 // inodeText names a file by what all its names have in common.
 func (s *stat) inodeText() string { return fmt.Sprintf("%d:%d", s.device, s.inode) }
 
-// inode is a file of several names.
+// inode is a file with several names.
 type inode struct{ device, number uint64 }
 
 // inodeContent is the content of such a file as it was at a change.
 type inodeContent struct {
-	committed bool // otherwise it is on its way
+	committed bool // otherwise it is still being stored
 	digest    digest.Digest
 	size      int64
 	ctime     int64
@@ -31,7 +31,7 @@ type inodeContent struct {
 // remembered.
 const worthWaiting = 1 << 20
 
-// remember notes the content of a file of several names, once it is committed.
+// remember notes the content of a file with several names, once it is committed.
 func (im *importer) remember(item *Item) {
 	content, ok := item.Content.(interface{ Digest() digest.Digest })
 	if !ok || !item.stat.linked() || item.looked.Sub(time.Unix(0, item.stat.ctime)) < granularity {
@@ -42,8 +42,8 @@ func (im *importer) remember(item *Item) {
 	im.inodes[inode{item.stat.device, item.stat.inode}] = inodeContent{true, content.Digest(), item.stat.size, item.stat.ctime, item.holes}
 }
 
-// knownContent returns the content of a file that was stored under another of its
-// names and did not change since, or says to come back later: it is on its way.
+// knownContent returns the content of a file that was stored under another of its names
+// and did not change since, or says to come back later: it is still being stored.
 func (im *importer) knownContent(item *Item) (content Content, later bool) {
 	s := &item.stat
 	if !s.linked() || im.o.DryRun {
@@ -65,7 +65,7 @@ func (im *importer) knownContent(item *Item) (content Content, later bool) {
 	return nil, false
 }
 
-// later keeps a name of a file that is on its way by another name.
+// later defers a name of a file that is being stored under another name.
 func (im *importer) later(item *Item) {
 	im.linking.Lock()
 	defer im.linking.Unlock()
@@ -73,7 +73,7 @@ func (im *importer) later(item *Item) {
 	im.late = append(im.late, item)
 }
 
-// storeLate stores what was kept for later, when everything else is committed.
+// storeLate stores the deferred names, when everything else is committed.
 func (im *importer) storeLate(ctx context.Context) error {
 	for i := 0; i < len(im.late); i += batchItems {
 		items := im.late[i:min(len(im.late), i+batchItems)]

@@ -18,28 +18,28 @@ type ImportOptions struct {
 	Options
 	// Delete makes the tree equal to the file system.
 	Delete bool
-	// Only, when not nil, are paths beneath the file system: what does not lie at
-	// one of them is left alone, and there is no index.
+	// Only, when not nil, limits the import to these paths in the file system:
+	// everything else is left alone, and there is no index.
 	Only []string
 	// Exclude, when not nil, says what is neither imported nor removed.
 	Exclude *Rules
 	// DeleteExcluded removes from the tree what Exclude matches. It means Delete,
 	// too.
 	DeleteExcluded bool
-	// SkipCaches leaves out what is in directories with a CACHEDIR.TAG.
+	// SkipCaches leaves out the contents of directories with a CACHEDIR.TAG.
 	SkipCaches bool
-	// OneDevice leaves out what is in directories of other file systems.
+	// OneDevice leaves out the contents of directories on other file systems.
 	OneDevice bool
 	// Index is the path of the file that keeps what the import saw; empty for
 	// none. Source names the file system that is imported.
 	Index, Source string
-	// ReadAll reads files that did not change by the index, too.
+	// ReadAll also reads files that the index says are unchanged.
 	ReadAll bool
-	// Preserve selects what else is kept of files.
+	// Preserve selects which additional file metadata is kept.
 	Preserve Preserve
 	// Message, when not empty, describes the import.
 	Message string
-	// Now is the clock by which a file has just changed or not.
+	// Now is the clock used to decide whether a file has just changed.
 	Now func() time.Time
 }
 
@@ -65,8 +65,8 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 	return im.finish(), err
 }
 
-// importer is one import: a walk that finds files, workers that store their
-// content, and a batcher that commits what they bring.
+// importer is one import: a walk that finds files, workers that store their content,
+// and a batcher that commits the results.
 type importer struct {
 	collector
 	o      ImportOptions
@@ -83,12 +83,12 @@ type importer struct {
 	known   []bool   // likewise
 	index   indexUse
 	gone    []goneNode      // what the walk did not find, with Delete
-	blocked []*Item         // files whose place a directory has that is not empty
+	blocked []*Item         // files whose name is taken by a nonempty directory
 	left    map[string]bool // where files moved away from
 	owners  owners
 
 	linking sync.Mutex
-	inodes  map[inode]inodeContent // files of several names
+	inodes  map[inode]inodeContent // files with several names
 	late    []*Item                // names of these that wait for another to be committed
 
 	failing    sync.Mutex
@@ -112,7 +112,7 @@ func (im *importer) run(caller context.Context) error {
 	})
 	group.Go(func() error { return im.batch(ctx, caller) })
 	err := group.Wait()
-	for item := range im.stored { // what an error left behind
+	for item := range im.stored { // drain items left by an error
 		abandon([]*Item{item})
 	}
 	if err == nil {
@@ -151,8 +151,8 @@ func (im *importer) leftOut(path string) {
 type pending struct {
 	path string
 	dir  *Directory
-	// entity is that of the tree's directory, when there is one. Fresh says that
-	// there was none before this import; neither is so when it is not known.
+	// entity is that of the tree's directory, when there is one. Fresh says that there
+	// was none before this import; neither is set if this is unknown.
 	entity int64
 	there  bool
 	fresh  bool
@@ -205,8 +205,8 @@ func (im *importer) walk(ctx context.Context) error {
 	return nil
 }
 
-// found sends an entry of a directory on its way. It returns a directory, which
-// is to be listed, too.
+// found dispatches a directory entry. If it is a directory, found returns it to be
+// listed, too.
 func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *listed) (*pending, error) {
 	item := &Item{path: join(in.path, e.name), Name: e.name, Parent: in.dir, Replace: im.o.Delete, stat: e.stat}
 	if im.o.Exclude.Match(item.path, e.stat.mode.IsDir()) {
@@ -238,8 +238,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 	return nil, nil
 }
 
-// foundDirectory sends a directory to the batcher, unless it is known to be as it
-// was.
+// foundDirectory sends a directory to the batcher, unless it is known to be unchanged.
 func (im *importer) foundDirectory(ctx context.Context, k *knowledge, item *Item) (*pending, error) {
 	below := &pending{path: item.path}
 	var same bool
@@ -259,7 +258,7 @@ func (im *importer) foundDirectory(ctx context.Context, k *knowledge, item *Item
 		}
 	}
 	if im.o.OneDevice && item.stat.device != im.device {
-		return nil, nil // an empty place where something is mounted
+		return nil, nil // a mount point, left empty
 	}
 	return below, nil
 }
@@ -281,7 +280,7 @@ func join(directory, name string) string {
 	return directory + "/" + name
 }
 
-// parentOf returns the path of the directory that a path lies in.
+// parentOf returns the path of the directory containing a path.
 func parentOf(path string) string {
 	for i := len(path) - 1; i >= 0; i-- {
 		if path[i] == '/' {
@@ -291,7 +290,7 @@ func parentOf(path string) string {
 	return "."
 }
 
-// kindOf names what a file is that is neither regular nor expected.
+// kindOf names the type of a file that is neither regular nor expected.
 func kindOf(mode fs.FileMode) string {
 	switch {
 	case mode.IsRegular():
@@ -310,7 +309,7 @@ func kindOf(mode fs.FileMode) string {
 	return "special file"
 }
 
-// indexUse is what an import has of an index.
+// indexUse is an import's index state.
 type indexUse struct {
 	reader *fileindex.Reader // nil when there is none that fits
 	exact  bool              // the tree is as the index says

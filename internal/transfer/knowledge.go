@@ -14,17 +14,17 @@ import (
 type knowledge struct {
 	im    *importer
 	place *pending
-	// entries are what the index has, in the order of the names; seen and same
-	// say of each whether the directory still lists it, and whether it is as
-	// it was. Next is where the next name is expected.
+	// entries are the index's entries, sorted by name; seen and same say of each
+	// whether the directory still lists it, and whether it is unchanged. Next is where
+	// the next name is expected.
 	entries    []fileindex.Entry
 	seen, same []bool
 	next       int
 	complete   bool
-	// children are what the tree has that was not seen, when it was read.
+	// children are the tree's children not yet seen, if the tree was read.
 	children map[string]Child
 	read     bool
-	// kept are names that were seen and not looked at.
+	// now holds the tree's current children that were seen in the listing, by name.
 	now map[string]Child
 }
 
@@ -118,8 +118,8 @@ func (k *knowledge) unchanged(e *listed) bool {
 	return true
 }
 
-// directory returns the tree's directory of an item, whether there is one,
-// whether there is none, and whether it is known to be as it was.
+// directory returns the tree's directory of an item, and whether it is known to exist,
+// to be absent, and to be unchanged.
 func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, there, fresh, same bool, err error) {
 	if i := k.trusted(item.Name); i >= 0 && k.entries[i].Kind == fileindex.Directory {
 		k.same[i] = item.stat.sameDirectory(&k.entries[i])
@@ -138,8 +138,8 @@ func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, th
 	return 0, false, false, false, nil
 }
 
-// listed is called when a directory was listed, whole or in part: it writes down
-// what stays as it was, and finds what is gone.
+// listed is called when a directory was listed, whole or in part: it records the
+// unchanged entries and finds the removed ones.
 func (im *importer) listed(at *pending, k *knowledge, whole bool) {
 	if im.o.Delete && whole {
 		for i := range k.entries {

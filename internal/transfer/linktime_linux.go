@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setLinkTime sets the time of a symbolic link itself. A file system that cannot
-// is no failure.
+// setLinkTime sets the time of a symbolic link itself. Lack of file system support is
+// not an error.
 func setLinkTime(root *os.Root, name string, when time.Time) error {
 	dir, err := root.Open(".")
 	if err != nil {

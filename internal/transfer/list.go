@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// sortedRun is how many entries of a directory are read at a time. They are
-// stored in the order of their names, so that the rows of neighbors lie near each
-// other and a listing reads few pages.
+// sortedRun is how many entries of a directory are read at a time. They are stored in
+// the order of their names, so that the rows of neighbors are near each other and a
+// listing reads few pages.
 const sortedRun = 64 << 10
 
 // listed is a name in a directory, with what is known of it.
@@ -30,7 +30,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listed) erro
 		im.fail(path, err)
 		return false, nil
 	}
-	defer func() { _ = f.Close() }() // reading loses nothing
+	defer func() { _ = f.Close() }() // only read from
 	for {
 		var err error
 		im.entries, err = readEntries(f, sortedRun, im.entries[:0])

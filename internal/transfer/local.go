@@ -7,8 +7,8 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// Describe returns what is kept of an open local file that is stored by itself.
-// The error says what of it can't be kept; the rest is returned with it.
+// Describe returns the metadata to keep for an open local file that is stored by
+// itself. The error says which metadata can't be kept; the rest is still returned.
 func Describe(file *os.File, p Preserve) (attributes.File, error) {
 	info, err := file.Stat()
 	if err != nil || !info.Mode().IsRegular() {

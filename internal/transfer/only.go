@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// only sends what lies at some paths on its way, and returns the directories that
+// only dispatches the entries at the selected paths, and returns the directories that
 // are to be listed. If the file system has nothing at such a path, it was removed.
 func (im *importer) only(ctx context.Context, top pending) ([]pending, error) {
 	o := onlyPaths{importer: im, directories: map[string]*pending{".": &top}}
@@ -45,10 +45,10 @@ func outermost(paths []string) []string {
 	return kept
 }
 
-// comparePaths orders paths so that what is in a directory follows it at once.
+// comparePaths orders paths so that a directory's contents follow it immediately.
 func comparePaths(a, b string) int {
 	if a == "." || b == "." {
-		return strings.Compare(a, b) // the others lie in it
+		return strings.Compare(a, b) // the others are inside it
 	}
 	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
 }
@@ -59,8 +59,8 @@ type onlyPaths struct {
 	directories map[string]*pending // nil for one that is not there, or left out
 }
 
-// bring sends what lies at a path on its way. It returns a directory, which is to
-// be listed.
+// bring dispatches the entry at a path. If it is a directory, bring returns it to be
+// listed.
 func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	in, err := o.directory(ctx, parentOf(path))
 	if in == nil || err != nil {
@@ -77,7 +77,7 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	return o.found(ctx, in, &knowledge{im: o.importer, place: in}, &e)
 }
 
-// directory returns the directory at a path, whose own directories it brings, too.
+// directory returns the directory at a path, and dispatches its ancestors, too.
 func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error) {
 	if d, known := o.directories[path]; known {
 		return d, nil
@@ -102,7 +102,7 @@ func (o *onlyPaths) missed(ctx context.Context, in *pending, path string) error 
 	return err
 }
 
-// look describes what lies at a path, without following a link.
+// look describes the entry at a path, without following a link.
 func (im *importer) look(path string) (stat, error) {
 	var info fs.FileInfo
 	var err error

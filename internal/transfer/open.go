@@ -15,8 +15,8 @@ var errChangedMeanwhile = errors.New("something else took its place meanwhile")
 // openFunc opens a file, as os.OpenFile does.
 type openFunc func(name string, flag int, perm fs.FileMode) (*os.File, error)
 
-// openerOf returns what opens the files of a file system with flags, which package
-// io/fs does not have: nil for any but the operating system's own.
+// openerOf returns a function that opens a file system's files with flags, which io/fs
+// lacks. It returns nil for any but the operating system's own.
 func openerOf(from fs.FS) openFunc {
 	switch v := reflect.ValueOf(from); v.Type() {
 	case reflect.TypeOf(os.DirFS(".")):
@@ -27,7 +27,7 @@ func openerOf(from fs.FS) openFunc {
 		return func(name string, flag int, perm fs.FileMode) (*os.File, error) {
 			f, err := os.OpenFile(filepath.Join(dir, name), flag, perm)
 			if failed, ok := errors.AsType[*fs.PathError](err); ok {
-				failed.Path = name // as it says it itself
+				failed.Path = name // match the file system's own errors
 			}
 			return f, err
 		}
@@ -39,8 +39,8 @@ func openerOf(from fs.FS) openFunc {
 	return nil
 }
 
-// open opens a file or directory. It does not wait for what may have taken its place
-// since it was looked at: to open a named pipe takes until somebody writes to it.
+// open opens a file or directory. It does not block if the file was replaced since it
+// was examined: opening a named pipe would block until it has a writer.
 func (im *importer) open(path string) (fs.File, error) {
 	name, err := filepath.Localize(path)
 	if im.opener == nil || err != nil {
@@ -56,7 +56,7 @@ func (im *importer) open(path string) (fs.File, error) {
 	return f, nil
 }
 
-// openKind is open of what must be of a kind, which is that of its mode.
+// openKind is open for a file whose mode must have the given type.
 func (im *importer) openKind(path string, kind fs.FileMode) (fs.File, fs.FileInfo, error) {
 	f, err := im.open(path)
 	if err != nil {
@@ -100,8 +100,8 @@ func (im *importer) openFile(item *Item) (fs.File, fs.FileInfo, error) {
 
 func hasBecome(mode fs.FileMode) error { return fmt.Errorf("has become a %s", kindOf(mode)) }
 
-// openRegular opens a local file for reading. Like open it does not wait, and what
-// is not the file that was looked at is an error.
+// openRegular opens a local file for reading. Like open it does not block. It fails if
+// the file is not the one examined earlier.
 func openRegular(root *os.Root, name string, looked fs.FileInfo) (*os.File, error) {
 	file, err := root.OpenFile(name, os.O_RDONLY|openNonblock, 0)
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package transfer
 
-// openNonblock is no flag here, where no name in a directory is a pipe.
+// openNonblock is zero here, where no name in a directory is a pipe.
 const openNonblock = 0

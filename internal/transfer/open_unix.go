@@ -4,5 +4,5 @@ package transfer
 
 import "syscall"
 
-// openNonblock is the flag to open a file without waiting for others.
+// openNonblock is the flag to open a file without blocking.
 const openNonblock = syscall.O_NONBLOCK

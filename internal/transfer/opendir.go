@@ -36,8 +36,8 @@ func (d *openDir) release() {
 	}
 }
 
-// there returns what already has a name in the directory, or nil. The directory
-// itself is nil when a dry run did not make it.
+// there returns the existing entry with that name in the directory, or nil. The
+// directory itself is nil when a dry run did not make it.
 func (d *openDir) there(name string) (fs.FileInfo, error) {
 	if d == nil {
 		return nil, nil
@@ -50,8 +50,8 @@ func (d *openDir) there(name string) (fs.FileInfo, error) {
 }
 
 // makeDirectory makes a child directory, and reports whether it was missing. Its
-// permissions follow when everything is in it. With replace it takes the place of
-// a symbolic link, wherever that leads.
+// permissions are set once everything is in it. With replace it takes the place of a
+// symbolic link, wherever that leads.
 func (d *openDir) makeDirectory(name string, kept *attributes.File, replace bool) (made bool, err error) {
 	mode := fs.FileMode(0o777)
 	if kept.HasMode {
@@ -74,19 +74,19 @@ func (d *openDir) makeDirectory(name string, kept *attributes.File, replace bool
 	return false, err
 }
 
-// openLevels is how many of the innermost directories of the path stay open,
-// and openEvery how far apart those further out do: a deep tree must not use up
-// the process's files.
+// openLevels is how many of the innermost directories of the path stay open, and
+// openEvery how far apart the open ones further out are: a deep tree must not use up
+// the process's file descriptors.
 const (
 	openLevels = 64
 	openEvery  = 256
 )
 
-// chain holds the directories from the target's top to where the walk stands.
+// chain holds the directories from the target's top to the walk's current position.
 type chain struct {
 	path  string     // of the innermost directory, from the top; "" is the top
 	names []string   // names[i] leads from dirs[i] to dirs[i+1]
-	dirs  []*openDir // nil where closed to save files; dirs[0] is the top
+	dirs  []*openDir // nil where closed to save descriptors; dirs[0] is the top
 }
 
 func newChain(top *openDir) *chain {
@@ -107,7 +107,8 @@ func (p *chain) parent(path string) (*openDir, error) {
 		}
 		p.path = directory
 	}
-	// Open what leads there, from the innermost directory that is open.
+	// Open the directories along the path, starting from the innermost directory that
+	// is open.
 	depth := len(p.names)
 	from := depth
 	for p.dirs[from] == nil {
@@ -166,8 +167,8 @@ func (p *chain) close() {
 	}
 }
 
-// openChild opens a directory within another, and no other one by a symbolic
-// link, which OpenRoot would follow.
+// openChild opens a subdirectory. Unlike OpenRoot, it does not accept a symbolic link
+// to another directory.
 func openChild(in *os.Root, name string) (*os.Root, error) {
 	there, err := in.Lstat(name)
 	if err != nil {

@@ -58,7 +58,7 @@ func (o *owners) name(k ownerKey) string {
 	return name
 }
 
-// ownersName returns a name as it can be kept, or none.
+// ownersName returns a name in a form that can be stored, or "".
 func ownersName(name string) string {
 	if len(name) > maxOwnerName || !utf8.ValidString(name) {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// Preserve selects what an import keeps, and an export restores, of files
+// Preserve selects the file metadata that an import keeps and an export restores,
 // besides type, permissions and times.
 type Preserve struct {
 	// Owner is user and group.
@@ -54,8 +54,8 @@ func (p Preserve) members() attributes.Members {
 	return m
 }
 
-// Filter takes away what is not selected, so that what an export knows of a file
-// is what it restores. The database may be a stranger's.
+// Filter removes unselected metadata, so that an export sees only what it restores. The
+// database may be untrusted.
 func (p Preserve) Filter(f *attributes.File) {
 	if !p.Owner {
 		f.Owner = nil
@@ -73,7 +73,7 @@ func (p Preserve) Filter(f *attributes.File) {
 // values together, in bytes.
 const maxXattrs = 512 << 10
 
-// xattrs returns those that are selected.
+// xattrs returns the selected extended attributes.
 func (p Preserve) xattrs(all map[string][]byte) map[string][]byte {
 	if !p.Xattrs || len(all) == 0 {
 		return nil

@@ -9,8 +9,7 @@ import (
 	"os"
 )
 
-// prune removes from the export's directories what the tree does not have in
-// them.
+// prune removes the entries of the export's directories that are not in the tree.
 func (ex *exporter) prune(ctx context.Context, to string) error {
 	root, err := os.OpenRoot(to)
 	if ex.options.DryRun && errors.Is(err, fs.ErrNotExist) {
@@ -33,11 +32,12 @@ func (ex *exporter) prune(ctx context.Context, to string) error {
 type pruner struct {
 	*exporter
 	chain *chain
-	// base is the path of the chain's top from the export's; "." for its own.
+	// base is the path of the chain's top relative to the export's top; "." if they are
+	// the same.
 	base string
 }
 
-// one removes what one directory has and the tree's does not.
+// one removes the entries of one directory that are not in the tree.
 func (p *pruner) one(ctx context.Context, node *Node) error {
 	known := make(map[string]bool)
 	for name, err := range p.from.Names(ctx, node.Entity) {
@@ -89,7 +89,7 @@ func (p *pruner) names(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // reading loses nothing
+	defer func() { _ = f.Close() }() // only read from
 	names, err := f.Readdirnames(-1)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -97,7 +97,7 @@ func (p *pruner) names(path string) ([]string, error) {
 	return names, err
 }
 
-// pruneStep is a local file or directory that is to go.
+// pruneStep is a local file or directory to be removed.
 type pruneStep struct {
 	path      string
 	directory bool
@@ -106,9 +106,9 @@ type pruneStep struct {
 	parent    int  // on the stack, or -1
 }
 
-// clear removes a file, or a directory with everything in it, and reports whether
-// all of it is gone. What stays is reported unless the rules say so, and keeps
-// the directories that lead to it. The error ends the export.
+// clear removes a file, or a directory with everything in it, and reports whether all
+// of it is gone. Anything left is reported, unless the rules exclude it, and its parent
+// directories are kept. The error ends the export.
 func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) {
 	stack := []pruneStep{{path: path, parent: -1}}
 	for len(stack) > 0 {
@@ -145,7 +145,7 @@ func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) 
 	return gone, nil
 }
 
-// enter looks at what is to go, and returns the names in it.
+// enter examines an entry to be removed, and returns the names in it.
 func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	in, err := p.chain.parent(s.path)
 	if err != nil {
@@ -158,7 +158,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.from.Owns(info) { // nobody means that, and nothing failed
+	if p.from.Owns(info) { // never remove the database itself; this is not a failure
 		s.stays = true
 		p.skip(join(p.base, s.path), errors.New("is the database that is exported; it stays"))
 		return nil, nil
@@ -190,8 +190,8 @@ func (p *pruner) remove(s *pruneStep) error {
 	return nil
 }
 
-// makeWay removes what is in the place of a file or directory and of another
-// kind, if the export may.
+// makeWay removes an entry of another kind that is in the way of a file or directory,
+// if the export is allowed to.
 func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
 	if !ex.delete || !info.IsDir() {
 		return ex.mayReplace(info)
@@ -203,7 +203,7 @@ func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info f
 	return err
 }
 
-// clearPlace removes what has a node's name in its directory.
+// clearPlace removes the local entry that has a node's name in its directory.
 func (ex *exporter) clearPlace(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
 	in.retain()
 	p := pruner{exporter: ex, chain: newChain(in), base: parentOf(node.Path)}

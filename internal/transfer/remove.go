@@ -17,7 +17,7 @@ func (im *importer) vanished(at *pending, child Child) {
 	im.gone = append(im.gone, goneFrom(at.entity, at.path, &child))
 }
 
-// goneFrom returns a child that goes from a directory.
+// goneFrom returns the goneNode for a child to be removed from a directory.
 func goneFrom(directory int64, path string, child *Child) goneNode {
 	return goneNode{
 		Gone: Gone{Entity: child.Entity, Parent: directory, Name: child.Name, File: child.File},
@@ -25,8 +25,8 @@ func goneFrom(directory int64, path string, child *Child) goneNode {
 	}
 }
 
-// remove takes out of the tree what the file system no longer has, and then
-// brings the files whose place was taken.
+// remove deletes the nodes that the file system no longer has, and then imports the
+// files that they blocked.
 func (im *importer) remove(ctx context.Context) error {
 	for _, item := range im.blocked {
 		var beneath []goneNode
@@ -44,7 +44,7 @@ func (im *importer) remove(ctx context.Context) error {
 		return err
 	}
 	if im.o.DryRun {
-		for _, item := range im.blocked { // nothing was removed, and it would be there
+		for _, item := range im.blocked { // a dry run removes nothing, but these would be created
 			item.Err, item.Outcome = nil, Created
 			im.committed(item)
 		}
@@ -60,7 +60,7 @@ func (im *importer) remove(ctx context.Context) error {
 	return nil
 }
 
-// children appends what is in a directory of the tree.
+// children appends the children of a directory of the tree.
 func (im *importer) children(ctx context.Context, of *goneNode, to *[]goneNode) error {
 	for child, err := range im.to.Children(ctx, of.Entity) {
 		if err != nil {
@@ -71,12 +71,11 @@ func (im *importer) children(ctx context.Context, of *goneNode, to *[]goneNode) 
 	return nil
 }
 
-// remover removes nodes, those further in first, many in a commit.
+// remover removes nodes, innermost first, many per commit.
 type remover struct {
 	*importer
 	batch []goneNode
-	// limit, when not zero, is how many it collects, and one more, without
-	// removing any.
+	// limit, when not zero, makes it collect up to limit+1 nodes without removing any.
 	limit int
 }
 
@@ -96,7 +95,7 @@ func (r *remover) tree(ctx context.Context, top goneNode) error {
 	type step struct {
 		goneNode
 		entered bool
-		stays   bool // something in it does
+		stays   bool // something in it is kept
 		parent  int
 	}
 	stack := []step{{goneNode: top, parent: -1}}
@@ -152,7 +151,7 @@ func (r *remover) flush(ctx context.Context) error {
 	return nil
 }
 
-// nodes are those that are to be removed.
+// nodes returns the nodes to remove.
 func (r *remover) nodes() []Gone {
 	gone := make([]Gone, len(r.batch))
 	for i := range r.batch {
@@ -161,7 +160,7 @@ func (r *remover) nodes() []Gone {
 	return gone
 }
 
-// report says what happened to them.
+// report reports the outcome of removals.
 func (r *remover) report(gone []Gone) {
 	for i := range gone {
 		path := r.batch[i].path

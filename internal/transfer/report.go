@@ -2,7 +2,7 @@ package transfer
 
 import "sync"
 
-// Progress says how far an import or export has come. Numbers only grow.
+// Progress reports the progress of an import or export. Numbers only grow.
 type Progress struct {
 	Directories int64 // made, or there already
 	Files       int64 // done, whatever the outcome was
@@ -11,9 +11,9 @@ type Progress struct {
 
 // Problem is a file or directory that was left out.
 type Problem struct {
-	Path    string // names divided by "/"
+	Path    string // slash-separated
 	Err     error
-	Skipped bool // of a kind that is never taken; otherwise it failed
+	Skipped bool // of a kind that is never transferred; otherwise it failed
 }
 
 // maxProblems bounds the failures that a report keeps, and the skipped things;
@@ -31,7 +31,7 @@ type Report struct {
 	Removed   int64 // files and directories
 	Skipped   int64
 	Failed    int64
-	Revision  int64 // the last one when it ended, or that was read
+	Revision  int64 // the latest revision at the end, or the one that was read
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
@@ -42,8 +42,8 @@ type Options struct {
 	Workers  int // how many files are handled at a time, at least 1
 	Progress func(Progress)
 	Problem  func(Problem)
-	Change   func(Change) // for everything that is not as it was; may be nil
-	DryRun   bool         // change nothing, and report what would be
+	Change   func(Change) // called for every change; may be nil
+	DryRun   bool         // change nothing, and report what would change
 }
 
 // Action is what a transfer did to a file or directory.
@@ -60,8 +60,8 @@ const (
 // Change is something that a transfer did.
 type Change struct {
 	Action    Action
-	Path      string // names divided by "/"
-	From      string // of what moved: where it was
+	Path      string // slash-separated
+	From      string // the old path of a moved node
 	Directory bool
 }
 
@@ -73,7 +73,7 @@ type collector struct {
 	mu      sync.Mutex
 	report  Report
 	skipped []Problem
-	lost    int64 // bytes that passed for files that failed in the end
+	lost    int64 // bytes transferred for files that ultimately failed
 }
 
 // update changes the report and tells the caller.
@@ -160,14 +160,14 @@ func (c *collector) Write(p []byte) (int, error) {
 type Outcome int
 
 const (
-	// Failed is left out; a problem says why.
+	// Failed means that it was left out; a problem says why.
 	Failed Outcome = iota
-	// Created is new.
+	// Created means that it is new.
 	Created
-	// Updated was there and has new content.
+	// Updated means that it existed and has new content.
 	Updated
-	// Unchanged was there as it should be.
+	// Unchanged means that it was already up to date.
 	Unchanged
-	// Moved was elsewhere in the tree, with its content.
+	// Moved means that it was elsewhere in the tree, with the same content.
 	Moved
 )

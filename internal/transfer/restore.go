@@ -9,13 +9,13 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// restorer restores what is kept of files besides content and time.
+// restorer restores stored file metadata other than the time.
 type restorer struct{ owners }
 
-// restore gives an open file owner and extended attributes and then, with chmod,
-// the permissions mode, together with the special bits that are kept. It returns
-// what it could not set, on which the rest does not depend. A program runs with
-// its owner's rights only when it is the owner that was kept.
+// restore sets an open file's owner and extended attributes and then, if chmod is set,
+// its permissions to mode plus the stored special bits. The error lists what could not
+// be set; the rest is still applied. A program runs with its owner's rights only if it
+// has the stored owner.
 func (r *restorer) restore(file *os.File, chmod bool, mode fs.FileMode, kept *attributes.File) error {
 	owned, lost := r.chown(file.Chown, kept.Owner)
 	if special := kept.FileMode() & (fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky); special != 0 {
@@ -33,8 +33,8 @@ func (r *restorer) restore(file *os.File, chmod bool, mode fs.FileMode, kept *at
 	return lost
 }
 
-// chown gives a file to its owner, when one is kept, and reports whether it is
-// that owner's.
+// chown sets a file's stored owner, if any, and reports whether the file now has that
+// owner.
 func (r *restorer) chown(chown func(uid, gid int) error, to *attributes.Owner) (owned bool, err error) {
 	if to == nil {
 		return false, nil

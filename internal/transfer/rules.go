@@ -21,7 +21,7 @@ type Rules struct {
 type rule struct {
 	pattern   string
 	anywhere  bool // matches names in any directory
-	include   bool // matches what is not left alone after all
+	include   bool // negated: matching paths are included again
 	directory bool // matches directories only
 }
 
@@ -77,11 +77,11 @@ func trimSpaces(line string) string {
 	return line
 }
 
-// classes are the named classes of characters that may stand in brackets.
+// classes are the named classes of characters that may appear in brackets.
 var classes = strings.NewReplacer("[:alnum:]", "0-9A-Za-z", "[:alpha:]", "A-Za-z", "[:digit:]", "0-9", "[:lower:]", "a-z",
 	"[:upper:]", "A-Z", "[:xdigit:]", "0-9A-Fa-f", "[:space:]", " \t\n\r\f\v", "[:blank:]", " \t")
 
-// translate turns it into a pattern of doublestar, part by part.
+// translate turns a gitignore pattern into a doublestar pattern, part by part.
 func translate(pattern string) string {
 	parts := strings.Split(classes.Replace(pattern), "/")
 	for i, part := range parts {
@@ -94,8 +94,8 @@ func translate(pattern string) string {
 	return strings.Join(parts, "/")
 }
 
-// translatePart makes braces mean themselves, several asterisks one, and keeps
-// negated brackets from matching a slash.
+// translatePart makes braces literal, collapses runs of asterisks, and keeps negated
+// brackets from matching a slash.
 func translatePart(part string) string {
 	var out strings.Builder
 	for i := 0; i < len(part); i++ {
@@ -120,7 +120,7 @@ func translatePart(part string) string {
 	return out.String()
 }
 
-// Match reports whether a path is left alone, as far as its own name says.
+// Match reports whether a path is excluded, without considering its parent directories.
 func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
@@ -142,7 +142,7 @@ func (r *Rules) Match(path string, directory bool) bool {
 	return false
 }
 
-// MatchAny reports whether a file is left alone, or a directory that leads to it.
+// MatchAny reports whether a file or any of its parent directories is excluded.
 func (r *Rules) MatchAny(path string) bool {
 	if r == nil {
 		return false

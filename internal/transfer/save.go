@@ -9,14 +9,13 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// Save writes a file under a temporary name and then gives it its own, in place
-// of a file that is there: it is whole or not at all. Old is what is known of
-// that file, or nil. The new one takes over its permissions, or has those that are
-// kept when there was none, and is never readable by anybody who could not read
-// the old one, unless kept says so: the file gets everything in kept, from which
-// [Preserve.Filter] removes what nobody asked for. A file that had holes gets them
-// where there are only zeros. A *LostAttributesError says that the file is in
-// place and something of it could not be restored.
+// Save writes a file under a temporary name and renames it over any existing file, so
+// it appears complete or not at all. Old describes the existing file, or is nil. The
+// new file inherits the old one's permissions, or gets those in kept if there was none.
+// It is never readable by anyone who could not read the old one, unless kept says so:
+// everything in kept is applied, and [Preserve.Filter] removes what was not requested.
+// A file that had holes gets them where there are only zeros. A *LostAttributesError
+// means that the file is in place but some of its metadata could not be restored.
 func Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, write func(io.Writer) error) error {
 	return new(restorer).save(root, name, old, kept, false, write)
 }
@@ -85,7 +84,7 @@ func createTemporary(root *os.Root, mode fs.FileMode) (*os.File, string, error) 
 			return nil, "", err
 		}
 		if held, taken := lock(file); taken || held && !lies(root, name) {
-			_ = file.Close() // another run took it for a leftover in this moment
+			_ = file.Close() // another run just mistook it for a leftover
 			continue
 		}
 		return file, name, nil

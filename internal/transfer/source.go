@@ -13,29 +13,28 @@ import (
 // Source is the database that an export reads, as it was at one revision. Its
 // methods may be called concurrently.
 type Source interface {
-	// Walk yields a node and everything beneath it, a directory before what is
-	// in it.
+	// Walk yields a node and everything beneath it, a directory before its contents.
 	Walk(entity int64) iter.Seq2[Node, error]
 	// Names yields the names in a directory.
 	Names(ctx context.Context, directory int64) iter.Seq2[string, error]
 	// Owns reports whether a file is the database itself.
 	Owns(info fs.FileInfo) bool
-	// WriteContent writes a file's content, verified. It returns a *EndError for
-	// what ends the export; any other error is the file's own.
+	// WriteContent writes a file's content, verified. It returns an *EndError for a
+	// failure that ends the export; any other error affects only this file.
 	WriteContent(n *Node, to io.Writer) error
 }
 
 // Node is a file or directory of the tree.
 type Node struct {
-	// Path leads to it from where the walk began, names divided by "/"; empty
-	// for the beginning itself.
+	// Path is relative to the start of the walk and slash-separated; empty for the
+	// start itself.
 	Path   string
 	Entity int64
 	Name   string
 	File   bool
 	Size   int64         // of a file, in bytes
 	Digest digest.Digest // of a file
-	// Attributes is what else is kept of it.
+	// Attributes is its stored metadata.
 	Attributes attributes.File
 }
 
@@ -48,8 +47,8 @@ func (e *EndError) Error() string { return e.Err.Error() }
 // Unwrap returns the error itself.
 func (e *EndError) Unwrap() error { return e.Err }
 
-// LostError is an error of one node of the tree, or of a directory that lacks
-// some, because what is stored is damaged. An export continues after it.
+// LostError is an error for one node of the tree, or for a directory with missing
+// children, because stored data is damaged. An export continues after it.
 type LostError struct{ Err error }
 
 func (e *LostError) Error() string { return e.Err.Error() }

@@ -6,8 +6,8 @@ import (
 	"os"
 )
 
-// holeSize is the least run of zeros that a hole is made of: a page of most
-// systems, and a block of most file systems.
+// holeSize is the shortest run of zeros that becomes a hole: a page of most systems,
+// and a block of most file systems.
 const holeSize = 4096
 
 var zeros [holeSize]byte

@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
-// stat is what a file system says of a file, at a moment.
+// stat is a file's metadata at one point in time.
 type stat struct {
 	mode  fs.FileMode
 	size  int64
@@ -22,14 +22,14 @@ type stat struct {
 	uid    uint32
 	gid    uint32
 	links  uint64 // names that the file has
-	blocks int64  // of 512 bytes that it takes up
+	blocks int64  // 512-byte blocks allocated
 }
 
-// granularity is how coarse the times of file systems are at most: a second
-// change within it may leave no trace.
+// granularity is the coarsest timestamp resolution of file systems: a second change
+// within it may leave no trace.
 const granularity = 2 * time.Second
 
-// entry returns what an index keeps of a file that is looked at now.
+// entry returns the index entry for a file examined at time now.
 func (s *stat) entry(name string, now time.Time) fileindex.Entry {
 	e := fileindex.Entry{
 		Name: name, Size: s.size, MTime: s.mtime.UnixNano(), CTime: s.ctime, Inode: s.inode, Mode: attributes.ModeBits(s.mode),

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// statOf returns what a file system said of a file.
+// statOf converts a FileInfo to a stat.
 func statOf(info fs.FileInfo) stat {
 	s := stat{mode: info.Mode(), size: info.Size(), mtime: info.ModTime()}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {

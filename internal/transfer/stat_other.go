@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// statOf returns what a file system said of a file.
+// statOf converts a FileInfo to a stat.
 func statOf(info fs.FileInfo) stat {
 	return stat{mode: info.Mode(), size: info.Size(), mtime: info.ModTime()}
 }

@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// readTries is how often a file is read that changes meanwhile.
+// readTries is how many times a file is read if it keeps changing.
 const readTries = 3
 
 var (
@@ -36,8 +36,8 @@ func (im *importer) store(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// tryItem stores a file or a symbolic link and reports whether it is to be named.
-// The error ends the import.
+// tryItem stores a file or a symbolic link and reports whether it should be added to
+// the tree. The error ends the import.
 func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ error) {
 	err := im.storeItem(ctx, item)
 	var source *SourceError
@@ -57,7 +57,7 @@ func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ err
 	return false, nil
 }
 
-// storeItem stores a file or a symbolic link, and sets what is known of it.
+// storeItem stores a file or a symbolic link, and sets its metadata.
 func (im *importer) storeItem(ctx context.Context, item *Item) (err error) {
 	if item.stat.mode.Type() != fs.ModeSymlink {
 		item.Content, err = im.storeFile(ctx, item)
@@ -69,14 +69,14 @@ func (im *importer) storeItem(ctx context.Context, item *Item) (err error) {
 	return err
 }
 
-// storeFile stores a file as it is between two looks at it that agree. One that
-// never stands still is stored as it was read last, and reported.
+// storeFile stores a file whose stats before and after reading agree. A file that keeps
+// changing is stored as last read, and reported.
 func (im *importer) storeFile(ctx context.Context, item *Item) (content Content, err error) {
 	f, before, err := im.openFile(item)
 	if err != nil {
 		return nil, &SourceError{err}
 	}
-	defer func() { _ = f.Close() }() // reading loses nothing
+	defer func() { _ = f.Close() }() // only read from
 	if im.to.Owns(before) {
 		return nil, errOwn
 	}
@@ -116,7 +116,7 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 		}
 		again, seekable := f.(io.Seeker)
 		if try == readTries || !seekable {
-			item.stat.exact = false // or the next import would take it for whole
+			item.stat.exact = false // or the next import would consider it complete
 			im.fail(item.path, ErrChanged)
 			return content, nil
 		}
@@ -131,8 +131,8 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 	}
 }
 
-// same reports whether a file did not change between two looks at it, and was
-// read whole. File systems that don't know a size say 0.
+// same reports whether a file did not change between two stats, and was read in full.
+// File systems that don't know a size say 0.
 func same(before, after fs.FileInfo, read int64) bool {
 	return before.Size() == after.Size() && (read == after.Size() || after.Size() == 0) &&
 		before.ModTime().Equal(after.ModTime()) && changeTime(before) == changeTime(after)

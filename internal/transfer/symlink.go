@@ -28,7 +28,7 @@ func (im *importer) storeLink(ctx context.Context, item *Item) (Content, error) 
 	return im.to.Store(ctx, io.TeeReader(strings.NewReader(target), &im.collector))
 }
 
-// targetBuffer refuses what is too long for the target of a link.
+// targetBuffer refuses data too long for the target of a link.
 type targetBuffer struct{ text []byte }
 
 func (b *targetBuffer) Write(p []byte) (int, error) {
@@ -74,8 +74,8 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 	return outcome, ex.makeLink(root, node.Name, string(target.text), &node.Attributes)
 }
 
-// mayReplace returns why what has the place of a file, or of a link, stays there;
-// nil when it may go.
+// mayReplace returns why the entry in the way of a file or link cannot be replaced, or
+// nil if it can.
 func (ex *exporter) mayReplace(info fs.FileInfo) error {
 	switch {
 	case !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
@@ -91,8 +91,8 @@ func (ex *exporter) mayReplace(info fs.FileInfo) error {
 	}
 }
 
-// SaveLink makes a symbolic link, whose target content writes, in place of a file
-// or link that is there.
+// SaveLink creates a symbolic link, replacing any existing file or link. The content
+// function writes its target.
 func SaveLink(root *os.Root, name string, kept *attributes.File, content func(io.Writer) (int64, error)) error {
 	var target targetBuffer
 	if _, err := content(&target); err != nil {
@@ -101,7 +101,7 @@ func SaveLink(root *os.Root, name string, kept *attributes.File, content func(io
 	return new(restorer).makeLink(root, name, string(target.text), kept)
 }
 
-// makeLink makes a symbolic link under a temporary name and then gives it its own.
+// makeLink makes a symbolic link under a temporary name and then renames it.
 func (r *restorer) makeLink(root *os.Root, name, target string, kept *attributes.File) error {
 	for {
 		temporary := temporaryName()

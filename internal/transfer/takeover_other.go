@@ -12,5 +12,5 @@ import (
 // takeOver returns the permissions of the file that a new one will replace.
 func takeOver(_ *os.File, old fs.FileInfo) (fs.FileMode, error) { return old.Mode().Perm(), nil }
 
-// owns reports that it is not known.
+// owns reports false: ownership is unknown on this platform.
 func (r *restorer) owns(fs.FileInfo, *attributes.Owner) bool { return false }

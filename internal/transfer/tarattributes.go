@@ -13,7 +13,7 @@ import (
 // paxXattr begins the names of the records that hold extended attributes.
 const paxXattr = "SCHILY.xattr."
 
-// describe sets what an archive knows of an entry.
+// describe sets an item's metadata from its tar header.
 func (t *tarImport) describe(item *Item, h *tar.Header) {
 	p := t.o.Preserve
 	f := attributes.File{MTime: h.ModTime, Sparse: h.Typeflag == tar.TypeGNUSparse}
@@ -33,7 +33,7 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 	}
 	text, err := f.Encode()
 	if err != nil {
-		return // of nothing that a header holds
+		return // cannot happen for values from a header
 	}
 	// A later entry may be a link to this one.
 	item.Attributes, item.Speaks = text, p.members()&^attributes.MemberLink
@@ -59,8 +59,8 @@ func tarXattrs(h *tar.Header, want func(string) bool) (map[string][]byte, error)
 	return found, nil
 }
 
-// tarDescribe makes a header say what is kept of a node. It leaves out what a
-// header cannot hold: a database from elsewhere may contain anything.
+// tarDescribe fills a header with a node's stored metadata. It leaves out what a header
+// cannot hold: a database from elsewhere may contain anything.
 func tarDescribe(h *tar.Header, kept *attributes.File) {
 	if kept.HasMode {
 		h.Mode = int64(kept.Mode)

@@ -19,36 +19,35 @@ type Target interface {
 	State(revision int64) (State, error)
 	// CheckName returns why a name cannot be in the tree, or nil.
 	CheckName(name string) error
-	// Children yields what is in a directory of the tree now.
+	// Children yields the current children of a directory of the tree.
 	Children(ctx context.Context, directory int64) iter.Seq2[Child, error]
-	// Child returns what a directory has under a name, and whether it has.
+	// Child returns a directory's child by name, and whether there is one.
 	Child(ctx context.Context, directory int64, name string) (Child, bool, error)
 	// Attributes returns the value of the attribute attributes.NameFile of a node;
 	// empty when it has none.
 	Attributes(ctx context.Context, entity int64) ([]byte, error)
-	// Store reads a file to its end and stores the bytes, which nothing names
-	// yet. It returns a *SourceError for an error of the reader; any other
-	// error ends the import.
+	// Store reads a file to its end and stores the bytes, which nothing references yet.
+	// It returns a *SourceError for an error of the reader; any other error ends the
+	// import.
 	Store(ctx context.Context, from io.Reader) (Content, error)
 	// Published returns content that is published already.
 	Published(d digest.Digest, size int64) Content
-	// Commit publishes the items' content and names it, all in one commit, in
-	// the order given: a directory comes before what is in it. It sets what
-	// Item says that it sets. An error means that nothing of the batch is in
-	// the database; either way it has taken the content over.
+	// Commit publishes the items' content and adds them to the tree, all in one commit,
+	// in the order given: a directory comes before its contents. It sets the result
+	// fields of each Item. An error means that nothing of the batch is in the database;
+	// either way it takes ownership of the content.
 	//
-	// Gone, when not nil, reports whether the source no longer has anything at a
-	// path beneath the import's directory: a new file with the content of such a
-	// one is moved from there, rather than made. Nodes are removed as by Remove,
-	// after it.
+	// Gone, when not nil, reports whether the source no longer has anything at a path
+	// beneath the import's directory: a new file with the content of such a file is
+	// moved from there, rather than made. Afterward, nodes are removed as by Remove.
 	Commit(ctx context.Context, items []*Item, gone func(path string) bool, nodes []Gone) error
-	// Remove removes nodes, those in a directory before it, all in one commit,
-	// and sets what Gone says that it sets.
+	// Remove removes nodes, children before their directory, all in one commit, and
+	// sets the result fields of each Gone.
 	Remove(ctx context.Context, nodes []Gone) error
 	// Say writes a message about the import, in a commit of its own.
 	Say(ctx context.Context, message string) error
-	// Owns reports whether a file is the database itself, or one of those that
-	// stand beside it while it is open.
+	// Owns reports whether a file is the database itself, or one of the side files that
+	// exist while it is open.
 	Owns(info fs.FileInfo) bool
 }
 
@@ -80,13 +79,13 @@ type Gone struct {
 	Name   string
 	File   bool
 
-	// Removed and Err are what Remove made of it. A node with an Err was
-	// refused, and the others were not.
+	// Removed and Err are set by Remove. A node with an Err was refused, and the others
+	// were not.
 	Removed bool
 	Err     error
 }
 
-// Content is the stored bytes of a file that nothing names yet.
+// Content is the stored bytes of a file that nothing references yet.
 type Content interface {
 	// Size is the number of bytes.
 	Size() int64
@@ -108,8 +107,8 @@ type Item struct {
 	Name    string
 	Made    *Directory // of a directory; nil for a file
 	Content Content    // of a file
-	// Attributes is what else the file system knows of it, as the value of the
-	// attribute attributes.NameFile; nil when it knows nothing.
+	// Attributes is its file system metadata, as the value of the attribute
+	// attributes.NameFile; nil when there is none.
 	Attributes []byte
 	// Speaks are the members that Attributes is responsible for: those that it
 	// does not set are removed from an existing node.
@@ -118,24 +117,23 @@ type Item struct {
 	// it is of the other kind.
 	Replace bool
 
-	// What Commit makes of it: the node, its revision, and where a moved one
-	// came from. Blocked is the entity of a directory in its place that is not
-	// empty. An item with an Err was refused, and the others of its batch were
-	// not.
+	// Set by Commit: the node, its revision, and where a moved one came from. Blocked
+	// is the entity of a nonempty directory in its way. An item with an Err was
+	// refused, and the others of its batch were not.
 	Entity, Revision int64
 	Outcome          Outcome
 	MovedFrom        string
 	Blocked          int64
 	Err              error
 
-	path     string // where it lies in the source
+	path     string // its path in the source
 	stat     stat
-	holes    bool      // it had some
+	holes    bool      // the file had holes
 	late     bool      // it waited for another name of the file
-	looked   time.Time // when it was so
+	looked   time.Time // when the stat was taken
 	inTheWay int64     // what blocked it
 	again    bool      // it was blocked before
-	aside    bool      // it is no file of its own, and not reported
+	aside    bool      // not a separate file, and not reported
 }
 
 // Directory is a directory of the tree. Only Commit uses it: the walk does not

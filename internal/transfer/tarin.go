@@ -17,7 +17,7 @@ var errOutside = errors.New("its name leads out of the archive; not imported")
 // TarOptions are the options of the import of an archive.
 type TarOptions struct {
 	Options
-	// Preserve selects what else is kept of its entries.
+	// Preserve selects which additional metadata of its entries is kept.
 	Preserve Preserve
 }
 
@@ -38,7 +38,7 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 	if errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = &SourceError{fmt.Errorf("the archive is not whole: %w", err)}
 	}
-	if err != nil { // what came before it stays
+	if err != nil { // earlier entries are kept
 		err = errors.Join(err, t.flush(context.WithoutCancel(ctx)))
 	}
 	if state, failed := to.State(-1); failed == nil {
@@ -81,7 +81,7 @@ func (t *tarImport) run(ctx context.Context, r *archive) error {
 	}
 }
 
-// flush commits what has come.
+// flush commits the pending items.
 func (t *tarImport) flush(ctx context.Context) error {
 	err := t.commit(ctx, t.items, nil)
 	t.items, t.size = nil, 0
@@ -89,7 +89,7 @@ func (t *tarImport) flush(ctx context.Context) error {
 	return err
 }
 
-// entry brings one entry.
+// entry imports one entry.
 func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
 	name := path.Clean("/" + h.Name)[1:]
 	if name == "" {
@@ -169,7 +169,7 @@ func (t *tarImport) parent(ctx context.Context, name string) (*Directory, error)
 	return item.Made, nil
 }
 
-// directory brings a directory, of which something may have come before.
+// directory imports a directory, some of whose contents may have come earlier.
 func (t *tarImport) directory(ctx context.Context, item *Item) error {
 	item.Made = t.directories[item.path]
 	if item.Made == nil {
@@ -182,7 +182,7 @@ func (t *tarImport) directory(ctx context.Context, item *Item) error {
 	return nil
 }
 
-// link brings another name of a file that came before.
+// link imports a hard link to an earlier file.
 func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	target = path.Clean("/" + target)[1:]
 	if t.named[target] {
@@ -234,7 +234,7 @@ func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	return t.add(ctx, item)
 }
 
-// say marks a file as one of several names.
+// say marks a file as having several names.
 func (t *tarImport) say(ctx context.Context, target string, child *Child, link string) error {
 	text, err := (&attributes.File{Link: link}).Encode()
 	if err != nil || t.targets[target] {

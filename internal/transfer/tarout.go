@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// WriteTar writes a node, with everything beneath it, as a tar archive in the PAX
-// form. An error ends it: an archive has no room for what is left out.
+// WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
+// An error ends it: an archive cannot record omissions.
 func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve Preserve) error {
 	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string)}
 	for node, err := range from.Walk(entity) {

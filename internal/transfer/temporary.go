@@ -34,14 +34,14 @@ func IsTemporary(name string) bool {
 		`^\.stardust-(export-([0-9a-f]{16}|\d+-\d+)|get-\d+)$`).MatchString(name)
 }
 
-// RemoveTemporaries removes what killed exports and gets left in a directory, but
-// not what one is writing at this moment.
+// RemoveTemporaries removes the temporary files that killed exports and gets left in a
+// directory, but not those still being written.
 func RemoveTemporaries(root *os.Root) error {
 	dir, err := root.Open(".")
 	if err != nil {
 		return nil //nolint:nilerr // write-only directories exist; nothing is known to lie there
 	}
-	defer func() { _ = dir.Close() }() // reading loses nothing
+	defer func() { _ = dir.Close() }() // only read from
 	var errs []error
 	for {
 		names, err := dir.Readdirnames(namesRead)
@@ -66,7 +66,7 @@ func removeLeftover(root *os.Root, name string) error {
 		return removeLeftoverLink(root, name, info)
 	}
 	if err != nil || !info.Mode().IsRegular() {
-		return nil // gone meanwhile, or nothing of ours
+		return nil // gone meanwhile, or not ours
 	}
 	file, err := openRegular(root, name, info)
 	if err != nil {

@@ -25,13 +25,13 @@ func (im *importer) openIndex() error {
 	if im.o.DryRun {
 		return nil
 	}
-	// Without an index the next import reads everything, and is right.
+	// Without an index the next import reads everything, which is still correct.
 	im.index.writer, _ = fileindex.Create(im.o.Index, im.index.reader)
 	return nil
 }
 
-// fittingIndex returns the index when all that it says is of this database and
-// this source. It decides whether the index describes the tree as it is now.
+// fittingIndex returns the index if it matches this database and this source. It
+// decides whether the index describes the tree as it is now.
 func (im *importer) fittingIndex() *fileindex.Reader {
 	r, err := fileindex.Open(im.o.Index)
 	if err != nil {
@@ -45,7 +45,7 @@ func (im *importer) fittingIndex() *fileindex.Reader {
 		im.index.exact = b.Exact && then.Exact && b.Rules == want.Rules
 		return r
 	}
-	_ = r.Close() // reading loses nothing
+	_ = r.Close() // only read from
 	return nil
 }
 
@@ -76,10 +76,9 @@ func (im *importer) rules() string {
 	return text
 }
 
-// closeIndex writes the new index. That it can't be written is no failure of the
-// import.
+// closeIndex writes the new index. Failing to write it does not fail the import.
 func (im *importer) closeIndex() error {
-	defer func() { _ = im.index.reader.Close() }() // reading loses nothing
+	defer func() { _ = im.index.reader.Close() }() // only read from
 	after, err := im.to.State(-1)
 	if err != nil {
 		if im.index.writer != nil {
@@ -98,7 +97,7 @@ func (im *importer) closeIndex() error {
 	return nil
 }
 
-// record notes what became of an item.
+// record notes an item's outcome.
 func (im *importer) record(entries map[string][]fileindex.Entry, item *Item) {
 	if im.index.writer == nil || !item.stat.exact || item.Entity == 0 {
 		return
@@ -132,7 +131,7 @@ func (im *importer) isCache(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // reading loses nothing
+	defer func() { _ = f.Close() }() // only read from
 	begin := make([]byte, len(cacheMark))
 	for n := 0; n < len(begin); {
 		got, err := f.Read(begin[n:])

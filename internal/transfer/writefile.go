@@ -68,7 +68,7 @@ func sameContent(ctx context.Context, root *os.Root, n *Node, info fs.FileInfo) 
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = file.Close() }() // reading loses nothing
+	defer func() { _ = file.Close() }() // only read from
 	h := sha256.New()
 	if _, err := io.Copy(h, &contextReader{ctx, file}); err != nil {
 		return false, err

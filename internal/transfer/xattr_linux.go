@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readXattrs returns the extended attributes of an open file that are wanted.
-// The error says which of them cannot be kept; the others are returned with it.
-// A file system without any is no error.
+// readXattrs returns the extended attributes of an open file that are wanted. The error
+// says which of them cannot be kept; the others are returned with it. A file system
+// without any is not an error.
 func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, error) {
 	list, err := readAll(func(to []byte) (int, error) { return unix.Flistxattr(int(file.Fd()), to) })
 	if errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) {
@@ -73,8 +73,8 @@ func readAll(read func(to []byte) (int, error)) ([]byte, error) {
 	}
 }
 
-// setXattrs gives an open file extended attributes, and leaves alone others that
-// it has. The error says which it could not have.
+// setXattrs gives an open file extended attributes, and leaves alone others that it
+// has. The error says which could not be set.
 func setXattrs(file *os.File, xattrs map[string][]byte) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(xattrs)) {

@@ -10,7 +10,7 @@ import (
 // not synced.
 type Fate int
 
-// The fates that file systems were seen to deal.
+// The fates observed on real file systems.
 const (
 	Kept   Fate = iota // written back in time
 	Zeroed             // the right size, full of zeros

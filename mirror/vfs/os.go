@@ -17,8 +17,8 @@ type OS struct{}
 // millions costs little memory.
 const listBatch = 4096
 
-// MkdirAll implements FS. What a mirror keeps is as private as the bucket that it
-// comes from: directories and files are their owner's alone.
+// MkdirAll implements FS. What a mirror keeps is as private as the bucket that it comes
+// from: directories and files are accessible only to their owner.
 func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o700) }
 
 // Open implements FS; the File is an [OSFile].

@@ -46,8 +46,8 @@ type inode struct {
 	locked       bool
 }
 
-// change is a name that came to mean another inode (nil: none), and for a
-// rename also the name that it left.
+// change is a name that now refers to another inode (nil: none), and for a rename also
+// the name that it left.
 type change struct {
 	name, left string
 	node       *inode
@@ -145,7 +145,7 @@ func (s *Simulated) Create(name string) (Writer, error) {
 	return &simWriter{simFile{fs: s, life: s.life, node: node, name: name}}, nil
 }
 
-// create makes name mean a new empty inode. s.mu is held.
+// create makes name refer to a new empty inode. s.mu is held.
 func (s *Simulated) create(name string) *inode {
 	s.unlink(name)
 	node := &inode{dirty: true, names: 1}

@@ -1,4 +1,4 @@
-// Package fileindex keeps what an import saw of the files of a directory, so
+// Package fileindex records the state of a directory's files as seen by an import, so
 // that the next one need not read those that did not change.
 //
 //   - An [Entry] is a file or directory as the file system described it, and the

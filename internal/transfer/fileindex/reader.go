@@ -84,10 +84,9 @@ func (r *Reader) Close() error {
 // Binding says what the index is about.
 func (r *Reader) Binding() Binding { return r.binding }
 
-// Directory returns what is known of a directory's entries, in the order of their
-// names and until the next call, and whether the tree's directory held nothing
-// else. That is nothing for a directory that is not in the index, or where the
-// index is damaged.
+// Directory returns a directory's entries, sorted by name and valid until the next
+// call, and whether the tree's directory held nothing else. It returns nothing for a
+// directory that is not in the index, or where the index is damaged.
 func (r *Reader) Directory(path string) (entries []Entry, complete bool) {
 	if r == nil || r.directories[path] == nil {
 		return nil, false

@@ -6,24 +6,24 @@ import (
 	"slices"
 )
 
-// Binding says what an index is about. The entries hold for a database only when
-// all of it fits.
+// Binding says what an index is about. The entries are valid for a database only when
+// all of it matches.
 type Binding struct {
 	Identity string // the database's
 	Revision int64  // its last revision when the index was made
 	Record   string // digest of that transaction's record
-	// Exact says that all revisions that came about during the import were its
-	// own, so that at Revision the tree was as the entries say.
+	// Exact says that all revisions created during the import were its own, so that at
+	// Revision the tree was as the entries say.
 	Exact bool
-	// Source and Into say what was imported to where, and Rules by which
-	// exclusions. Keeps are the things that the import kept of each file.
+	// Source and Into say what was imported to where, and Rules with which exclusions.
+	// Keeps lists what the import kept of each file.
 	Source string
 	Into   int64
 	Keeps  string
 	Rules  string
 }
 
-// place is where a block lies, and the checksum of its bytes.
+// place is a block's location, and the checksum of its bytes.
 type place struct {
 	offset, size int64
 	sum          uint64
@@ -37,8 +37,8 @@ type directory struct {
 	blocks   []place
 }
 
-// An index is the magic, the blocks, the table and the trailer: where the table
-// lies, its size and checksum, and the magic once more.
+// An index is the magic, the blocks, the table and the trailer: the table's offset,
+// size and checksum, and the magic once more.
 const (
 	magic       = "stardix1"
 	trailerSize = 8 + 8 + 8 + len(magic)

@@ -23,7 +23,7 @@ type Writer struct {
 	offset      int64
 	directories map[string]*draft
 	block       []byte
-	fresh       bool // something is not as in old
+	fresh       bool // something differs from old
 	err         error
 }
 
@@ -49,7 +49,7 @@ func (w *Writer) write(b []byte) {
 	w.offset += int64(len(b))
 }
 
-// Add adds entries of a directory. Of entries of one name the last one counts.
+// Add adds entries of a directory. For duplicate names, the last entry wins.
 func (w *Writer) Add(path string, entries []Entry) {
 	if len(entries) == 0 {
 		return
@@ -81,8 +81,8 @@ func (w *Writer) directory(path string) *draft {
 	return d
 }
 
-// Keep takes a directory over from the old index as it is there, before anything
-// is added to it.
+// Keep carries a directory over unchanged from the old index, before anything is added
+// to it.
 func (w *Writer) Keep(path string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -104,12 +104,12 @@ func (w *Writer) SetComplete(path string, complete bool) {
 
 // Abandon removes the unfinished index.
 func (w *Writer) Abandon() {
-	_ = w.file.Close()           // it goes
-	_ = os.Remove(w.file.Name()) // what stays is only a cache
+	_ = w.file.Close()           // it is about to be removed
+	_ = os.Remove(w.file.Name()) // a leftover is only a cache
 }
 
-// Commit ends the index and gives it its name. When it says the same as the old
-// one, that stays.
+// Commit ends the index and gives it its name. If it equals the old index, the old one
+// is kept.
 func (w *Writer) Commit(binding Binding) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,7 +122,7 @@ func (w *Writer) Commit(binding Binding) error {
 		err = os.Rename(w.file.Name(), w.path)
 	}
 	if err != nil {
-		_ = os.Remove(w.file.Name()) // the error says more
+		_ = os.Remove(w.file.Name()) // the original error matters more
 	}
 	return err
 }
@@ -151,8 +151,8 @@ func (w *Writer) finish(binding *Binding) error {
 	return errors.Join(w.err, w.file.Close())
 }
 
-// copy copies the blocks that a directory keeps. It reports whether they were
-// whole: without them, nothing is known of the directory.
+// copy copies the blocks that a directory keeps. It reports whether they were intact:
+// without them, nothing is known of the directory.
 func (w *Writer) copy(d *draft) bool {
 	var blocks []place
 	for _, p := range d.kept {

@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// Batch is what changed together.
+// Batch is a set of changes that happened together.
 type Batch struct {
 	// All says that anything may have changed; there are no paths then.
 	All bool
-	// Paths are what changed, or may have, in the order of their bytes: names
-	// divided by "/", from the directory that is watched.
+	// Paths are the paths that may have changed, in byte order. They are
+	// slash-separated and relative to the watched directory.
 	Paths []string
 }
 
-// maxPaths is how many paths a batch has; beyond it is everything.
+// maxPaths is the maximum number of paths in a batch; beyond it, the batch covers
+// everything.
 const maxPaths = 64 << 10
 
 // pending gathers a batch.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limit returns an error of watching, as the limit that it hit if it hit one.
+// limit returns a watch error, as a *LimitError if a system limit caused it.
 func limit(path string, err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC):

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// limit returns an error of watching, as the limit that it hit if it hit one.
+// limit returns a watch error, as a *LimitError if a system limit caused it.
 func limit(path string, err error) error {
 	if errors.Is(err, syscall.EMFILE) {
 		return &LimitError{path, "of open files", err}

@@ -188,10 +188,10 @@ func (t *tree) add(path string) error {
 		stack = stack[:len(stack)-1]
 		err := t.watcher.Add(t.path(at))
 		if errors.Is(err, fs.ErrNotExist) && at != "." {
-			continue // its end is the next change
+			continue // its removal arrives as the next change
 		}
 		if errors.Is(err, fs.ErrPermission) && at != "." {
-			continue // what is read of it will fail, and be reported, too
+			continue // reading it will also fail, and be reported
 		}
 		if err != nil {
 			return limit(t.path(at), err)

@@ -22,21 +22,21 @@ type Options struct {
 	Now func() time.Time
 }
 
-// ErrLater says that a batch was not handled and is to come again.
+// ErrLater says that a batch was not handled and should be retried.
 var ErrLater = errors.New("the batch is to come again")
 
-// Func handles a batch. It returns paths that are to come again with a later one.
+// Func handles a batch. It returns paths to retry in a later batch.
 type Func func(ctx context.Context, b Batch) (again []string, err error)
 
-// Run watches a directory until ctx ends, and calls handle for batches, one call
-// at a time: at first for everything, once it is watched. When ctx ends, the batch
-// under way is finished, what has changed until then is one more, and Run returns
-// nil; handle gets a context that does not end, but for batches of everything,
-// which may take long.
+// Run watches a directory until ctx ends, and calls handle for batches, one call at a
+// time: at first for everything, once it is watched. When ctx ends, the batch under way
+// is finished, the changes up to then form one last batch, and Run returns nil. The
+// context passed to handle is never canceled, except for batches of everything, which
+// may take long.
 //
-// It returns a [*LimitError] when the system watches no more directories, the
-// first error of handle, of ErrLater only when ctx ends with it, and an error when
-// the directory itself is gone.
+// It returns a [*LimitError] when the system can watch no more directories, the first
+// error of handle (ErrLater only if it occurs as ctx ends), and an error when the
+// directory itself is gone.
 func Run(ctx context.Context, o Options, handle Func) error {
 	t, err := newTree(o.Dir, o.Skip)
 	if err != nil {
@@ -55,8 +55,8 @@ type watched interface {
 	note(c change) (matters bool, err error)
 	// renew watches everything again.
 	renew() error
-	// mark causes a change that is a mark, and arrives after everything that
-	// happened so far. It returns false where it cannot.
+	// mark triggers a marker event that arrives after everything that happened so far.
+	// It returns false where it cannot.
 	mark() bool
 }
 
@@ -211,8 +211,8 @@ func (l *loop) settle() error {
 // markWait is how long to wait for a mark that is on its way.
 const markWait = 5 * time.Second
 
-// drain takes the changes that happened so far. Some may be on their way still: a mark
-// says that none are.
+// drain takes the changes that happened so far. Some may be in flight; the arrival of a
+// mark shows that none are left.
 func (l *loop) drain() error {
 	marked := l.tree.mark()
 	late := time.NewTimer(markWait)
@@ -242,7 +242,7 @@ func (l *loop) drain() error {
 	return nil
 }
 
-// finish handles what there is when the caller ends it.
+// finish handles the remaining changes when the caller stops the watch.
 func (l *loop) finish(ctx context.Context) error {
 	err := l.settle()
 	if err == nil {
@@ -260,5 +260,5 @@ func (l *loop) finish(ctx context.Context) error {
 	if !l.wait.IsZero() {
 		return ErrLater
 	}
-	return nil // what was put off comes with everything
+	return nil // changes that were put off are picked up by a batch of everything
 }

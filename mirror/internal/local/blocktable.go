@@ -17,8 +17,8 @@ const (
 	// checksums of pieces are in memory only: they are made from a block that
 	// was checked whole.
 	pieceSize = 4 << 10
-	// maxFineBlocks bounds the blocks with checksums of their pieces: at 72
-	// bytes each, they take up to 72 MiB, for 64 GiB that are read often.
+	// maxFineBlocks bounds the blocks that have piece checksums: at 72 bytes each, they
+	// take up to 72 MiB, for 64 GiB that are read often.
 	maxFineBlocks = 1 << 20
 )
 
@@ -113,10 +113,10 @@ func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error 
 	return nil
 }
 
-// ReadWhole fills p with whole blocks of an open copy from a block on, with one read
-// of the file, and checks each. It returns how many of p's bytes are of blocks that
-// are whole and good, up to the first that isn't: ReadChecked says what is wrong
-// with that one. The last block of the copy may be short.
+// ReadWhole fills p with whole blocks of an open copy from a block on, with one read of
+// the file, and checks each. It returns how many of p's bytes belong to complete, valid
+// blocks, up to the first that isn't: ReadChecked says what is wrong with that one. The
+// last block of the copy may be short.
 func (o *OpenFiles) ReadWhole(f *OpenFile, p []byte, block int64) (good int64) {
 	t := f.table
 	p = p[:max(0, min(int64(len(p)), f.Entry.Size-block*BlockSize))]

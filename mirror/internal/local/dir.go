@@ -26,7 +26,8 @@ type Dir struct {
 	Files  *OpenFiles
 	Tally  Tally
 	logger *slog.Logger
-	// installed and removed are told of every copy that comes or goes; may be nil.
+	// installed and removed are called for every copy that is installed or removed; may
+	// be nil.
 	Installed func(path objectstore.Path, size int64)
 	Removed   func(path objectstore.Path)
 
@@ -34,8 +35,8 @@ type Dir struct {
 	Room      Room
 
 	Counter atomic.Uint64 // of temporary files
-	// swap is held for reading while a copy's files are opened and for writing
-	// while they are replaced: what is open is what its entry describes.
+	// swap is held for reading while a copy's files are opened and for writing while
+	// they are replaced: an open file always matches its entry.
 	swap sync.RWMutex
 }
 
@@ -52,7 +53,7 @@ func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, 
 // Tally counts what went wrong with the directory.
 type Tally struct {
 	Errors  atomic.Int64 // of local I/O
-	Dropped atomic.Int64 // entries whose files were missing or cut
+	Dropped atomic.Int64 // entries whose files were missing or truncated
 }
 
 // Join returns the full name of a file in the directory.
@@ -61,10 +62,9 @@ func (d *Dir) Join(name string) string { return filepath.Join(d.Dir, name) }
 // Contains reports whether there is a local copy of path.
 func (d *Dir) Contains(path objectstore.Path) bool { return d.Index.Get(path) != nil }
 
-// Open opens the local copy of path that e is, or the one that has replaced it
-// meanwhile. It returns nil when there is none left: a copy that somebody else
-// has removed is dropped from the map, so that the next fetch downloads it
-// again.
+// Open opens the local copy of path described by e, or the one that has replaced it
+// meanwhile. It returns nil when there is none left: a copy that somebody else has
+// removed is dropped from the map, so that the next fetch downloads it again.
 func (d *Dir) Open(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
 	for ; e != nil; e = d.Index.Get(path) {
 		if f := d.Files.take(e); f != nil {
@@ -164,7 +164,7 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	return false, err
 }
 
-// unlink removes the files of a local name. The object goes first: it is what
+// unlink removes the files of a local name. The object is removed first: it is what
 // takes space, and a .meta without it is dropped at startup.
 func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 	var errs error
@@ -173,15 +173,15 @@ func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 			d.Tally.Errors.Add(1)
 			d.logger.Warn("local file can't be removed", "path", path, "file", file, "error", err)
 			if errs == nil {
-				errs = err // that of the other file is the same, as a rule
+				errs = err // the other file's error is usually the same
 			}
 		}
 	}
 	return Fail("remove the local copy", path, errs)
 }
 
-// Blocks returns the block checksums of the local copy of path that e is, nil
-// when its .meta has none or is not the one of e.
+// Blocks returns the block checksums of the local copy of path described by e, nil when
+// its .meta has none or does not belong to e.
 func (d *Dir) Blocks(ctx context.Context, path objectstore.Path, e *Entry) []uint32 {
 	data, err := d.Files.ReadFile(ctx, d.Join(d.Layout.Name(path, e.hashed).Meta()), MaxMeta)
 	if err != nil {

@@ -9,11 +9,11 @@
 //   - The [Layout] gives every path a local name that no other path has. A path
 //     claims its name while it has a copy, or gets one.
 //   - The [Index] is the map of the copies in memory, an [Entry] each.
-//   - A [Staged] copy is one in the making: a temporary file, which Install makes
+//   - A [Staged] copy is being written: a temporary file, which Install makes
 //     the copy of its path, with its .meta file.
-//   - The [Room] knows which copies found no space, and when to try again.
+//   - The [Room] knows which copies did not fit, and when to try again.
 //   - [OpenFiles] keeps files open between reads; an [OpenFile] is one of them.
-//   - A [Recovery] brings directory and map in line at startup, with the help of
+//   - A [Recovery] reconciles directory and map at startup, with the help of
 //     the startup index, a file that is only a hint.
 //   - A block is the part of an object that has a checksum.
 package local

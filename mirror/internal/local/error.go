@@ -36,7 +36,7 @@ func (e *Error) Is(target error) bool {
 	return target == objectstore.ErrNoSpace && (errors.Is(e.Source, syscall.ENOSPC) || errors.Is(e.Source, syscall.EDQUOT))
 }
 
-// Fail is a Local, unless err is nil.
+// Fail wraps err in a Local error, unless err is nil.
 func Fail(op string, path objectstore.Path, err error) error {
 	if err == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Entry is a local copy in memory. Its fields never change, those of the open
-// file pool aside. It is small on purpose: there may be millions.
+// Entry is a local copy in memory. Its fields never change, except those of the open
+// file pool. It is small on purpose: there may be millions.
 type Entry struct {
 	Size       int64
 	modified   int64                   // nanoseconds since 1970, or noTime

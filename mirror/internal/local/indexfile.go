@@ -11,12 +11,12 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
-// The startup index saves reading every .meta file when a mirror starts. It is
-// only a hint: a record counts while the two files of its copy have the sizes
-// and modification times that it says, so a stale index neither hides nor
-// invents a copy. It is a magic number and blocks; a block is the length of
-// its payload, the payload's CRC32C, both in four bytes little-endian, and
-// the payload: records, one after another.
+// The startup index saves reading every .meta file when a mirror starts. It is only a
+// hint: a record is valid while the two files of its copy have the sizes and
+// modification times that it records, so a stale index neither hides nor invents a
+// copy. It is a magic number and blocks; a block is the length of its payload, the
+// payload's CRC32C, both in four bytes little-endian, and the payload: records, one
+// after another.
 const (
 	indexMagic     = "SDMIRIX1"
 	indexBlock     = 256 << 10 // a block is closed when it has so many bytes
@@ -136,8 +136,8 @@ func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
 	return payload, nil
 }
 
-// readGrowing appends length bytes at an offset of r to data. The memory that
-// it takes follows the bytes that are there, not the length.
+// readGrowing appends length bytes at an offset of r to data. Memory use grows with the
+// bytes actually present, not with length.
 func readGrowing(r io.ReaderAt, at, length int64, data []byte) ([]byte, error) {
 	for have := int64(0); have < length; {
 		n := min(length-have, 1<<20)

@@ -202,8 +202,7 @@ func (o *OpenFiles) unlink(f *OpenFile) {
 	} else {
 		o.newest = f.older
 	}
-	// The list of an entry is short: as long as its concurrent readers were
-	// many.
+	// An entry's list is short: no longer than its peak number of concurrent readers.
 	for at := &f.Entry.idle; *at != nil; at = &(*at).below {
 		if *at == f {
 			*at = f.below

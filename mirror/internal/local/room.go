@@ -17,11 +17,10 @@ const (
 	maxLacking = 100_000
 )
 
-// Room remembers the paths whose copies found no space on the disk, so that they
-// aren't downloaded again by every call while nothing has changed. They are tried
-// again after a pause, when a copy is removed, and when one of them finds space.
-// Others are tried at any time: a smaller object may fit. It may be used
-// concurrently.
+// Room remembers the paths whose copies did not fit on the disk, so that they aren't
+// downloaded again by every call while nothing has changed. They are tried again after
+// a pause, when a copy is removed, and when one of them fits. Others are tried at any
+// time: a smaller object may fit. It may be used concurrently.
 type Room struct {
 	clock Waiter
 
@@ -43,7 +42,7 @@ func (r *Room) Check(path objectstore.Path) error {
 	return &Error{Path: path, Op: "wait for space", Source: r.cause, Untried: true}
 }
 
-// Note takes note of how the making of a copy of path ended.
+// Note records the outcome of making a copy of path.
 func (r *Room) Note(path objectstore.Path, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,7 +62,7 @@ func (r *Room) Note(path objectstore.Path, err error) {
 		}
 		r.lacking[path] = struct{}{}
 		r.cause = failure.Source
-		// Those that were tried at the same time make one pause together.
+		// Concurrent attempts share one pause.
 		if now := r.clock.Now(); !now.Before(r.until) {
 			r.pause = min(max(firstPause, 2*r.pause), maxPause)
 			r.until = now.Add(r.pause)

@@ -8,9 +8,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Staged is a local copy in the making: a claimed name and a temporary file.
-// Exactly one of install and discard is called; discard after install does
-// nothing. It is not safe for concurrent use, but w is.
+// Staged is a local copy being written: a claimed name and a temporary file. Exactly
+// one of install and discard is called; discard after install does nothing. It is not
+// safe for concurrent use, but w is.
 type Staged struct {
 	d      *Dir
 	Path   objectstore.Path
@@ -159,8 +159,7 @@ func (s *Staged) writeMeta(ctx context.Context, md Metadata) (name string, info 
 	return name, info, nil
 }
 
-// CleanTemp removes a temporary file. What can't be removed now is at the next
-// startup.
+// CleanTemp removes a temporary file. If that fails, it is removed at the next startup.
 func (d *Dir) CleanTemp(path objectstore.Path, name string) {
 	if err := d.FS.Remove(name); err != nil {
 		d.Tally.Errors.Add(1)

@@ -23,8 +23,8 @@ type StartupResult struct {
 	// Invalid entries were removed: a missing partner, malformed metadata, a
 	// wrong name or size, or a conflicting prefix.
 	Invalid int
-	// Unreadable entries could not be read and were left alone; they are no
-	// local copies for now.
+	// Unreadable entries could not be read and were left alone; they are not local
+	// copies for now.
 	Unreadable int
 	// Temporary files were removed, or are being removed in the background.
 	Temporary int
@@ -37,8 +37,8 @@ type pair struct {
 	dataTime, metaTime int64 // nanoseconds since 1970
 }
 
-// Recovery brings the directory and the map in line at startup (RFC 0034,
-// Startup, steps 4 to 6).
+// Recovery reconciles the directory and the map at startup (RFC 0034, Startup, steps 4
+// to 6).
 type Recovery struct {
 	d      *Dir
 	pairs  map[FileName]pair
@@ -105,7 +105,7 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 	if unfinishedIndex {
 		r.d.CleanTemp("", r.d.Join(indexTempName))
 	}
-	// New temporary files must not meet old ones that are still there.
+	// New temporary files must not collide with old ones that are still there.
 	r.d.Counter.Store(last)
 	r.Result.Temporary = len(r.temps)
 	return nil
@@ -145,8 +145,7 @@ type found struct {
 	path objectstore.Path
 	md   Metadata
 	err  error
-	// unread: the .meta file could not be read, so that nothing is known
-	// against the pair.
+	// unread: the .meta file could not be read, so the pair is not known to be invalid.
 	unread bool
 }
 
@@ -164,7 +163,7 @@ func (r *Recovery) fromMeta(ctx context.Context) error {
 		n := min(chunk, len(names))
 		all := r.read(ctx, names[:n])
 		if err := ctx.Err(); err != nil {
-			// What could not be read for that reason is as good as before.
+			// Files that were unreadable for this reason may still be valid.
 			return Fail("read the .meta files", "", err)
 		}
 		for _, f := range all {
@@ -178,7 +177,7 @@ func (r *Recovery) fromMeta(ctx context.Context) error {
 	return nil
 }
 
-// read reads .meta files side by side and returns them in order.
+// read reads .meta files in parallel and returns them in order.
 func (r *Recovery) read(ctx context.Context, names []FileName) []found {
 	all := make([]found, len(names))
 	var wg sync.WaitGroup
@@ -224,9 +223,9 @@ func (r *Recovery) settle(f found) error {
 	case f.unread && errors.Is(err, fs.ErrPermission):
 		return Fail("read "+r.d.Join(f.name.Meta()), f.path, err)
 	case f.unread:
-		// A disk or network file system that stumbles must not cost the
-		// copies. It is no copy now; the next download replaces it, the next
-		// startup tries again.
+		// A transient disk or network file system error must not destroy copies. This
+		// one is unusable for now; the next download replaces it, the next startup
+		// tries again.
 		r.Result.Unreadable++
 		r.d.Tally.Errors.Add(1)
 		r.d.logger.Warn("local copy can't be read and is left alone", "file", f.name.object(), "error", err)
