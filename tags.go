@@ -100,7 +100,8 @@ func (db *DB) TagRevision(name string) (int64, error) {
 
 // RevisionAt returns the last revision that was committed at or before when, according
 // to the writers' clocks. It returns StatusNotFound when there is none, and with
-// CodeForgotten when it was forgotten.
+// CodeForgotten when it was forgotten; the result is then one of the forgotten revisions
+// between the same two kept ones.
 func (db *DB) RevisionAt(when time.Time) (int64, error) {
 	var revision int64
 	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {

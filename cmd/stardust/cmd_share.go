@@ -41,6 +41,7 @@ key in the file of accounts and kept nowhere; share --revoke ACCOUNTS ends all o
 			return usagef("--expires and --at cannot be negative")
 		}
 		link.Root, link.Expires = strings.Trim(args[1], "/"), e.now().Add(life).UTC().Truncate(time.Second)
+		link.Made = e.now()
 		text, err := people.Sign(&link)
 		if err != nil {
 			return err

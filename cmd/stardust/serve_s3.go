@@ -13,7 +13,10 @@ import (
 // s3Handler returns the S3 endpoint of a database, nil when there are no keys that
 // clients could sign with.
 func (e *env) s3Handler(db *stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
-	options := s3.Options{Region: f.region, CORSOrigins: f.origins, MaxPutSize: int64(f.maxUpload), Clock: e.now, Logger: e.logger()}
+	options := s3.Options{
+		Region: f.region, CORSOrigins: f.origins, Clock: e.now, Logger: e.serviceLogger(),
+		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
+	}
 	// A read-only server may have its file open for writing, for what comes from a bucket.
 	allowed := func(_ context.Context, a s3.Access) bool { return !a.Write || !f.readOnly }
 	if people == nil {

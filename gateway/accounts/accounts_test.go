@@ -100,7 +100,7 @@ func TestALinkGrantsWhatWasSignedUntilItExpires(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g, err := f.CheckLink(text, "", now); err != nil || g.Root != "a/b" || g.At != 7 || g.Write {
+	if g, err := f.CheckLink(text, "", now); err != nil || g.Root != "a/b" || g.At != 7 {
 		t.Errorf("right: %+v, %v", g, err)
 	}
 	if _, err := f.CheckLink(text, "", now.Add(2*time.Hour)); err == nil {
@@ -166,7 +166,7 @@ func TestAnS3KeyIsBoundToItsDirectory(t *testing.T) {
 		t.Errorf("keys: %v", keys)
 	}
 	for path, allowed := range map[string]bool{
-		"": false, "bucket": false, "bucket/": false, "bucket/team": false, "bucket/team/": true, "bucket/team/a": true,
+		"": true, "bucket": false, "bucket/": false, "bucket/team": false, "bucket/team/": true, "bucket/team/a": true,
 		"bucket/teams": false, "bucket/other": false, "other": false,
 	} {
 		if f.Allows("key", secret, path, false, now) != allowed {

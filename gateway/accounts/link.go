@@ -9,8 +9,6 @@ import (
 	"errors"
 	"strings"
 	"time"
-
-	"github.com/stardustdb/stardust/gateway/grant"
 )
 
 // Link lets whoever has it read a file or directory, until it expires.
@@ -19,6 +17,9 @@ type Link struct {
 	At       int64     `json:"a,omitempty"` // the revision; zero is the present
 	Database string    `json:"d,omitempty"` // its name, where a server has several
 	Expires  time.Time `json:"e"`
+	// Made is when the link was made. It shows nothing that was gone by then; without a
+	// time, a link to the present shows all history.
+	Made time.Time `json:"m,omitzero"`
 }
 
 // ErrLink says that a link is not this server's, or has expired.
@@ -66,8 +67,8 @@ func (f *File) Revoke() error {
 	})
 }
 
-// CheckLink returns what the text of a link grants, or [ErrLink].
-func (f *File) CheckLink(text, database string, now time.Time) (*grant.Grant, error) {
+// CheckLink returns the link that a text stands for, or [ErrLink].
+func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
 	key := f.current(now).LinkKey
 	encoded, mac, ok := strings.Cut(text, ".")
 	got, err := base64.RawURLEncoding.DecodeString(mac)
@@ -79,7 +80,7 @@ func (f *File) CheckLink(text, database string, now time.Time) (*grant.Grant, er
 	if err != nil || json.Unmarshal(plain, l) != nil || l.Database != database || !now.Before(l.Expires) {
 		return nil, ErrLink
 	}
-	return &grant.Grant{Name: "link", Root: l.Root, At: l.At}, nil
+	return l, nil
 }
 
 func signature(key []byte, text string) []byte {

@@ -90,12 +90,16 @@ func (l *Logins) user(name string, now time.Time) (User, bool) {
 	return User{}, false
 }
 
-// Grant returns what a user may do now, or nil if the user no longer exists.
-func (l *Logins) Grant(name string, now time.Time) *grant.Grant {
-	if u, ok := l.user(name, now); ok {
-		return u.grant()
+// Current returns a function that tells what a user may do at a later time: nil once the
+// user is removed, or has another password than now.
+func (l *Logins) Current(name string, now time.Time) func(time.Time) *grant.Grant {
+	then, _ := l.user(name, now)
+	return func(later time.Time) *grant.Grant {
+		if u, ok := l.user(name, later); ok && u.Password == then.Password {
+			return u.grant()
+		}
+		return nil
 	}
-	return nil
 }
 
 func (u *User) grant() *grant.Grant { return &grant.Grant{Name: u.Name, Write: u.Write, Root: u.Root} }

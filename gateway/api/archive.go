@@ -6,15 +6,22 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"io/fs"
 	"net/http"
 	"path"
+	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 // archive streams everything beneath a directory as it is at one revision.
-func (h *Handler) archive(w http.ResponseWriter, r *http.Request, tree stardust.Tree, directory stardust.Record, format string) {
+func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory stardust.Record, format string) {
+	snapshot, err := h.snapshot(r)
+	if err != nil {
+		writeProblem(w, r, err)
+		return
+	}
+	tree := snapshot.Tree().WithContext(r.Context())
 	header := w.Header()
 	header.Set("Cache-Control", "no-cache")
 	header.Set("Content-Disposition", disposition("attachment", cmp.Or(directory.Name, "files")+"."+format))
@@ -27,9 +34,9 @@ func (h *Handler) archive(w http.ResponseWriter, r *http.Request, tree stardust.
 		header.Set("Content-Type", "application/zip")
 		archive = &zipWriter{zip.NewWriter(sent)}
 	}
-	err := writeArchive(r.Context(), tree, directory, r.URL.Query()["only"], archive)
+	err = h.writeArchive(r.Context(), tree, directory, r.URL.Query()["only"], archive)
 	if err == nil {
-		err = archive.close()
+		err = archive.Close()
 	}
 	if err != nil && sent.err == nil {
 		h.brokenOff(w, r, sent.n == 0, err)
@@ -54,20 +61,29 @@ func (s *sentWriter) Write(p []byte) (int, error) {
 
 // archiveWriter is a format of archives.
 type archiveWriter interface {
-	directory(path string) error
-	file(path string, size int64) (io.Writer, error)
-	close() error
+	// add begins an entry, and returns where a regular file's content goes.
+	add(e *archiveEntry) (io.Writer, error)
+	Close() error
+}
+
+// archiveEntry is a file, directory or symbolic link in an archive.
+type archiveEntry struct {
+	path     string // of a directory, with a slash at the end
+	mode     fs.FileMode
+	modified time.Time
+	size     int64  // of a regular file
+	target   string // of a link
 }
 
 // writeArchive writes everything beneath a directory, or only some of its children.
-func writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Record, only []string, archive archiveWriter) error {
+func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Record, only []string, archive archiveWriter) error {
 	if len(only) == 0 {
-		return writeTree(ctx, tree, directory, "", archive)
+		return h.writeTree(ctx, tree, directory, "", archive)
 	}
 	for _, name := range only {
 		child, err := tree.Lookup(directory.Entity, name)
 		if err == nil {
-			err = writeTree(ctx, tree, child, name, archive)
+			err = h.writeTree(ctx, tree, child, name, archive)
 		}
 		if err != nil {
 			return err
@@ -78,61 +94,81 @@ func writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Re
 
 // writeTree writes a node and what is beneath it under a name; the empty one leaves
 // the node itself out.
-func writeTree(ctx context.Context, tree stardust.Tree, node stardust.Record, name string, archive archiveWriter) error {
+func (h *Handler) writeTree(ctx context.Context, tree stardust.Tree, node stardust.Record, name string, archive archiveWriter) error {
 	for entry, err := range tree.Walk(node.Entity) {
 		if err != nil {
 			return err
 		}
-		entry.Path = path.Join(name, entry.Path)
-		switch {
-		case entry.Path == "":
-		case entry.Record.Kind == stardust.KindDirectory:
-			err = archive.directory(entry.Path + "/")
-		default:
-			err = writeFile(ctx, tree, entry, archive)
+		if entry.Path = path.Join(name, entry.Path); entry.Path == "" {
+			continue
 		}
-		if err != nil {
+		if err := h.writeEntry(ctx, tree, entry, archive); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func writeFile(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
-	reader, err := patience.Open(ctx, tree, entry.Record.Digest)
+// maxTarget is the length of the longest target of a symbolic link, in bytes.
+const maxTarget = 4096
+
+// writeEntry writes one node with its permissions and time.
+func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
+	kept, err := tree.FileAttributes(entry.Record.Entity)
+	if err == nil && kept.ModTime.IsZero() {
+		kept.ModTime, err = h.times.Of(h.db, entry.Record.Revision)
+	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = reader.Close() }() // always nil
-	to, err := archive.file(entry.Path, entry.Record.Size)
+	e := &archiveEntry{path: entry.Path, mode: 0o644, modified: kept.ModTime, size: entry.Record.Size}
+	if entry.Record.Kind == stardust.KindDirectory {
+		e.path, e.mode = e.path+"/", fs.ModeDir|0o755
+	}
+	if kept.HasMode {
+		e.mode = e.mode.Type() | kept.Mode.Perm()
+	}
+	if e.mode.IsDir() {
+		_, err := archive.add(e)
+		return err
+	}
+	content, err := h.lanes.Open(ctx, tree, entry.Record.Digest)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, reader)
+	defer func() { _ = content.Close() }() // always nil
+	if kept.Symlink && e.size <= maxTarget {
+		target, err := io.ReadAll(content)
+		if err != nil {
+			return err
+		}
+		e.mode, e.size, e.target = fs.ModeSymlink|0o777, 0, string(target)
+	}
+	to, err := archive.add(e)
+	if err == nil {
+		_, err = content.WriteTo(to)
+	}
 	return err
 }
 
-type tarWriter struct{ w *tar.Writer }
+type tarWriter struct{ *tar.Writer }
 
-func (t *tarWriter) directory(path string) error {
-	return t.w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: path, Mode: 0o755, Format: tar.FormatPAX})
+func (t *tarWriter) add(e *archiveEntry) (io.Writer, error) {
+	header := tar.Header{Name: e.path, Mode: int64(e.mode.Perm()), ModTime: e.modified, Size: e.size, Format: tar.FormatPAX}
+	if e.target != "" {
+		header.Typeflag, header.Linkname = tar.TypeSymlink, e.target
+	}
+	return t.Writer, t.WriteHeader(&header) // which tells files from directories by the name
 }
 
-func (t *tarWriter) file(path string, size int64) (io.Writer, error) {
-	return t.w, t.w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: path, Size: size, Mode: 0o644, Format: tar.FormatPAX})
+type zipWriter struct{ *zip.Writer }
+
+func (z *zipWriter) add(e *archiveEntry) (io.Writer, error) {
+	header := zip.FileHeader{Name: e.path, Modified: e.modified, Method: zip.Store}
+	header.SetMode(e.mode)
+	w, err := z.CreateHeader(&header)
+	if err == nil {
+		_, err = io.WriteString(w, e.target)
+	}
+	return w, err
 }
-
-func (t *tarWriter) close() error { return t.w.Close() }
-
-type zipWriter struct{ w *zip.Writer }
-
-func (z *zipWriter) directory(path string) error {
-	_, err := z.w.Create(path)
-	return err
-}
-
-func (z *zipWriter) file(path string, _ int64) (io.Writer, error) {
-	return z.w.CreateHeader(&zip.FileHeader{Name: path, Method: zip.Store})
-}
-
-func (z *zipWriter) close() error { return z.w.Close() }

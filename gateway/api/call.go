@@ -46,6 +46,7 @@ func (h *Handler) addCalls() {
 		if c.result != nil {
 			schema = h.schema(c.result)
 		}
+		h.documents["/v1/objects/"+c.name] = c.allowed
 		huma.Register(h.api, huma.Operation{
 			OperationID: "objects-" + c.name, Method: http.MethodPost, Path: "/v1/objects/" + c.name,
 			Summary: c.summary, Tags: []string{"objects"},
@@ -58,12 +59,16 @@ func (h *Handler) addCalls() {
 	}
 }
 
-func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOutput, error) {
-	err := whole(ctx)
-	if err == nil && c.writes {
-		err = mayWrite(ctx)
+// allowed refuses a request that may not make the call.
+func (c *call) allowed(ctx context.Context) error {
+	if err := whole(ctx); err != nil || !c.writes {
+		return err
 	}
-	if err != nil {
+	return mayWrite(ctx)
+}
+
+func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOutput, error) {
+	if err := c.allowed(ctx); err != nil {
 		return nil, problemOf(err)
 	}
 	request, err := readDocument(in.RawBody, in.ContentType)

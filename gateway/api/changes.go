@@ -58,6 +58,7 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, r, err)
 		return
 	}
+	next = max(next, grant.From(r.Context()).Since+1)
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy's buffer would delay events
@@ -81,6 +82,9 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 		case <-alive.C:
 			_, err = fmt.Fprint(w, ": still here\n\n")
 		case <-poll.C:
+			if grant.Revoked(r.Context()) {
+				return
+			}
 			var broken error
 			if next, broken, err = h.sendChanges(w, r, next); broken != nil {
 				h.brokenOff(w, r, false, broken)

@@ -50,7 +50,9 @@ func (h *Handler) addDirectories() {
 		})
 }
 
+// operation declares a write that takes a document.
 func (h *Handler) operation(id, path, summary, description string) huma.Operation {
+	h.documents[path] = mayWrite
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, Description: description,
 		Tags: []string{"files"}, MaxBodyBytes: h.options.MaxDocument, Responses: h.responses(h.schema(Record{}), "200"),

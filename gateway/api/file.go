@@ -79,7 +79,7 @@ func (h *Handler) getFile(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) getDirectory(w http.ResponseWriter, r *http.Request, tree stardust.Tree, record stardust.Record) {
 	switch format := r.URL.Query().Get("format"); format {
 	case "tar", "zip":
-		h.archive(w, r, tree, record, format)
+		h.archive(w, r, record, format)
 	case "":
 		h.list(w, r, tree, record)
 	default:

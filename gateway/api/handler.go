@@ -1,12 +1,14 @@
 package api
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
@@ -57,6 +59,11 @@ type Handler struct {
 	times   committed.Times
 	area    *staging.Area // nil when there is none
 
+	// documents has the paths that take a document, each with the check of who may send
+	// one. documentBytes counts the large ones in memory.
+	documents     map[string]func(context.Context) error
+	documentBytes *semaphore.Weighted
+
 	lanes    patience.Lanes
 	outlines outlines
 	growth   growth
@@ -74,6 +81,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	if h.options.Logger == nil {
 		h.options.Logger = slog.New(slog.DiscardHandler)
 	}
+	h.documents, h.documentBytes = make(map[string]func(context.Context) error), semaphore.NewWeighted(h.options.MaxDocument)
 	config := huma.DefaultConfig("Stardust", "1")
 	config.Info.Description = "Files for programs: immutable payloads by digest, a tree of files and directories, and every earlier version of it."
 	config.OpenAPIPath = "/v1/openapi"
@@ -110,6 +118,15 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	if h.area != nil {
 		h.area.Sweep() // also when nobody uploads any more
+	}
+	if may, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
+		r = r.WithContext(r.Context()) // a copy, whose body may be replaced
+		done, err := h.admit(w, r, may)
+		defer done()
+		if err != nil {
+			writeProblem(w, r, err)
+			return
+		}
 	}
 	h.mux.ServeHTTP(w, r)
 }

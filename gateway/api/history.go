@@ -125,7 +125,7 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	g := grant.From(r.Context())
 	versions := []timedVersion{}
 	for i := range old {
-		if g.At != 0 && old[i].Revision > g.At {
+		if g.At != 0 && old[i].Revision > g.At || old[i].Until != 0 && old[i].Until <= g.Since {
 			continue
 		}
 		inside, err := h.inside(r.Context(), &old[i], g)
@@ -190,13 +190,15 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if before == 0 || before > latest.Revision() {
 		before = latest.Revision() + 1
 	}
-	if g := grant.From(r.Context()); g.At != 0 {
+	g := grant.From(r.Context())
+	if g.At != 0 {
 		before = min(before, g.At+1)
 	}
 	last, err := h.transactionsBefore(r.Context(), before, limit)
 	if err != nil {
 		return nil, 0, err
 	}
+	last = slices.DeleteFunc(last, func(t stardust.Transaction) bool { return t.ID <= g.Since })
 	page = []Commit{}
 	root := trim(pathOf(r))
 	for i := range slices.Backward(last) {

@@ -68,19 +68,7 @@ func (h *Handler) addOutlines() {
 }
 
 func (h *Handler) outline(r *http.Request) (*Outline, error) {
-	at, err := revisionOf(r, "at")
-	if err != nil {
-		return nil, err
-	}
-	if at, err = revisionFor(r.Context(), at); err != nil {
-		return nil, err
-	}
-	var snapshot *stardust.Snapshot
-	if at == 0 {
-		snapshot, err = h.db.Snapshot()
-	} else {
-		snapshot, err = h.db.AsOf(at)
-	}
+	snapshot, err := h.snapshot(r)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (h *Handler) getPayload(w http.ResponseWriter, r *http.Request) {
 // serve sends a payload, or as much as the request's range and conditions
 // select. The name decides its type.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tree, d stardust.Digest, name string) {
-	reader, err := patience.Open(r.Context(), tree, d)
+	reader, err := h.lanes.Open(r.Context(), tree, d)
 	if err != nil {
 		writeProblem(w, r, err)
 		return

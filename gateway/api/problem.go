@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -104,8 +105,8 @@ func problemTransformer(_ huma.Context, _ string, v any) (any, error) {
 	}
 	var message strings.Builder
 	message.WriteString(model.Detail)
-	for _, detail := range model.Errors {
-		message.WriteString("; " + detail.Error())
+	for _, detail := range model.Errors[:min(len(model.Errors), 5)] {
+		fmt.Fprintf(&message, "; %.200s", detail.Error()) // it quotes the request
 	}
 	code := ""
 	if model.Status == http.StatusRequestEntityTooLarge {

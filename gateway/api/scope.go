@@ -43,7 +43,7 @@ func revisionFor(ctx context.Context, asked int64) (int64, error) {
 	revision, ok := grant.From(ctx).Revision(asked)
 	if !ok {
 		return 0, newProblem(stardust.StatusUnavailable, codeBounded,
-			"this link shows revision "+strconv.FormatInt(revision, 10)+" only", http.StatusForbidden)
+			"this link does not show revision "+strconv.FormatInt(asked, 10), http.StatusForbidden)
 	}
 	return revision, nil
 }
@@ -76,6 +76,21 @@ func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
 	}
 	objects, err := h.view(r.Context(), revision)
 	return objects.Tree(), err
+}
+
+// snapshot is like at, for a response that takes several reads of one revision.
+func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
+	at, err := revisionOf(r, "at")
+	if err == nil {
+		at, err = revisionFor(r.Context(), at)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case at == 0:
+		return h.db.Snapshot()
+	}
+	return h.db.AsOf(at)
 }
 
 // pathOf returns the path in the tree that a request is about.

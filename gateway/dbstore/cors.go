@@ -15,7 +15,7 @@ const (
 
 // loadCORS returns what saveCORS kept, nil for nothing.
 func (b *buckets) loadCORS(ctx context.Context, name string) ([]byte, error) {
-	s := newStore(b.db, name, &b.times, b.now)
+	s := newStore(b.db, name, &b.shared, b.now)
 	tree := b.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err != nil {
@@ -34,7 +34,7 @@ func (b *buckets) loadCORS(ctx context.Context, name string) ([]byte, error) {
 
 // saveCORS keeps the configuration, or none.
 func (b *buckets) saveCORS(ctx context.Context, name string, document []byte) error {
-	s := newStore(b.db, name, &b.times, b.now)
+	s := newStore(b.db, name, &b.shared, b.now)
 	directory, err := s.root(b.db.Tree().WithContext(ctx))
 	if err != nil {
 		return s.fail(opCORS, "", err)

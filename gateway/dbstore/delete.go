@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -22,7 +21,7 @@ func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag 
 	return s.fail(objectstore.OpDelete, path, err)
 }
 
-// DeleteVersioned implements objectstore.VersionedStore: the marker's id is the revision
+// DeleteVersioned implements objectstore.VersionedStore: the marker's id has the revision
 // that removed the file.
 func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag string) (marker string, err error) {
 	entity, err := s.remove(ctx, path, etag)
@@ -31,7 +30,7 @@ func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag
 	}
 	// The object is deleted even if its history cannot be read, or was just forgotten.
 	if versions, err := s.db.Tree().History(entity); err == nil {
-		marker = strconv.FormatInt(versions[len(versions)-1].Until, 10)
+		marker = versionOf(stardust.Record{Revision: versions[len(versions)-1].Until})
 	}
 	return marker, nil
 }

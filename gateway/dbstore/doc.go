@@ -10,12 +10,12 @@
 //     a segment of more than [stardust.MaxNameLength] bytes are ErrInvalidPath.
 //   - "a/" is the directory a itself, while it is empty. A body for it must be empty.
 //     Directories that writes created implicitly are removed with their last object;
-//     those that were put as "a/" stay.
+//     those that were made on purpose, as "a/" or by another program, stay.
 //
 // Every write is one commit, of content, attributes and tags together. Its ETag begins
 // with the digest and ends in the revision, so that a condition is checked against the
-// revision within the commit. Versions are revisions, and history has them: Get takes
-// one, even after the object was replaced or deleted.
+// revision within the commit. Versions come from the history: Get takes a version's
+// id, even after the object was replaced or deleted.
 //
 // Parts of a multipart upload are payloads that no file names; completing it
 // reads them into one payload, which shares their stored chunks. Uploads in

@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"github.com/stardustdb/stardust"
+	fileattributes "github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -46,7 +47,7 @@ func (s *Store) makeFolder(ctx context.Context, tree stardust.Tree, w write, siz
 }
 
 // removeEmptyParents removes the directories of a path that have become empty, up
-// to the store's own and those that were put as objects. It is best effort: another
+// to the store's own and those that somebody wanted. It is best effort: another
 // writer may be faster.
 func (s *Store) removeEmptyParents(tree stardust.Tree, in string) {
 	for dir := path.Dir(in); dir != s.dir && dir != "."; dir = path.Dir(dir) {
@@ -54,11 +55,27 @@ func (s *Store) removeEmptyParents(tree stardust.Tree, in string) {
 		if err != nil {
 			return
 		}
-		if _, marked, err := attribute(tree, record.Entity, attributeFolder); marked || err != nil {
+		if !madeOnTheWay(tree, record) {
 			return
 		}
 		if tree.Remove(record.Entity, 0) != nil {
 			return // not empty
 		}
 	}
+}
+
+// madeOnTheWay reports whether a directory was made only to hold something, and nobody has
+// renamed it or given it attributes. A commit takes ids for its nodes and then its own, so
+// a directory that was made for its own sake has the id just before its revision.
+func madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool {
+	if directory.Revision == directory.Entity+1 {
+		return false
+	}
+	for _, name := range []string{attributeFolder, fileattributes.NameFile} {
+		if _, has, err := attribute(tree, directory.Entity, name); has || err != nil {
+			return false
+		}
+	}
+	versions, err := tree.History(directory.Entity)
+	return err == nil && len(versions) == 1
 }

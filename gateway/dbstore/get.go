@@ -2,17 +2,14 @@ package dbstore
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"strconv"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Get implements objectstore.Store. A version is a revision at which the object was
-// written, by its number; it need not be there any more.
+// Get implements objectstore.Store. A version can be read by its id even after the object
+// was replaced or deleted.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options == nil {
 		options = &objectstore.GetOptions{}
@@ -53,15 +50,11 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	case record.Kind != stardust.KindFile:
 		result.Body = io.NopCloser(emptyReader{})
 	default:
-		reader, err := patience.Open(ctx, tree, record.Digest)
+		reader, err := s.lanes.Open(ctx, tree, record.Digest)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := reader.Seek(start, io.SeekStart); err != nil {
-			_ = reader.Close()
-			return nil, err
-		}
-		result.Body = &body{reader, end - start}
+		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, record.Digest}
 	}
 	return result, nil
 }
@@ -76,43 +69,10 @@ func (s *Store) at(ctx context.Context, path objectstore.Path, version string) (
 	if version == "" || err == nil && versionOf(record) == version {
 		return now, record, err
 	}
-	revision, err := strconv.ParseInt(version, 10, 64)
-	if err != nil || revision <= 0 {
-		return now, stardust.Record{}, fmt.Errorf("%w: %q is no version of this store", objectstore.ErrNotFound, version)
-	}
-	return s.version(ctx, now, path, revision)
+	return s.version(ctx, now, path, version)
 }
 
 // emptyReader is the body of a directory.
 type emptyReader struct{}
 
 func (emptyReader) Read([]byte) (int, error) { return 0, io.EOF }
-
-// body reads a part of a payload.
-type body struct {
-	reader *patience.Reader
-	left   int64
-}
-
-func (b *body) Read(p []byte) (int, error) {
-	if b.left <= 0 {
-		return 0, io.EOF
-	}
-	n, err := b.reader.Read(p[:min(int64(len(p)), b.left)])
-	b.left -= int64(n)
-	if err == io.EOF && b.left > 0 {
-		err = io.ErrUnexpectedEOF
-	}
-	return n, err
-}
-
-// WriteTo hands w the verified chunks themselves, without a copy.
-func (b *body) WriteTo(w io.Writer) (int64, error) {
-	n, err := b.reader.WriteN(w, b.left)
-	if b.left -= n; err == nil && b.left > 0 {
-		err = io.ErrUnexpectedEOF
-	}
-	return n, err
-}
-
-func (b *body) Close() error { return b.reader.Close() }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -46,19 +45,19 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 
 // buckets are the directories of the root.
 type buckets struct {
-	db    *stardust.DB
-	times committed.Times
-	now   func() time.Time
+	db *stardust.DB
+	shared
+	now func() time.Time
 }
 
 func (b *buckets) open(ctx context.Context, name string) (objectstore.Store, error) {
-	s := newStore(b.db, name, &b.times, b.now)
+	s := newStore(b.db, name, &b.shared, b.now)
 	_, err := s.tree(ctx)
 	return s, s.fail(objectstore.OpOpen, "", err)
 }
 
 func (b *buckets) list(ctx context.Context) (map[string]time.Time, error) {
-	root := newStore(b.db, "", &b.times, b.now)
+	root := newStore(b.db, "", &b.shared, b.now)
 	tree, err := root.view(ctx)
 	if err != nil {
 		return nil, root.fail(opListBuckets, "", err)
@@ -79,13 +78,13 @@ func (b *buckets) list(ctx context.Context) (map[string]time.Time, error) {
 }
 
 func (b *buckets) create(ctx context.Context, name string) (objectstore.Store, error) {
-	s := newStore(b.db, name, &b.times, b.now)
+	s := newStore(b.db, name, &b.shared, b.now)
 	_, err := b.db.Tree().WithContext(ctx).Create(stardust.NewNode{Name: name})
 	return s, s.fail(opCreateBucket, "", err)
 }
 
 func (b *buckets) remove(ctx context.Context, name string, _ objectstore.Store) error {
-	s := newStore(b.db, name, &b.times, b.now)
+	s := newStore(b.db, name, &b.shared, b.now)
 	tree := b.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err == nil {

@@ -409,3 +409,19 @@ func TestKeysDoWhatAuthorizeAllows(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// Such a directory may be a user's whole tree.
+func TestADeleteLeavesDirectoriesThatSomebodyMade(t *testing.T) {
+	db := openDB(t)
+	if _, _, err := db.Tree().MakeDirectories("data/home"); err != nil {
+		t.Fatal(err)
+	}
+	c := serve(t, db, s3.Options{})
+	put(t, c, "home/on/the/way", "x")
+	deleteKey(t, c, "home/on/the/way", false)
+	for path, stays := range map[string]bool{"data/home": true, "data/home/on": false} {
+		if _, err := db.Tree().Resolve(path); (err == nil) != stays {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}

@@ -2,9 +2,7 @@ package dbstore
 
 import (
 	"encoding/hex"
-	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -18,19 +16,15 @@ func etagOf(r stardust.Record) string {
 	return hex.EncodeToString(r.Digest[:etagDigits]) + "-" + strconv.FormatInt(r.Revision, 10)
 }
 
-func versionOf(r stardust.Record) string { return strconv.FormatInt(r.Revision, 10) }
+// versionOf is a version's id: its revision and its entity, since two files of one commit may
+// come to have the same path. A delete marker has entity 0.
+func versionOf(r stardust.Record) string {
+	return strconv.FormatInt(r.Revision, 10) + "." + strconv.FormatInt(r.Entity, 10)
+}
 
-// revisionOf returns the revision that an update expects to replace.
-func revisionOf(v objectstore.UpdateVersion) (int64, error) {
-	text := v.Version
-	if v.ETag != "" {
-		_, text, _ = strings.Cut(v.ETag, "-")
-	}
-	revision, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || revision <= 0 || v.Version != "" && v.Version != text {
-		return 0, fmt.Errorf("%w: no version of this store has ETag %q and version %q", objectstore.ErrPrecondition, v.ETag, v.Version)
-	}
-	return revision, nil
+// expects reports whether a record is the version that an update is to replace.
+func expects(v objectstore.UpdateVersion, r stardust.Record) bool {
+	return (v.ETag == "" || v.ETag == etagOf(r)) && (v.Version == "" || v.Version == versionOf(r))
 }
 
 // meta describes a record as an object.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -154,9 +155,9 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		if len(chosen) == 1 {
 			return tree.PutPublished(in, chosen[0].digest, o)
 		}
-		whole := &concatenation{tree: tree, parts: chosen}
+		whole := &concatenation{parts: chosen, open: func(d stardust.Digest) (*patience.Reader, error) { return s.lanes.Open(ctx, tree, d) }}
 		defer whole.close()
-		return tree.Put(in, &exact{r: whole, left: size}, o)
+		return s.lanes.Put(ctx, tree, in, &exact{r: whole, left: size}, o, nil)
 	}, size)
 	if err != nil {
 		return nil, err
@@ -185,9 +186,9 @@ func (u *upload) choose(parts []objectstore.Part) ([]part, error) {
 
 // concatenation reads payloads one after the other.
 type concatenation struct {
-	tree   stardust.Tree
+	open   func(stardust.Digest) (*patience.Reader, error)
 	parts  []part
-	reader *stardust.Reader
+	reader *patience.Reader
 }
 
 func (c *concatenation) Read(p []byte) (int, error) {
@@ -197,7 +198,7 @@ func (c *concatenation) Read(p []byte) (int, error) {
 				return 0, io.EOF
 			}
 			var err error
-			if c.reader, err = c.tree.Open(c.parts[0].digest); err != nil {
+			if c.reader, err = c.open(c.parts[0].digest); err != nil {
 				return 0, err
 			}
 			c.parts = c.parts[1:]

@@ -24,7 +24,11 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		attributes: options.Attributes, tags: options.Tags,
 	}
 	result, err := s.write(ctx, write, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
-		return s.lanes.Put(ctx, tree, in, &exact{r: body.Open(), left: body.Size()}, o, nil)
+		content := body.Open()
+		if digest, ok := s.published(content); ok {
+			return tree.PutPublished(in, digest, o)
+		}
+		return s.lanes.Put(ctx, tree, in, &exact{r: content, left: body.Size()}, o, nil)
 	}, body.Size())
 	if err != nil {
 		return nil, s.fail(objectstore.OpPut, path, err)
@@ -54,16 +58,14 @@ func (s *Store) write(ctx context.Context, w write, put putting, size int64) (*o
 	}
 	options := &stardust.PutOptions{Parents: true, New: w.mode == objectstore.Create}
 	if w.mode == objectstore.Update {
-		if options.ExpectedRevision, err = revisionOf(w.update); err != nil {
-			return nil, err
-		}
 		current, err := s.find(tree, w.path)
-		if errors.Is(err, objectstore.ErrNotFound) || err == nil && w.update.ETag != "" && etagOf(current) != w.update.ETag {
+		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !expects(w.update, current) {
 			return nil, fmt.Errorf("%w: the object is another or missing", objectstore.ErrPrecondition)
 		}
 		if err != nil {
 			return nil, err
 		}
+		options.ExpectedRevision = current.Revision
 	}
 	if options.Attributes, err = document(w.attributes, w.tags); err != nil {
 		return nil, err

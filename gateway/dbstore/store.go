@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
+	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -19,10 +20,15 @@ import (
 type Store struct {
 	db      *stardust.DB
 	dir     string // the path of the directory, without slashes around it; "" is the root
-	times   *committed.Times
 	now     func() time.Time
 	uploads uploads
-	lanes   patience.Lanes
+	*shared
+}
+
+// shared is what the Stores of one handler have in common.
+type shared struct {
+	times committed.Times
+	lanes patience.Lanes
 }
 
 // Options are the options of [New].
@@ -46,14 +52,14 @@ func New(db *stardust.DB, directory string, options *Options) *Store {
 	if options == nil {
 		options = &Options{}
 	}
-	return newStore(db, directory, new(committed.Times), options.Now)
+	return newStore(db, directory, new(shared), options.Now)
 }
 
-func newStore(db *stardust.DB, directory string, t *committed.Times, now func() time.Time) *Store {
+func newStore(db *stardust.DB, directory string, with *shared, now func() time.Time) *Store {
 	if now == nil {
 		now = time.Now //nolint:forbidigo // the default clock
 	}
-	return &Store{db: db, dir: strings.Trim(directory, "/"), times: t, now: now}
+	return &Store{db: db, dir: strings.Trim(directory, "/"), shared: with, now: now}
 }
 
 // String names the store.
@@ -69,8 +75,8 @@ func (s *Store) fail(op string, path objectstore.Path, err error) error {
 // classify adds the sentinel that an error of the database means.
 func classify(err error) error {
 	var own *stardust.Error
-	if errors.Is(err, patience.ErrBusy) || errors.Is(err, patience.ErrSlow) {
-		return objectstore.Transient(err, 0)
+	if errors.Is(err, patience.ErrBusy) || errors.Is(err, patience.ErrSlow) || errors.Is(err, stardust.StatusOutOfMemory) {
+		return objectstore.Transient(fmt.Errorf("%w: %w", s3.ErrBusy, err), 0)
 	}
 	if !errors.As(err, &own) {
 		return err
@@ -104,8 +110,6 @@ func classify(err error) error {
 		default:
 			return objectstore.Transient(err, 0)
 		}
-	case stardust.StatusOutOfMemory:
-		return objectstore.Transient(err, 0)
 	case stardust.StatusIO:
 		if own.Code != stardust.CodeNoSpace {
 			return err

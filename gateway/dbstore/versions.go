@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -122,29 +124,29 @@ func (l *versionLister) file(key string, h stardust.PathHistory) error {
 		return nil
 	}
 	var list []objectstore.ObjectVersion
-	listed := make(map[int64]bool) // a directory that moves away and back brings a version twice
-	next := int64(0)               // when the version after this one came
+	listed := make(map[string]bool) // a directory that moves away and back brings a version twice
+	next := int64(0)                // when the version after this one came
 	for _, v := range slices.Backward(h.Versions()) {
 		if v.Record.Kind != stardust.KindFile {
 			continue
 		}
 		ended := v.Until != next
-		if next = v.Since; listed[v.Record.Revision] {
+		if next = v.Since; listed[versionOf(v.Record)] {
 			continue
 		}
-		if ended && !listed[v.Until] {
+		if ended {
 			meta, err := l.store.meta(objectstore.Path(key), stardust.Record{Revision: v.Until})
 			if err != nil {
 				return err
 			}
-			meta.ETag, listed[v.Until] = "", true
+			meta.ETag = ""
 			list = append(list, objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true})
 		}
 		meta, err := l.store.meta(objectstore.Path(key), v.Record)
 		if err != nil {
 			return err
 		}
-		listed[v.Record.Revision] = true
+		listed[versionOf(v.Record)] = true
 		list = append(list, objectstore.ObjectVersion{ObjectMeta: meta})
 	}
 	return l.emit(list)
@@ -166,17 +168,26 @@ func (s *Store) history(tree stardust.Tree, path objectstore.Path) (stardust.Pat
 	return tree.PathHistory(root, string(path))
 }
 
-// version returns the version of an object that a revision wrote, and a tree that has it.
-func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, revision int64) (stardust.Tree, stardust.Record, error) {
+// version returns the version of an object that has an id, and a tree that has it.
+func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, id string) (stardust.Tree, stardust.Record, error) {
+	// Unless a directory above it was moved since, it is found without the history.
+	digits, _, _ := strings.Cut(id, ".")
+	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
+	if snapshot, err := s.db.KeptFrom(revision); err == nil {
+		then := snapshot.Tree().WithContext(ctx)
+		if record, err := s.find(then, path); err == nil && versionOf(record) == id {
+			return then, record, nil
+		}
+	}
 	history, err := s.history(now, path)
 	if err != nil {
 		return now, stardust.Record{}, err
 	}
 	for _, v := range slices.Backward(history.Versions()) {
-		if v.Record.Revision == revision && isFolder(path) == (v.Record.Kind == stardust.KindDirectory) {
+		if versionOf(v.Record) == id && isFolder(path) == (v.Record.Kind == stardust.KindDirectory) {
 			then, err := s.db.KeptFrom(v.Since)
 			return then.Tree().WithContext(ctx), v.Record, err
 		}
 	}
-	return now, stardust.Record{}, fmt.Errorf("%w: the object was not written at version %d", objectstore.ErrNotFound, revision)
+	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)
 }

@@ -6,7 +6,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/fstest"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
@@ -124,7 +126,7 @@ func TestVersionsAreReadAfterAnotherProgramRenamedTheirDirectory(t *testing.T) {
 	second := *put(t, c, "new/key", "two").VersionId
 	want := []string{
 		"new/key version " + second + " true", "new/key version " + first + " false",
-		fmt.Sprint("old/key marker ", directory.Revision, " true"), "old/key version " + first + " false",
+		fmt.Sprint("old/key marker ", directory.Revision, ".0 true"), "old/key version " + first + " false",
 	}
 	if got := listVersions(t, c, "", "", 1); !slices.Equal(got, want) {
 		t.Errorf("listed %q, want %q", got, want)
@@ -134,4 +136,51 @@ func TestVersionsAreReadAfterAnotherProgramRenamedTheirDirectory(t *testing.T) {
 			t.Errorf("%s was %q", key, got)
 		}
 	}
+}
+
+func TestFilesOfOneCommitThatGetOneKeyAreTwoVersions(t *testing.T) {
+	db := openDB(t)
+	tree, c := db.Tree(), serve(t, db, s3.Options{})
+	if _, err := tree.Import(t.Context(), fstest.MapFS{"data/blue/f": {Data: []byte("blue")}, "data/green/f": {Data: []byte("green")}}, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, move := range [][2]string{{"blue", "old"}, {"green", "blue"}} {
+		directory, err := tree.Resolve("data/" + move[0])
+		if err == nil {
+			_, err = tree.Move(directory.Entity, directory.Parent, move[1], 0, false)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got []string
+	for _, line := range listVersions(t, c, "blue/", "", 1) {
+		if fields := strings.Fields(line); fields[1] == "version" {
+			got = append(got, get(t, c, &awss3.GetObjectInput{Key: &fields[0], VersionId: &fields[2]}))
+		}
+	}
+	if !slices.Equal(got, []string{"green", "blue"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestRacingCopiesAreAnsweredWithTheirOwnVersions(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	var group sync.WaitGroup
+	for _, source := range []string{"a", "b", "c", "d"} {
+		put(t, c, source, source)
+		group.Go(func() {
+			for range 20 {
+				out, err := c.CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: new("data"), Key: new("copy"), CopySource: new("data/" + source)})
+				if err != nil {
+					t.Error(err)
+				} else if got := get(t, c, &awss3.GetObjectInput{Key: new("copy"), VersionId: out.VersionId}); got != source {
+					t.Errorf("the copy of %s was answered with that of %s", source, got)
+				}
+			}
+		})
+	}
+	group.Wait()
 }

@@ -19,9 +19,14 @@ type Grant struct {
 	// At shows the tree as it was at this revision and nothing else. Zero allows the
 	// latest state and any revision that the request asks for.
 	At int64
+	// Since hides the history before this revision.
+	Since int64
 }
 
-type key struct{}
+type (
+	key      struct{}
+	checkKey struct{}
+)
 
 // With returns a context whose requests have a grant.
 func With(ctx context.Context, g *Grant) context.Context {
@@ -37,8 +42,20 @@ func From(ctx context.Context) *Grant {
 	return &Grant{Write: true}
 }
 
+// WithCheck returns a context for which [Revoked] asks holds.
+func WithCheck(ctx context.Context, holds func() bool) context.Context {
+	return context.WithValue(ctx, checkKey{}, holds)
+}
+
+// Revoked reports whether a request has lost its grant since it began. Responses without
+// an end, such as streams of changes, ask before they send more.
+func Revoked(ctx context.Context) bool {
+	holds, ok := ctx.Value(checkKey{}).(func() bool)
+	return ok && !holds()
+}
+
 // Bounded reports whether the grant shows less than the whole database.
-func (g *Grant) Bounded() bool { return strings.Trim(g.Root, "/") != "" || g.At != 0 }
+func (g *Grant) Bounded() bool { return strings.Trim(g.Root, "/") != "" || g.At != 0 || g.Since != 0 }
 
 // Path maps a request path to a tree path. No path can escape Root, since the database
 // rejects ".." as a name.
@@ -57,7 +74,7 @@ func (g *Grant) Path(path string) string {
 // being the present. It reports whether the grant allows that.
 func (g *Grant) Revision(asked int64) (at int64, ok bool) {
 	if g.At == 0 {
-		return asked, true
+		return asked, asked == 0 || asked >= g.Since
 	}
 	return g.At, asked == 0 || asked == g.At
 }

@@ -127,10 +127,11 @@ func (x copies) object() error {
 		return s3err.CopyOntoItself.New()
 	}
 	c := copying{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}
-	if err := x.run(c); err != nil {
+	version, err := x.run(c)
+	if err != nil {
 		return x.writeError(err, put.Mode)
 	}
-	result, err := x.stat()
+	result, err := x.statVersion(version)
 	if err != nil {
 		return err
 	}
@@ -165,31 +166,32 @@ func (c copying) plain(to *bucket, conditions conditions) bool {
 }
 
 // run has the Store copy where it can. Otherwise the bytes go through here:
-// from one read under the conditions into one write.
-func (x copies) run(c copying) error {
+// from one read under the conditions into one write. So it is with a Store that
+// keeps versions, since Copy does not tell which version it wrote.
+func (x copies) run(c copying) (version string, err error) {
 	ctx := x.r.Context()
-	if c.plain(x.bucket, sourceConditions(x.header)) {
+	if !x.options.Versioned && c.plain(x.bucket, sourceConditions(x.header)) {
 		o := &objectstore.CopyOptions{Mode: c.put.Mode, Extensions: c.put.Extensions}
 		if c.replace {
 			result, err := c.from.store.Get(ctx, c.path, &objectstore.GetOptions{Head: true, Extensions: c.get.Extensions})
 			if err != nil {
-				return err
+				return "", err
 			}
 			reserve(&c.put.Attributes, reservedChecksum, result.Attributes.Metadata[reservedChecksum])
 			o.Attributes = &c.put.Attributes
 		}
 		err := x.bucket.store.Copy(ctx, c.path, x.path, o)
 		if !errors.Is(err, objectstore.ErrUnsupported) {
-			return err
+			return "", err
 		}
 	}
 	sum, err := x.computeSum(c)
 	if err != nil {
-		return err
+		return "", err
 	}
 	result, err := c.from.store.Get(ctx, c.path, c.get)
 	if err != nil {
-		return sourceFailure(err, c.get)
+		return "", sourceFailure(err, c.get)
 	}
 	defer result.Body.Close()
 	if sum.value != "" {
@@ -203,11 +205,14 @@ func (x copies) run(c copying) error {
 	if !c.replaceTags && c.get.Version == "" {
 		// A Store without tags has none to copy, and those of older versions are not known.
 		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {
-			return err
+			return "", err
 		}
 	}
-	_, err = x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), c.put)
-	return err
+	written, err := x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), c.put)
+	if err != nil || !x.options.Versioned {
+		return "", err
+	}
+	return written.Version, nil
 }
 
 // computeSum reads the source to compute a checksum that was asked for and that

@@ -15,6 +15,9 @@ import (
 // from an [s3err.Row], to choose what a client sees.
 type Failure = s3err.Failure
 
+// ErrBusy is for a Store to wrap when it has too much to do: the client gets SlowDown.
+var ErrBusy = errors.New("the store is busy")
+
 // asFailure turns an error of a Store, of a body or of this package into what
 // the client is told. Its cause stays in the chain for the log.
 func asFailure(err error) *Failure {
@@ -41,6 +44,7 @@ func asFailure(err error) *Failure {
 		{objectstore.ErrInvalidPart, s3err.InvalidPart},
 		{objectstore.ErrInvalidOption, s3err.ArgumentUnfit},
 		{objectstore.ErrNoSpace, s3err.NoSpace},
+		{ErrBusy, s3err.BehindTooSlow},
 		{objectstore.ErrClosed, s3err.ShuttingDown},
 		{context.DeadlineExceeded, s3err.BehindTooSlow},
 		{os.ErrDeadlineExceeded, s3err.RequestTimeout},

@@ -265,6 +265,9 @@ func (x multiparts) checkParts(id string, named []namedPart) ([]objectstore.Part
 		parts[i] = part
 		total += part.Size
 	}
+	if most := x.options.MaxObjectSize; most > 0 && total > most {
+		return nil, s3err.EntityTooLarge.New()
+	}
 	if value := x.header("X-Amz-Mp-Object-Size"); value != "" {
 		size, err := strconv.ParseInt(value, 10, 64)
 		switch {

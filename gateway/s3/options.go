@@ -78,6 +78,9 @@ type Options struct {
 	MaxBufferedBytes int64
 	// MaxPutSize is the largest body of one request in bytes; the default is 5 GiB.
 	MaxPutSize int64
+	// MaxObjectSize bounds the parts of a completed multipart upload together, in bytes;
+	// zero sets no bound.
+	MaxObjectSize int64
 	// MinPartSize is the minimum size in bytes of every part of a multipart upload but
 	// the last; the default is 5 MiB. Negative means none.
 	MinPartSize int64

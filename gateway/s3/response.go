@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -82,10 +83,30 @@ func (w *response) send(body io.Reader, n int64) error {
 	if file, ok := body.(objectstore.FileBody); ok {
 		return w.sendFile(file.File(), n)
 	}
+	if direct, ok := body.(directBody); ok {
+		if sent, err := direct.WriteN(bodyWriter{w}, n); err != nil || sent < n {
+			return fmt.Errorf("the body, %d bytes before its end: %w", n-sent, cmp.Or(err, io.ErrUnexpectedEOF))
+		}
+		return nil
+	}
 	if n >= aheadLeast {
 		return w.copyAhead(body, n)
 	}
 	return w.copyBody(body, n)
+}
+
+// directBody is a body that has its bytes in memory anyway, and writes up to n of them itself.
+type directBody interface {
+	WriteN(w io.Writer, n int64) (int64, error)
+}
+
+// bodyWriter is a response's body as an io.Writer.
+type bodyWriter struct{ *response }
+
+func (w bodyWriter) Write(p []byte) (int, error) {
+	before := w.sent
+	err := w.write(p)
+	return int(w.sent - before), err
 }
 
 // sendFile has net/http send from the file itself: through io.CopyN it sees an

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"net"
 	"net/http"
 	"strings"
@@ -30,67 +32,88 @@ func (s *Site) refuse(w http.ResponseWriter, _ *http.Request, status int, code, 
 	})
 }
 
-// authenticate returns what a request may do. It answers and returns nil when
-// the sender may not use the site.
-func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) *grant.Grant {
-	if s.logins == nil {
-		return &grant.Grant{Write: true}
-	}
-	g, tried := s.credentials(w, r)
-	if g != nil || tried && w.Header().Get("Retry-After") != "" {
-		return g
+// credential returns what a token, password or session grants at a time, nil for nothing.
+type credential func(now time.Time) *grant.Grant
+
+// authenticate returns what a request may do, and the credential that says so. It answers
+// and returns nil when the sender may not use the site.
+func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) (*grant.Grant, credential) {
+	now := s.options.Now()
+	c, err := s.credential(r, now)
+	if c != nil {
+		if g := c(now); g != nil {
+			return g, c
+		}
 	}
 	// The page asks for the password itself; everything else gets the usual
 	// challenge.
 	if r.Header.Get("Sec-Fetch-Dest") != "empty" || strings.HasPrefix(r.URL.Path, s.prefix+davPath) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Stardust", charset="UTF-8"`)
 	}
-	message := "log in, or send a token: Authorization: Bearer TOKEN"
-	if tried {
-		message = "there is no such user with this password, or no such token"
-	}
-	s.refuse(w, r, http.StatusUnauthorized, "unauthenticated", message)
-	return nil
+	s.refuseLogin(w, r, cmp.Or(err, errNoCredential))
+	return nil, nil
 }
 
-// credentials returns what a request's own credentials grant, and whether it has any.
-func (s *Site) credentials(w http.ResponseWriter, r *http.Request) (g *grant.Grant, tried bool) {
-	now := s.options.Now()
+// Why a request is not authenticated.
+var (
+	errNoCredential = errors.New("log in, or send a token: Authorization: Bearer TOKEN")
+	errPassword     = errors.New("there is no such user with this password")
+	errToken        = errors.New("there is no such token")
+	errGuessing     = errors.New("too many wrong passwords or tokens came from this address: try again in a minute")
+)
+
+func (s *Site) refuseLogin(w http.ResponseWriter, r *http.Request, why error) {
+	if errors.Is(why, errGuessing) {
+		w.Header().Set("Retry-After", "60")
+		s.refuse(w, r, http.StatusTooManyRequests, "too_many_failures", why.Error())
+		return
+	}
+	s.refuse(w, r, http.StatusUnauthorized, "unauthenticated", why.Error())
+}
+
+// credential returns the credential that a request brings, nil if it has none.
+func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
+	if s.logins == nil {
+		return func(time.Time) *grant.Grant { return &grant.Grant{Write: true} }, nil
+	}
 	header := r.Header.Get("Authorization")
 	if header == "" {
-		if name, ok := s.sessions.find(r, now); ok {
-			return s.logins.Grant(name, now), true
-		}
-		return nil, false
+		return s.sessions.find(r), nil
 	}
-	from := client(r)
-	if wait := s.failures.wait(from, now); wait > 0 {
-		w.Header().Set("Retry-After", "60")
-		s.refuse(w, r, http.StatusTooManyRequests, "too_many_failures", "too many wrong passwords or tokens came from this address: try again in a minute")
-		return nil, true
+	// WebDAV clients know only passwords, and may send a token as one.
+	name, secret, basic := r.BasicAuth()
+	if bearer, ok := strings.CutPrefix(header, "Bearer "); ok {
+		secret = bearer
 	}
-	if secret, ok := strings.CutPrefix(header, "Bearer "); ok {
-		g = s.options.Accounts.CheckToken(secret, now)
-	} else if name, password, ok := r.BasicAuth(); ok {
-		g = s.login(r, name, password, now)
+	// Tokens cannot be guessed, so the guesses of others behind one proxy lock none out.
+	token := func(now time.Time) *grant.Grant { return s.options.Accounts.CheckToken(secret, now) }
+	if g := token(now); g != nil && (!basic || g.Name == name) {
+		return token, nil
 	}
-	if g == nil {
-		s.failures.add(from, now)
+	if basic {
+		return s.password(r, name, secret, now)
 	}
-	return g, true
+	return nil, s.failures.judge(client(r), now, errToken)
 }
 
-// login checks a password; WebDAV clients, which know only passwords, may send
-// a token as one.
-func (s *Site) login(r *http.Request, name, password string, now time.Time) *grant.Grant {
-	if g := s.options.Accounts.CheckToken(password, now); g != nil && g.Name == name {
-		return g
+// password returns the credential of a user with a password.
+func (s *Site) password(r *http.Request, name, password string, now time.Time) (credential, error) {
+	if err := s.failures.judge(client(r), now, nil); err != nil {
+		return nil, err
 	}
+	c := s.logins.Current(name, now) // first, so that a new password meanwhile ends it
 	g, err := s.logins.Check(r.Context(), name, password, now)
 	if err != nil && r.Context().Err() == nil {
 		s.options.Logger.Error("a password cannot be checked", "user", name, "error", err)
 	}
-	return g
+	if g == nil {
+		err = errPassword
+	}
+	// Again, since guesses that are sent together all pass the first time.
+	if err := s.failures.judge(client(r), now, err); err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 // client returns the address that a request comes from.
@@ -118,21 +141,20 @@ type failures struct {
 
 func newFailures() *failures { return &failures{count: map[string]int{}} }
 
-func (f *failures) wait(from string, now time.Time) time.Duration {
+// judge counts an attempt that is wrong, and returns why it is. Once the address has had
+// its attempts it returns errGuessing instead, also for one that is right.
+func (f *failures) judge(from string, now time.Time, wrong error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if now.Sub(f.since) > failureSpan {
 		f.since = now
 		clear(f.count)
 	}
-	if f.count[from] < maxFailures && len(f.count) < maxAddresses {
-		return 0
+	if f.count[from] >= maxFailures || len(f.count) >= maxAddresses {
+		return errGuessing
 	}
-	return failureSpan
-}
-
-func (f *failures) add(from string, _ time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.count[from]++
+	if wrong != nil {
+		f.count[from]++
+	}
+	return wrong
 }

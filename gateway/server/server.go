@@ -174,6 +174,10 @@ func (s *Server) knows(r *http.Request) bool {
 }
 
 func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
+	if s.sites[0].isS3(r) { // a bucket may be called "metrics"
+		s.sites[0].ServeHTTP(w, r)
+		return
+	}
 	switch r.URL.Path {
 	case "/healthz":
 		plain(w, http.StatusOK, "ok")
@@ -186,7 +190,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 		}
 		return
 	case "/metrics":
-		if g := s.sites[0].authenticate(w, r); g != nil {
+		if g, _ := s.sites[0].authenticate(w, r); g != nil {
 			n.user = g.Name
 			if g.Bounded() {
 				s.sites[0].refuse(w, r, http.StatusForbidden, "bounded", "this user or token sees a part of the database only")

@@ -364,6 +364,9 @@ func TestSignedRequestsOfOtherPagesReachS3(t *testing.T) {
 	w.want(418, "PUT", "/bucket/key", "x", "Origin", origin, "Authorization", "AWS4-HMAC-SHA256 Credential=x")
 	w.want(418, "PUT", "/bucket/key?X-Amz-Signature=x", "x", "Origin", origin)
 	w.want(418, "OPTIONS", "/bucket/key", "", "Origin", origin, "Access-Control-Request-Headers", "authorization,x-amz-date")
+	w.want(418, "POST", "/bucket", "x", "Origin", origin, "Content-Type", "multipart/form-data; boundary=x")
+	w.want(418, "PUT", "/metrics", "", "Authorization", "AWS4-HMAC-SHA256 Credential=x")
+	w.want(403, "POST", "/v1/payloads", "x", "Origin", origin, "Content-Type", "multipart/form-data; boundary=x")
 	w.want(403, "PUT", "/bucket/key", "x", "Origin", origin)
 	w.want(403, "PUT", "/v1/files/x", "x", "Origin", origin, "Authorization", "Bearer x")
 }

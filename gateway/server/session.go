@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/stardustdb/stardust/gateway/grant"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 
 // session is somebody who is logged in.
 type session struct {
-	user    string
+	user    credential
 	expires time.Time
 }
 
@@ -29,7 +31,7 @@ type sessions struct {
 
 func newSessions() *sessions { return &sessions{byID: map[string]session{}} }
 
-func (s *sessions) start(user string, now time.Time) string {
+func (s *sessions) start(user credential, now time.Time) string {
 	id := rand.Text()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,19 +46,21 @@ func (s *sessions) start(user string, now time.Time) string {
 	return id
 }
 
-func (s *sessions) find(r *http.Request, now time.Time) (user string, ok bool) {
+// find returns the credential of a request's cookie, nil if it has none.
+func (s *sessions) find(r *http.Request) credential {
 	cookie, err := r.Cookie(cookieName)
 	if err != nil {
-		return "", false
+		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	one, ok := s.byID[cookie.Value]
-	if !ok || now.After(one.expires) {
-		delete(s.byID, cookie.Value)
-		return "", false
+	return func(now time.Time) *grant.Grant {
+		s.mu.Lock()
+		one, ok := s.byID[cookie.Value]
+		s.mu.Unlock()
+		if !ok || now.After(one.expires) {
+			return nil
+		}
+		return one.user(now)
 	}
-	return one.user, true
 }
 
 func (s *sessions) end(r *http.Request) {
@@ -94,24 +98,18 @@ func (s *Site) serveSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Site) logIn(w http.ResponseWriter, r *http.Request) (user string, ok bool) {
+func (s *Site) logIn(w http.ResponseWriter, r *http.Request) (user credential, ok bool) {
 	var in struct{ User, Password string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLogin)).Decode(&in); err != nil {
 		s.refuse(w, r, http.StatusBadRequest, "", `send {"user": NAME, "password": PASSWORD}`)
-		return "", false
+		return nil, false
 	}
-	now, from := s.options.Now(), client(r)
-	if s.failures.wait(from, now) > 0 {
-		w.Header().Set("Retry-After", "60")
-		s.refuse(w, r, http.StatusTooManyRequests, "too_many_failures", "too many wrong passwords came from this address: try again in a minute")
-		return "", false
-	}
-	g := s.login(r, in.User, in.Password, now)
-	if g == nil || s.logins.Grant(in.User, now) == nil {
-		s.failures.add(from, now)
-		s.refuse(w, r, http.StatusUnauthorized, "unauthenticated", "there is no such user with this password")
-		return "", false
+	// Never by a token: the session would have the rights of the user of its name.
+	user, err := s.password(r, in.User, in.Password, s.options.Now())
+	if err != nil {
+		s.refuseLogin(w, r, err)
+		return nil, false
 	}
 	noteOf(r.Context()).user = in.User
-	return in.User, true
+	return user, true
 }

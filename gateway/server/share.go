@@ -2,10 +2,13 @@ package server
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/grant"
 )
@@ -26,8 +29,9 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 		s.refuse(w, r, http.StatusNotFound, "", "this server has no links")
 		return
 	}
-	g, err := s.options.Accounts.CheckLink(text, s.options.Name, s.options.Now())
-	if err != nil {
+	link := func(now time.Time) *grant.Grant { return s.linkGrant(text, now) }
+	g := link(s.options.Now())
+	if g == nil {
 		s.refuse(w, r, http.StatusNotFound, "", "this link is wrong or has expired")
 		return
 	}
@@ -39,12 +43,55 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	path = "/" + path
 	switch {
 	case strings.HasPrefix(path, "/v1/") && s.api != nil && path != sharesPath && path != sessionPath:
-		s.serve(s.api, w, r, path, g)
+		s.serve(s.api, w, s.revocable(r, g, link), path, g)
 	case s.page != nil && isPage(path):
 		s.serve(s.page, w, r, path, g)
 	default:
 		s.refuse(w, r, http.StatusNotFound, "", "there is nothing at this path")
 	}
+}
+
+// linkGrant returns what the text of a link grants, or nil.
+func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
+	link, err := s.options.Accounts.CheckLink(text, s.options.Name, now)
+	if err != nil {
+		return nil
+	}
+	g := &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}
+	if link.At == 0 {
+		if g.Since, err = s.links.at(s.db, link.Made); err != nil {
+			s.options.Logger.Error("the first revision of a link cannot be found", "error", err)
+			return nil
+		}
+	}
+	return g
+}
+
+// maxLinkRevisions bounds what a linkRevisions remembers.
+const maxLinkRevisions = 1024
+
+// linkRevisions remembers which revision was the latest when a link was made, since
+// finding out reads every later commit.
+type linkRevisions struct {
+	mu    sync.Mutex
+	known map[time.Time]int64
+}
+
+func (l *linkRevisions) at(db *stardust.DB, made time.Time) (int64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if revision, ok := l.known[made.UTC()]; ok {
+		return revision, nil
+	}
+	revision, err := db.RevisionAt(made)
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		return 0, err
+	}
+	if l.known == nil || len(l.known) >= maxLinkRevisions {
+		l.known = make(map[time.Time]int64)
+	}
+	l.known[made.UTC()] = revision
+	return revision, nil
 }
 
 // share makes a link to what its maker may read.
@@ -72,7 +119,7 @@ func (s *Site) share(w http.ResponseWriter, r *http.Request, g *grant.Grant) {
 		life = defaultLink
 	}
 	expires := s.options.Now().Add(life).UTC().Truncate(time.Second)
-	text, err := s.options.Accounts.Sign(&accounts.Link{Root: g.Path(strings.Trim(in.Path, "/")), At: in.At, Database: s.options.Name, Expires: expires})
+	text, err := s.options.Accounts.Sign(&accounts.Link{Root: g.Path(strings.Trim(in.Path, "/")), At: in.At, Database: s.options.Name, Expires: expires, Made: s.options.Now()})
 	if err != nil {
 		s.options.Logger.Error("a link cannot be signed", "error", err)
 		s.refuse(w, r, http.StatusInternalServerError, "", "the link cannot be signed; the server's log says why")

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/web"
 	"github.com/stardustdb/stardust/gateway/webdav"
 )
@@ -53,6 +54,7 @@ type Options struct {
 // Site serves one database. It may be used concurrently. The database belongs to
 // the caller.
 type Site struct {
+	db       *stardust.DB
 	options  Options
 	prefix   string // of paths, without a slash at the end
 	api      http.Handler
@@ -62,11 +64,13 @@ type Site struct {
 	sessions *sessions
 	failures *failures
 	origin   *http.CrossOriginProtection
+	lanes    patience.Lanes // of all protocols, which share one memory budget
+	links    linkRevisions
 }
 
 // NewSite returns the site of a database.
 func NewSite(db *stardust.DB, options *Options) *Site {
-	s := &Site{sessions: newSessions(), failures: newFailures(), origin: http.NewCrossOriginProtection()}
+	s := &Site{db: db, sessions: newSessions(), failures: newFailures(), origin: http.NewCrossOriginProtection()}
 	if options != nil {
 		s.options = *options
 	}
@@ -113,9 +117,10 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, s.prefix+"/", http.StatusTemporaryRedirect)
 		return
 	}
+	r = r.WithContext(patience.Share(r.Context(), &s.lanes, patience.Interrupt(w)))
 	// A signed request does not rely on the browser's login, so a cross-origin page may
 	// send it if the bucket's CORS configuration allows.
-	if s.options.S3 != nil && (signed(r) || asksToSign(r)) {
+	if s.isS3(r) {
 		note.service = "s3"
 		s.options.S3.ServeHTTP(w, r)
 		return
@@ -140,12 +145,20 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.serve(s.page, w, r, path, nil)
 		return
 	}
-	g := s.authenticate(w, r)
+	g, c := s.authenticate(w, r)
 	if g == nil {
 		return
 	}
 	note.user = g.Name
-	s.route(w, r, path, g)
+	s.route(w, s.revocable(r, g, c), path, g)
+}
+
+// revocable returns a request that is revoked once its credential grants anything else.
+func (s *Site) revocable(r *http.Request, g *grant.Grant, c credential) *http.Request {
+	return r.WithContext(grant.WithCheck(r.Context(), func() bool {
+		now := c(s.options.Now())
+		return now != nil && *now == *g
+	}))
 }
 
 // isPage reports whether a path is one of the page's files.
@@ -188,6 +201,17 @@ func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, pat
 	}
 	prefix := strings.TrimSuffix(r.URL.Path, path)
 	http.StripPrefix(prefix, h).ServeHTTP(w, r.WithContext(ctx))
+}
+
+// isS3 reports whether a request is for the S3 endpoint, which authenticates it itself.
+func (s *Site) isS3(r *http.Request) bool {
+	return s.options.S3 != nil && (signed(r) || asksToSign(r) || postsForm(r))
+}
+
+// postsForm reports whether a request posts a form to a bucket; its signature is in the form.
+func postsForm(r *http.Request) bool {
+	return r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data") &&
+		!strings.Contains(strings.Trim(r.URL.Path, "/"), "/")
 }
 
 // signed reports whether an S3 client signed a request.

@@ -1,6 +1,8 @@
 package webdav_test
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 	"testing"
 )
@@ -75,5 +77,23 @@ func TestAPartIsNotTakenForTheWhole(t *testing.T) {
 	w.want(400, "PUT", "/f", "xx", "Content-Range", "bytes 2-3/10")
 	if text := w.want(200, "GET", "/f", ""); text != "0123456789" {
 		t.Errorf("the file is %q", text)
+	}
+}
+
+func TestOfCopiesThatMayNotOverwriteOneWins(t *testing.T) {
+	w := run(t, nil, nil)
+	w.want(201, "PUT", "/f", "x")
+	for round := range 10 {
+		statuses := make([]int, 4)
+		var group sync.WaitGroup
+		for i := range statuses {
+			group.Go(func() {
+				statuses[i], _ = w.do("COPY", "/f", "", "Destination", fmt.Sprint("/", round), "Overwrite", "F")
+			})
+		}
+		group.Wait()
+		if slices.Sort(statuses); !slices.Equal(statuses, []int{201, 412, 412, 412}) {
+			t.Errorf("%v", statuses)
+		}
 	}
 }

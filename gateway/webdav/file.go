@@ -35,7 +35,7 @@ func (f *file) open() error {
 		return f.files.fail("read", f.record.Name, fs.ErrInvalid)
 	}
 	var err error
-	f.reader, err = patience.Open(f.files.ctx, f.files.tree, f.record.Digest)
+	f.reader, err = f.files.handler.lanes.Open(f.files.ctx, f.files.tree, f.record.Digest)
 	return err
 }
 
@@ -113,7 +113,10 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 	n.done = true
 	var err error
 	if source, ok := from.(*file); ok {
-		n.record, err = n.copy(source.record)
+		if n.record, err = n.copy(source.record); errors.Is(err, fs.ErrExist) && !n.files.overwrite {
+			n.files.failed = http.StatusPreconditionFailed
+			return 0, &fs.PathError{Op: "copy", Path: n.name, Err: err}
+		}
 	} else {
 		expected := n.files.expected
 		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision}
@@ -144,7 +147,7 @@ func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	return n.files.tree.PutPublished(n.files.grant.Path(clean(n.name)), source.Digest, &stardust.PutOptions{File: &kept})
+	return n.files.tree.PutPublished(n.files.grant.Path(clean(n.name)), source.Digest, &stardust.PutOptions{File: &kept, New: !n.files.overwrite})
 }
 
 // Write implements io.Writer; ReadFrom is what is used.

@@ -38,7 +38,7 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	if err != nil {
 		return err
 	}
-	reader, err := patience.Open(f.ctx, f.tree, record.Digest)
+	reader, err := f.handler.lanes.Open(f.ctx, f.tree, record.Digest)
 	if err != nil {
 		return err
 	}

@@ -197,7 +197,7 @@ type answer struct {
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 func (a *answer) WriteHeader(status int) {
-	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusForbidden) {
+	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusForbidden || status == http.StatusInternalServerError) {
 		status = failed
 	}
 	a.ResponseWriter.WriteHeader(status)

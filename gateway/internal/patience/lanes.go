@@ -35,6 +35,9 @@ var (
 type Lanes struct {
 	grace time.Duration // zero means the default
 
+	streams atomic.Int32 // Readers that hold their chunks
+	buffers sync.Pool    // of *[copySize]byte, for the other Readers
+
 	mu      sync.Mutex
 	holders map[*lane]bool
 	freed   chan struct{} // closed and replaced when a lane is freed

@@ -50,7 +50,7 @@ func TestManyBodiesShareASmallBudget(t *testing.T) {
 				t.Errorf("put %d: %v", i, err)
 				return
 			}
-			reader, err := Open(t.Context(), db.Tree(), record.Digest)
+			reader, err := lanes.Open(t.Context(), db.Tree(), record.Digest)
 			if err != nil {
 				t.Error(err)
 				return

@@ -51,7 +51,11 @@ func (l *Lanes) upload(ctx context.Context, tree stardust.Tree, body io.Reader, 
 		return err
 	}
 	defer func() { _ = upload.Close() }() // always nil
-	w := &writer{ctx: ctx, lanes: l, upload: upload, interrupt: interrupt}
+	s := l.under(ctx)
+	if interrupt == nil {
+		interrupt = s.interrupt
+	}
+	w := &writer{ctx: ctx, lanes: s.lanes, upload: upload, interrupt: interrupt}
 	defer w.leave()
 	if err := w.copy(body); err != nil {
 		if w.lane != nil && w.lane.evicted.Load() {

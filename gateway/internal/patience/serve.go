@@ -11,9 +11,6 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// maxWrite bounds what is written at once, so that a slow client's progress is visible.
-const maxWrite = 128 << 10
-
 // Serve answers a request with a payload, or with what its ranges and conditions
 // select, as http.ServeContent does: the header has the type and the ETag already, and
 // modified may be zero. Chunks are sent from where they are, without a copy.
@@ -24,7 +21,7 @@ func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *R
 	if strings.TrimSpace(r.Header.Get("Range")) == "bytes=-0" {
 		// For a zero-length suffix range, http.ServeContent answers with a range that
 		// ends before it begins.
-		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.reader.Size(), 10)+"-")
+		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.Size(), 10)+"-")
 	}
 	content := &content{reader: reader}
 	http.ServeContent(&sender{w}, r, "", modified, content)
@@ -71,36 +68,4 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 		}
 	}
 	return io.Copy(struct{ io.Writer }{s.ResponseWriter}, from)
-}
-
-// WriteN is like WriteTo but writes at most limit bytes.
-func (r *Reader) WriteN(w io.Writer, limit int64) (int64, error) {
-	n, err := r.WriteTo(&limited{w, limit})
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
-	return n, err
-}
-
-// errEnough stops a copy that has reached its limit.
-var errEnough = errors.New("the part ends here")
-
-// limited writes up to a fixed number of bytes.
-type limited struct {
-	w    io.Writer
-	left int64
-}
-
-func (l *limited) Write(p []byte) (written int, err error) {
-	for len(p) > 0 {
-		if l.left == 0 {
-			return written, errEnough
-		}
-		n, err := l.w.Write(p[:min(int64(len(p)), l.left, maxWrite)])
-		written, l.left, p = written+n, l.left-int64(n), p[n:]
-		if err != nil {
-			return written, err
-		}
-	}
-	return written, nil
 }

@@ -9,8 +9,16 @@ import (
 )
 
 // TestServeAnswersAsServeContentDoes: the same status, header and bytes for every range,
-// though chunks are sent without a copy.
+// whether chunks are copied or not.
 func TestServeAnswersAsServeContentDoes(t *testing.T) {
+	for _, streams := range []int32{0, mostStreams} {
+		var lanes Lanes
+		lanes.streams.Store(streams)
+		compareWithServeContent(t, &lanes)
+	}
+}
+
+func compareWithServeContent(t *testing.T, lanes *Lanes) {
 	db := open(t, 64<<20)
 	data := random(5<<20 + 7) // several chunks
 	record, err := db.Tree().Put("file", bytes.NewReader(data), nil)
@@ -19,7 +27,7 @@ func TestServeAnswersAsServeContentDoes(t *testing.T) {
 	}
 	request := httptest.NewRequest(http.MethodGet, "/", nil)
 	request.Header.Set("Range", "bytes=-0")
-	reader, err := Open(t.Context(), db.Tree(), record.Digest)
+	reader, err := lanes.Open(t.Context(), db.Tree(), record.Digest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +49,7 @@ func TestServeAnswersAsServeContentDoes(t *testing.T) {
 	} {
 		request := httptest.NewRequest(http.MethodGet, "/", nil)
 		request.Header = header
-		reader, err := Open(t.Context(), db.Tree(), record.Digest)
+		reader, err := lanes.Open(t.Context(), db.Tree(), record.Digest)
 		if err != nil {
 			t.Fatal(err)
 		}
