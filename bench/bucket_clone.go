@@ -18,7 +18,7 @@ import (
 // restic, which restores them from a repository on the disk, and a plain download of one
 // object for each file. Then it pushes the unchanged tree.
 func bucketClone(b *bench) error {
-	files := b.objects / 5
+	files := b.objects
 	source := filepath.Join(b.dir, "small")
 	if err := makeSmallFiles(source, files); err != nil {
 		return err
@@ -115,8 +115,10 @@ func (b *bench) againstRestic(source string, cloned cost, details string) error 
 	return nil
 }
 
-// againstDownload fetches one object for each file, 64 at a time.
-func (b *bench) againstDownload(source string, files int, cloned cost) error {
+// againstDownload fetches one object for each file, 64 at a time. That is bound by the
+// latency, so a part of the files tells the time of each.
+func (b *bench) againstDownload(source string, all int, cloned cost) error {
+	files := min(all, 20_000)
 	inner := memstore.New(nil)
 	name := func(i int) objectstore.Path { return objectstore.Path(fmt.Sprintf("%d/%d", i/1000, i)) }
 	for i := range files {
@@ -150,10 +152,10 @@ func (b *bench) againstDownload(source string, files int, cloned cost) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	took := time.Since(start)
+	ours, theirs := cloned.wall.Seconds()/float64(all), time.Since(start).Seconds()/float64(files)
 	b.add(row{
-		what: "bucket: clone of small files, time of a download of 64 objects at a time", ratio: cloned.wall.Seconds() / took.Seconds(), bar: 1, atMost: true,
-		details: fmt.Sprintf("%.1f and %.1f s", cloned.wall.Seconds(), took.Seconds()),
+		what: "bucket: clone of small files, time a file of a download of 64 objects at a time", ratio: ours / theirs, bar: 1, atMost: true,
+		details: fmt.Sprintf("%.0f and %.0f µs; the download is of %d files", ours*1e6, theirs*1e6, files),
 	})
 	return nil
 }

@@ -43,7 +43,7 @@ func endpoint(b *bench) error {
 		{"a mirror", 0, false, func() (objectstore.Store, func() error, error) {
 			return b.endpointMirror(filepath.Join("endpoint", "plain"), store, false)
 		}},
-		{"a mirror, verified", 0, false, func() (objectstore.Store, func() error, error) {
+		{"a mirror, verified", 0.85, false, func() (objectstore.Store, func() error, error) {
 			return b.endpointMirror(filepath.Join("endpoint", "verified"), store, true)
 		}},
 	}

@@ -63,7 +63,7 @@ func lookup(b *bench) error {
 		}, func(int) error { return bare.children() }, 10},
 	}
 	for _, p := range pairs {
-		if err := b.compare(p.what+", of the bare SQLite statement", 0.4, p.calls, p.ours, p.bare); err != nil {
+		if err := b.compare(p.what+", of the bare SQLite statement", 0.5, p.calls, p.ours, p.bare); err != nil {
 			return err
 		}
 	}

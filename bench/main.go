@@ -45,7 +45,7 @@ type bench struct {
 	dir    string
 	size   int64
 	rounds int
-	// objects is how many the case of a mirror's start has.
+	// objects is how many objects, files or commits the cases of many have.
 	objects int
 	rows    []row
 }
@@ -74,7 +74,7 @@ func run() error {
 	only := flag.String("only", "", "run the cases whose name contains this")
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	rounds := flag.Int("rounds", 3, "rounds of each case; the median ratio counts")
-	objects := flag.Int("objects", 100_000, "objects of the case that opens a mirror's directory")
+	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, commits of bucket-log")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -159,6 +159,7 @@ func cases() []benchCase {
 		{"bucket-commits", bucketCommits},
 		{"bucket-reads", bucketReads},
 		{"bucket-clone", bucketClone},
+		{"bucket-log", bucketLog},
 		{"slatedb-reads", slateReads},
 		{"slatedb-writes", slateWrites},
 		{"slatedb-observe", slateObserve},

@@ -54,7 +54,7 @@ func (b *bench) readSequential(db *stardust.DB, digest stardust.Digest, data []b
 		shas = append(shas, rate(b.size, sha.wall))
 	}
 	details := fmt.Sprintf("SHA-256 of one core: %.0f MB/s", median(shas))
-	b.add(row{what: "sequential verified read on one core, of SHA-256", ratio: median(one), bar: 0.85, details: details})
+	b.add(row{what: "sequential verified read on one core, of SHA-256", ratio: median(one), bar: 0.95, details: details})
 	b.add(row{what: "the same with read-ahead on all cores", ratio: median(ahead), bar: 1.5, details: details})
 	return nil
 }

@@ -162,7 +162,7 @@ func (b *bench) uploadPeers(data []byte, cpu float64) error {
 	for _, p := range []struct {
 		peer peer
 		bar  float64
-	}{{borg, 0.5}, {restic, 0.25}} {
+	}{{borg, 0.6}, {restic, 0.25}} {
 		s, err := p.peer.store(b, file)
 		if err != nil {
 			return err

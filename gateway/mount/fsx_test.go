@@ -18,7 +18,7 @@ import (
 )
 
 // fsxTime is how long TestRandomAccessIsThatOfAPlainFile goes on.
-var fsxTime = flag.Duration("fsx", 0, "how long random access is compared with a plain file's (0: 5 s, with STARDUST_LONG=1 10 min)")
+var fsxTime = flag.Duration("fsx", 0, "how long random access is compared with a plain file's (0: a minute, with -short 5 s, with STARDUST_LONG=1 10 min)")
 
 // longVariable is set for a run that has the time.
 const longVariable = "STARDUST_LONG"
@@ -45,9 +45,13 @@ func TestRandomAccessIsThatOfAPlainFile(t *testing.T) {
 	f := mounted(t, nil)
 	plain := t.TempDir()
 	if *fsxTime == 0 {
-		*fsxTime = 5 * time.Second
-		if os.Getenv(longVariable) == "1" {
+		switch {
+		case os.Getenv(longVariable) == "1":
 			*fsxTime = 10 * time.Minute
+		case testing.Short():
+			*fsxTime = 5 * time.Second
+		default:
+			*fsxTime = time.Minute
 		}
 	}
 	seed := rand.Uint64()
