@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
@@ -24,8 +28,7 @@ const (
 )
 
 // admit reads a request's document, if the request may send one and parsing it takes bounded
-// memory. Large documents wait until they fit into MaxDocument together. The caller calls
-// done, also after an error.
+// memory. Large documents wait for room. The caller calls done, also after an error.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context.Context) error) (done func(), err error) {
 	done = func() {}
 	if err := may(r.Context()); err != nil {
@@ -38,12 +41,10 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context
 		if r.ContentLength > 0 {
 			most = min(most, r.ContentLength)
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), documentWait)
-		defer cancel()
-		if h.documentBytes.Acquire(ctx, most) != nil {
-			return done, patience.ErrBusy
+		if done, err = h.documentBytes.reserve(r.Context(), most); err != nil {
+			return done, err
 		}
-		done = func() { h.documentBytes.Release(most) }
+		text.Grow(int(min(most, max(r.ContentLength, 0)))) // doubling would take three times as much
 		_, err = text.ReadFrom(body)
 	}
 	if _, large := errors.AsType[*http.MaxBytesError](err); large || countValues(text.Bytes()) > maxValues {
@@ -55,6 +56,34 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context
 	}
 	r.Body = io.NopCloser(&text)
 	return done, nil
+}
+
+// documentBytes bounds the large documents in memory. Each account may hold half of the
+// room, so that one that is slow cannot keep the others waiting.
+type documentBytes struct {
+	each int64
+	all  *semaphore.Weighted
+	own  sync.Map // of *semaphore.Weighted, by the grant's name
+}
+
+func newDocumentBytes(each int64) *documentBytes {
+	return &documentBytes{each: each, all: semaphore.NewWeighted(max(each, 2*each))}
+}
+
+// reserve waits for room for n bytes. release may be called after an error, too.
+func (d *documentBytes) reserve(ctx context.Context, n int64) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, documentWait)
+	defer cancel()
+	value, _ := d.own.LoadOrStore(grant.From(ctx).Name, semaphore.NewWeighted(d.each))
+	own := value.(*semaphore.Weighted)
+	if own.Acquire(ctx, n) != nil {
+		return func() {}, patience.ErrBusy
+	}
+	if d.all.Acquire(ctx, n) != nil {
+		own.Release(n)
+		return func() {}, patience.ErrBusy
+	}
+	return func() { d.all.Release(n); own.Release(n) }, nil
 }
 
 // countValues counts the strings, words, objects and arrays of a JSON or DUST text.

@@ -38,7 +38,7 @@ func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, root
 		return c, false, err
 	}
 	before, after := newPaths(old), newPaths(now)
-	seen := make(map[int64]bool)
+	seen := map[int64]bool{0: true} // tags and messages are facts of entity 0, which is no node
 	for i := range t.Facts {
 		entity := t.Facts[i].Entity
 		if seen[entity] {
@@ -71,7 +71,10 @@ func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, 
 		return before, after, err
 	}
 	now, err := h.db.KeptFrom(t.ID)
-	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), err
+	if err != nil {
+		return before, after, err
+	}
+	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), nil
 }
 
 // compare says what happened to a node.

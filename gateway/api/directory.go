@@ -56,6 +56,8 @@ func (h *Handler) operation(id, path, summary, description string) huma.Operatio
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, Description: description,
 		Tags: []string{"files"}, MaxBodyBytes: h.options.MaxDocument, Responses: h.responses(h.schema(Record{}), "200"),
+		// admit has read the body. A deadline that nobody clears would cancel a long write.
+		BodyReadTimeout: -1,
 	}
 }
 

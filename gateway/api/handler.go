@@ -8,7 +8,6 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
@@ -62,7 +61,7 @@ type Handler struct {
 	// documents has the paths that take a document, each with the check of who may send
 	// one. documentBytes counts the large ones in memory.
 	documents     map[string]func(context.Context) error
-	documentBytes *semaphore.Weighted
+	documentBytes *documentBytes
 
 	lanes    patience.Lanes
 	outlines outlines
@@ -81,7 +80,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	if h.options.Logger == nil {
 		h.options.Logger = slog.New(slog.DiscardHandler)
 	}
-	h.documents, h.documentBytes = make(map[string]func(context.Context) error), semaphore.NewWeighted(h.options.MaxDocument)
+	h.documents, h.documentBytes = make(map[string]func(context.Context) error), newDocumentBytes(h.options.MaxDocument)
 	config := huma.DefaultConfig("Stardust", "1")
 	config.Info.Description = "Files for programs: immutable payloads by digest, a tree of files and directories, and every earlier version of it."
 	config.OpenAPIPath = "/v1/openapi"

@@ -55,27 +55,30 @@ func (s *Store) removeEmptyParents(tree stardust.Tree, in string) {
 		if err != nil {
 			return
 		}
-		if !madeOnTheWay(tree, record) {
+		if hasChildren(tree, record) || !s.madeOnTheWay(tree, record) || tree.Remove(record.Entity, 0) != nil {
 			return
-		}
-		if tree.Remove(record.Entity, 0) != nil {
-			return // not empty
 		}
 	}
 }
 
-// madeOnTheWay reports whether a directory was made only to hold something, and nobody has
-// renamed it or given it attributes. A commit takes ids for its nodes and then its own, so
-// a directory that was made for its own sake has the id just before its revision.
-func madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool {
-	if directory.Revision == directory.Entity+1 {
-		return false
-	}
+// madeOnTheWay reports whether a directory was made only to hold something: it had a child
+// from the start, and nobody has renamed it or given it attributes.
+func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool {
 	for _, name := range []string{attributeFolder, fileattributes.NameFile} {
 		if _, has, err := attribute(tree, directory.Entity, name); has || err != nil {
 			return false
 		}
 	}
-	versions, err := tree.History(directory.Entity)
-	return err == nil && len(versions) == 1
+	if versions, err := tree.History(directory.Entity); err != nil || len(versions) != 1 {
+		return false
+	}
+	first, err := s.db.KeptFrom(directory.Revision)
+	return err == nil && hasChildren(first.Tree(), directory)
+}
+
+func hasChildren(tree stardust.Tree, directory stardust.Record) bool {
+	for _, err := range tree.Children(directory.Entity) {
+		return err == nil
+	}
+	return false
 }

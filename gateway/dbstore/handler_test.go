@@ -413,7 +413,11 @@ func TestKeysDoWhatAuthorizeAllows(t *testing.T) {
 // Such a directory may be a user's whole tree.
 func TestADeleteLeavesDirectoriesThatSomebodyMade(t *testing.T) {
 	db := openDB(t)
-	if _, _, err := db.Tree().MakeDirectories("data/home"); err != nil {
+	bucket, _, err := db.Tree().MakeDirectories("data")
+	if err == nil {
+		_, err = db.Tree().Create(stardust.NewNode{Parent: bucket.Entity, Name: "home"}, stardust.NewNode{Parent: bucket.Entity, Name: "work"})
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	c := serve(t, db, s3.Options{})

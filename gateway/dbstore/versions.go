@@ -175,7 +175,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
 	if snapshot, err := s.db.KeptFrom(revision); err == nil {
 		then := snapshot.Tree().WithContext(ctx)
-		if record, err := s.find(then, path); err == nil && versionOf(record) == id {
+		if record, err := s.find(then, path); err == nil && versionOf(record) == id && s.sameRoot(then, now) {
 			return then, record, nil
 		}
 	}
@@ -186,8 +186,19 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	for _, v := range slices.Backward(history.Versions()) {
 		if versionOf(v.Record) == id && isFolder(path) == (v.Record.Kind == stardust.KindDirectory) {
 			then, err := s.db.KeptFrom(v.Since)
-			return then.Tree().WithContext(ctx), v.Record, err
+			if err != nil {
+				return now, stardust.Record{}, err
+			}
+			return then.Tree().WithContext(ctx), v.Record, nil
 		}
 	}
 	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)
+}
+
+// sameRoot reports whether the store is one directory in both trees. An earlier bucket of
+// its name may have been somebody else's.
+func (s *Store) sameRoot(then, now stardust.Tree) bool {
+	was, err1 := s.root(then)
+	is, err2 := s.root(now)
+	return err1 == nil && err2 == nil && was == is
 }

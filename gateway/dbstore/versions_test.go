@@ -184,3 +184,21 @@ func TestRacingCopiesAreAnsweredWithTheirOwnVersions(t *testing.T) {
 	}
 	group.Wait()
 }
+
+func TestANewBucketHasNoVersionsOfAnEarlierOneOfItsName(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	version := put(t, c, "key", "of the first owner").VersionId
+	bucket, err := db.Tree().Resolve("data")
+	if err == nil {
+		_, err = db.Tree().Move(bucket.Entity, 0, "retired", 0, false)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	makeBucket(t, db, "data")
+	if _, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: new("key"), VersionId: version}); err == nil {
+		t.Error("it was read")
+	}
+}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -98,6 +97,7 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 
 // password returns the credential of a user with a password.
 func (s *Site) password(r *http.Request, name, password string, now time.Time) (credential, error) {
+	defer s.failures.turn(client(r))()
 	if err := s.failures.judge(client(r), now, nil); err != nil {
 		return nil, err
 	}
@@ -107,11 +107,7 @@ func (s *Site) password(r *http.Request, name, password string, now time.Time) (
 		s.options.Logger.Error("a password cannot be checked", "user", name, "error", err)
 	}
 	if g == nil {
-		err = errPassword
-	}
-	// Again, since guesses that are sent together all pass the first time.
-	if err := s.failures.judge(client(r), now, err); err != nil {
-		return nil, err
+		return nil, s.failures.judge(client(r), now, errPassword)
 	}
 	return c, nil
 }
@@ -123,38 +119,4 @@ func client(r *http.Request) string {
 		return r.RemoteAddr
 	}
 	return host
-}
-
-// The number of failed attempts allowed per address per minute.
-const (
-	maxFailures  = 20
-	failureSpan  = time.Minute
-	maxAddresses = 10_000
-)
-
-// failures counts wrong passwords and tokens by address.
-type failures struct {
-	mu    sync.Mutex
-	since time.Time
-	count map[string]int
-}
-
-func newFailures() *failures { return &failures{count: map[string]int{}} }
-
-// judge counts an attempt that is wrong, and returns why it is. Once the address has had
-// its attempts it returns errGuessing instead, also for one that is right.
-func (f *failures) judge(from string, now time.Time, wrong error) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if now.Sub(f.since) > failureSpan {
-		f.since = now
-		clear(f.count)
-	}
-	if f.count[from] >= maxFailures || len(f.count) >= maxAddresses {
-		return errGuessing
-	}
-	if wrong != nil {
-		f.count[from]++
-	}
-	return wrong
 }

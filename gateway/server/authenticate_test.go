@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
 )
@@ -123,4 +124,36 @@ func TestGuessesSentTogetherAreCountedAndLockNoTokenOut(t *testing.T) {
 		t.Errorf("%d guesses were answered, where one was left", answered.Load())
 	}
 	w.want(200, "GET", "/v1/info", "", "Authorization", "Bearer "+token)
+}
+
+func TestALinkHidesWhatReachesTheServerLate(t *testing.T) {
+	// To this clock every commit is from before the link, as on a replica that is behind.
+	later := time.Now().Add(time.Hour)
+	w := run(t, false, server.Options{Now: func() time.Time { return later }}, server.ServerOptions{})
+	secret, err := w.db.Tree().Put("public/secret", strings.NewReader("x"), nil)
+	w.must(err)
+	link := w.share(`{"path":"/public"}`)
+	w.want(200, "GET", link+"v1/files/", "")
+	w.must(w.db.Tree().Remove(secret.Entity, 0))
+	w.want(403, "GET", fmt.Sprint(link, "v1/files/secret?at=", secret.Revision), "")
+}
+
+func TestForgettingShowsALinkNothingOlder(t *testing.T) {
+	w := run(t, false, server.Options{}, server.ServerOptions{})
+	tree := w.db.Tree()
+	old, err := tree.Put("public/embarrassing", strings.NewReader("x"), nil)
+	w.must(err)
+	_, err = tree.Move(old.Entity, old.Parent, "tidy", 0, false)
+	w.must(err)
+	link := w.share(`{"path":"/public"}`)
+	_, err = tree.Put("public/tidy", strings.NewReader("y"), nil)
+	w.must(err)
+	w.must(w.db.SetTag(t.Context(), "old", old.Revision))
+	_, err = w.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	w.must(err)
+	for _, path := range []string{"v1/commits/", "v1/history/tidy"} {
+		if _, text := w.want(200, "GET", link+path, ""); strings.Contains(text, "embarrassing") {
+			t.Errorf("%s: %s", path, text)
+		}
+	}
 }

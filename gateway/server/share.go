@@ -59,7 +59,7 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	}
 	g := &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}
 	if link.At == 0 {
-		if g.Since, err = s.links.at(s.db, link.Made); err != nil {
+		if g.Since, err = s.links.first(s.db, link.Made); err != nil {
 			s.options.Logger.Error("the first revision of a link cannot be found", "error", err)
 			return nil
 		}
@@ -77,15 +77,36 @@ type linkRevisions struct {
 	known map[time.Time]int64
 }
 
+// first returns the first revision that a link shows. It is one that is kept: what a commit
+// did is told against the kept revision before it, which must not be hidden.
+func (l *linkRevisions) first(db *stardust.DB, made time.Time) (int64, error) {
+	revision, err := l.at(db, made)
+	if err != nil || revision == 0 {
+		return 0, err
+	}
+	kept, err := db.KeptFrom(revision)
+	if err != nil {
+		return 0, err
+	}
+	return kept.Revision(), nil
+}
+
 func (l *linkRevisions) at(db *stardust.DB, made time.Time) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if revision, ok := l.known[made.UTC()]; ok {
 		return revision, nil
 	}
+	latest, err := db.Snapshot()
+	if err != nil {
+		return 0, err
+	}
 	revision, err := db.RevisionAt(made)
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return 0, err
+	}
+	if revision >= latest.Revision() {
+		return revision, nil // a replica that is behind may yet get commits from before the link
 	}
 	if l.known == nil || len(l.known) >= maxLinkRevisions {
 		l.known = make(map[time.Time]int64)
