@@ -138,7 +138,7 @@ func (r *plainReader) readAt(p []byte, off int64) error {
 		// next read that may download will bring it back.
 		if r.m.local.Forget(r.path, r.h.Entry) {
 			r.m.local.Tally.Dropped.Add(1)
-			r.m.logger.Warn("local copy is cut", "path", r.path)
+			r.m.logger.Warn("local copy is truncated", "path", r.path)
 		}
 		err = fmt.Errorf("the file ends at byte %d, the object has %d: %w", off+int64(n), r.h.Entry.Size, io.ErrUnexpectedEOF)
 	}

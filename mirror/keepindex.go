@@ -24,7 +24,7 @@ func (m *Mirror) keepIndex(ctx context.Context) {
 	for m.options.Clock.Sleep(ctx, m.options.IndexInterval) == nil {
 		m.sweep()
 		if err := m.saveIndex(); err != nil {
-			m.logger.Warn("startup index can't be written", "error", err)
+			m.logger.Warn("cannot write startup index", "error", err)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (m *Mirror) abortAfter(ctx context.Context, path objectstore.Path, p *parts
 	p.discard()
 	// The clean-up goes on even when the caller has given up.
 	if err := abort(context.WithoutCancel(ctx)); err != nil {
-		m.logger.Warn("upload can't be aborted", "path", path, "error", err, "cause", cause)
+		m.logger.Warn("cannot abort upload", "path", path, "error", err, "cause", cause)
 	}
 }
 

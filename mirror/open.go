@@ -85,7 +85,7 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 		shrink: m.local.Files.Shrink,
 		retried: func(err error) {
 			bump(&m.counters.DownloadRetries, 1)
-			o.Logger.Debug("remote call is repeated", "error", err)
+			o.Logger.Debug("retrying remote call", "error", err)
 		},
 	}
 	m.downloads = &downloader{

@@ -184,7 +184,7 @@ func (m *Mirror) getAround(ctx context.Context, path objectstore.Path, options *
 	if failure, ok := errors.AsType[*Local](cause); ok && failure.Untried {
 		level = slog.LevelDebug // the failure itself was already logged
 	}
-	m.logger.Log(ctx, level, "the local disk failed a read; the remote answers it", "path", path, "error", cause)
+	m.logger.Log(ctx, level, "local read failed; falling back to the remote", "path", path, "error", cause)
 	return m.remote.Get(ctx, path, options)
 }
 

@@ -29,7 +29,7 @@ type scanner struct {
 func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 	for {
 		if result, err := s.scan(ctx); err != nil && ctx.Err() == nil {
-			s.m.logger.Warn("remote scan failed in part", "failed_prefixes", result.Failed, "error", err)
+			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
 		if s.m.options.Clock.Sleep(ctx, interval) != nil {
 			return

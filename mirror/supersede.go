@@ -46,7 +46,7 @@ func (m *Mirror) dropDoubtful(ctx context.Context, path objectstore.Path, err er
 	if e == nil || e.IsOf(m.validETag(ctx, path, nil, err)) {
 		return
 	}
-	m.logger.Warn("dropping the local copy, since a write of its object failed", "path", path, "error", err)
+	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
 	m.dropStale(path)
 }
 
@@ -62,7 +62,7 @@ func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *o
 	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
 		// Reads must not find it while the removal waits for its turn.
 		m.local.Forget(path, e)
-		m.logger.Warn("dropping the local copy, since its object was overwritten", "path", path, "error", err)
+		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
 	// A download may be under way that began before the write.
 	done := make(chan struct{})

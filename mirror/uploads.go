@@ -102,7 +102,7 @@ func (m *Mirror) expireUploads(ctx context.Context) {
 	timeout := m.options.UploadTimeout
 	for m.options.Clock.Sleep(ctx, timeout/4) == nil {
 		if n := m.uploads.expire(m.options.Clock.Now().Add(-timeout)); n > 0 {
-			m.logger.Warn("giving up the local side of uploads at rest", "uploads", n, "resting_for", timeout)
+			m.logger.Warn("discarding local data of idle uploads", "uploads", n, "resting_for", timeout)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func (l *lostSSTs) fetch(ctx context.Context, handle mirror.Handle, paths []obje
 			failed = err
 		default:
 			l.add(missing[i])
-			logger.Error("an SST that the manifest references cannot be downloaded; its reads go to the store",
+			logger.Error("cannot fetch SST referenced by the manifest; reads will go to the store",
 				slog.String("path", string(missing[i])), slog.Any("error", err))
 		}
 	}

@@ -19,7 +19,7 @@ func (p *Policy) observeCompactions(ctx context.Context, name Name, data []byte,
 	log := p.options.Logger.With(slog.String("path", string(name.Path())))
 	cs, err := decodeCompactionsAt(name.Path(), name.Number, data)
 	if err != nil {
-		log.Warn("compactions that cannot be decoded are not warmed", slog.Any("error", err))
+		log.Warn("cannot decode compactions; not warming them", slog.Any("error", err))
 		return nil
 	}
 	newest := p.state.view().newest
@@ -33,7 +33,7 @@ func (p *Policy) observeCompactions(ctx context.Context, name Name, data []byte,
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		log.Warn("cannot download what a resumed compaction reads", slog.Any("error", err))
+		log.Warn("cannot fetch inputs of resumed compaction", slog.Any("error", err))
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 func newBackupCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE COPY",
-		Short: "Copy the database to a new file while others use it",
-		Long: `Copy the database to the new file COPY, as it is when the backup begins, also while
-another process writes it. Every chunk is verified on the way. COPY must not exist;
-it appears when it is whole.`,
+		Short: "Copy the database to a new file while it is in use",
+		Long: `Copy the database, as of the start of the backup, to the new file COPY, even while
+another process writes to it. Every chunk is verified. COPY must not exist, and
+appears only when complete.`,
 		Example: `  stardust backup photos.stardust /mnt/backup/photos-2026-12.stardust`,
 		Args:    arguments(2, 2),
 		GroupID: groupCare,

@@ -38,7 +38,7 @@ verified against its digest before it is printed.`,
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
 	atFlag(cmd, &at)
-	cmd.Flags().Int64Var(&r.offset, "offset", 0, "begin at this byte of each file")
+	cmd.Flags().Int64Var(&r.offset, "offset", 0, "start at this byte offset in each file")
 	cmd.Flags().Int64Var(&r.length, "length", -1, "print at most this many bytes of each file (-1: all)")
 	return cmd
 }

@@ -27,13 +27,13 @@ func newCheckCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check FILE",
 		Short: "Verify the whole database",
-		Long: `Verify the tables of the database, the tree, the history, and every chunk against
-its digest. It only reads, also while others write. Everything that is damaged is
-listed, and the exit code is then 1.
+		Long: `Verify the tables, the tree and the history, and check every chunk against its
+digest. The check is read-only and can run while others write. Any damage is listed,
+and the exit code is then 1.
 
-With --repair, a clone of a bucket first fetches its damaged chunks again. If damage
-remains, what is left of the database takes its place, as salvage saves it; the damaged
-one is kept as FILE.damaged.`,
+With --repair, a clone of a bucket first refetches its damaged chunks. If damage
+remains, a salvaged copy replaces the database, and the original is kept as
+FILE.damaged.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust`,
 		Args:    arguments(1, 1),
@@ -56,7 +56,7 @@ one is kept as FILE.damaged.`,
 		ValidArgsFunction: e.complete(completeFile),
 	}
 	jsonFlag(cmd, &asJSON)
-	cmd.Flags().BoolVar(&mend, "repair", false, "replace a damaged database by what is left of it")
+	cmd.Flags().BoolVar(&mend, "repair", false, "replace a damaged database with a salvaged copy")
 	return cmd
 }
 

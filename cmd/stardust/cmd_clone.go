@@ -16,20 +16,20 @@ func newCloneCommand(e *env) *cobra.Command {
 	var keep keeping
 	cmd := &cobra.Command{
 		Use:   "clone FROM FILE",
-		Short: "Make a database file from a bucket, or from another file",
-		Long: `Make the new file FILE of the database at FROM: a bucket's URL, a directory, or a
-database file. It has the same tree, revisions and history, or with --at those up to a
-revision, and everything in it is verified. FILE knows where it came from, for pull and
-push. It appears when it is whole; an interrupted clone goes on where it was when the
-same command is run again.
+		Short: "Create a database file from a bucket or another file",
+		Long: `Create FILE from the database at FROM: a bucket URL, a directory, or a database
+file. The clone has the same tree, revisions and history (up to --at, if given), and
+everything in it is verified. FILE remembers its origin for pull and push, and
+appears only when complete. To resume an interrupted clone, run the same command
+again.
 
-With --lazy the content stays in the bucket: names, history and sizes are there at once,
-and what is read is fetched then, and kept. With --keep SIZE the file keeps about so much
-of that. stardust pull --keep all brings the rest.
+With --lazy, content stays in the bucket. Names, history and sizes are available
+immediately; content is fetched on first read and kept. --keep SIZE limits it to
+about that size. stardust pull --keep all fetches the rest.
 
-The clone of an encrypted file or bucket is encrypted, too, and the same keys open it. With
---encrypt any clone is, with keys of its own: so a plain database becomes an encrypted
-one, and an encrypted one gets a new key.`,
+A clone of an encrypted file or bucket is encrypted with the same keys. --encrypt
+gives the clone its own keys: use it to encrypt a plain database or to rekey an
+encrypted one.`,
 		Example: `  stardust clone s3://backups/photos photos.stardust
   stardust clone s3://backups/photos before.stardust --at 1200
   stardust clone s3://backups/photos photos.stardust --keep 20GB
@@ -63,11 +63,11 @@ one, and an encrypted one gets a new key.`,
 		},
 		ValidArgsFunction: e.complete(completeLocal, completeFile),
 	}
-	cmd.Flags().Var(&at, "at", "only up to this revision")
+	cmd.Flags().Var(&at, "at", "stop at this revision")
 	cmd.Flags().BoolVar(&lazy, "lazy", false, "leave the content in the bucket until it is read")
 	keep.addFlag(cmd)
 	e.keys.addNewFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the clone of what is encrypted")
+	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the clone of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	jsonFlag(cmd, &asJSON)
 	return cmd

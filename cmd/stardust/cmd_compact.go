@@ -12,14 +12,14 @@ func newCompactCommand(e *env) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "compact FILE",
-		Short: "Give free space back to the file system",
-		Long: `Give the free space within the database, such as forget leaves, back to the file
-system, while others read. Its end is cut off, and the rest becomes holes: the file keeps
-its length and takes less of the disk (du shows it, ls does not), and a copy by cp or
-rsync --sparse keeps them. Where the file system has no holes, only the end goes; a
-backup has no free space at all.
+		Short: "Return free space to the file system",
+		Long: `Return the database's free space, such as that left by forget, to the file system.
+Others can keep reading. Free space at the end is truncated, and the rest becomes
+holes, which reduce disk usage but not file length (du shows this, ls does not).
+Copies made with cp or rsync --sparse keep the holes. On file systems without holes,
+only the end is freed. A backup contains no free space.
 
-It can be interrupted and run again.`,
+It is safe to interrupt compact and run it again.`,
 		Example: `  stardust forget photos.stardust --keep-within 90d
   stardust compact photos.stardust`,
 		Args:    arguments(1, 1),

@@ -14,8 +14,8 @@ func newCompressionCommand(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "compression FILE [zstd|none]",
 		Short: "Show or change how new content is stored",
-		Long: `Show how the database stores new content, or change that. What is there already
-stays as it is, and is readable whatever the setting says.`,
+		Long: `Show or change how the database stores new content. Existing content is unchanged
+and stays readable with any setting.`,
 		Example: `  stardust compression photos.stardust none`,
 		Args:    arguments(1, 2),
 		GroupID: groupCare,

@@ -13,12 +13,13 @@ func newCreateCommand(e *env) *cobra.Command {
 	var compression string
 	cmd := &cobra.Command{
 		Use:   "create FILE",
-		Short: "Make an empty database",
-		Long: `Make an empty database. import, put and mkdir make one, too, as create does without
-flags.
+		Short: "Create an empty database",
+		Long: `Create an empty database. import, put and mkdir also create one, with default
+settings.
 
-With --encrypt all of it is encrypted, and opens with the passphrase, which is asked for
-twice, or with the identity of an age recipient. Nobody can open it without a key.`,
+With --encrypt, the whole database is encrypted. It opens with a passphrase, which
+you enter twice, or with the identity of an age recipient. It cannot be opened
+without a key.`,
 		Example: `  stardust create photos.stardust --compression none
   stardust create diary.stardust --encrypt`,
 		Args:    arguments(1, 1),

@@ -34,11 +34,11 @@ func newDemoCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo [DIR]",
 		Short: "Show what Stardust does, on real files",
-		Long: `Show what Stardust does, on a copy of real files in a temporary directory: those of
-DIR, or of Stardust's own source when the working directory lies in it, or else
-some that the demo writes. It ends by itself and removes the directory, unless
---keep is given. With --serve it plays the database's part and then serves the
-page on what that left, for you to look around, until it is interrupted.`,
+		Long: `Demonstrate Stardust on a copy of real files in a temporary directory. The demo uses
+DIR, or Stardust's source tree if run inside it, or else generated files. When it
+finishes, it removes the temporary directory unless --keep is given. With --serve,
+it runs the database part and then serves the result as a web page until
+interrupted.`,
 		Example: `  stardust demo
   stardust demo --serve
   stardust demo ~/Documents --keep`,
@@ -48,9 +48,9 @@ page on what that left, for you to look around, until it is interrupted.`,
 		},
 		ValidArgsFunction: e.complete(completeLocal),
 	}
-	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep the directory with the database, to try things")
-	cmd.Flags().BoolVar(&f.serve, "serve", false, "serve the page on the demo's data until interrupted")
-	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:0", "where --serve listens; port 0 is any that is free")
+	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep the directory and its database to experiment with")
+	cmd.Flags().BoolVar(&f.serve, "serve", false, "serve the web page with the demo data until interrupted")
+	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:0", "address for --serve; port 0 picks a free port")
 	return cmd
 }
 

@@ -17,12 +17,12 @@ func newDiffCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff FILE REVISION1 REVISION2 [PATH]",
 		Short: "Show what changed between two revisions, or in a local directory",
-		Long: `Show what is different in PATH (the root by default) at REVISION2, or at the word
-latest, from what was there at REVISION1: + created, - removed, > moved, ~ changed
-content. What a moved directory holds moved with it and is not listed.
+		Long: `Show how PATH (the root by default) changed from REVISION1 to REVISION2, which may
+be the word latest: + created, - removed, > moved, ~ changed content. The contents
+of a moved directory are not listed.
 
-With a local directory in the place of both revisions, show what stardust import
---delete would change. Files that did not change since an import are not read.`,
+With a local directory instead of both revisions, show what stardust import --delete
+would change. Files unchanged since an import are not read.`,
 		Example: `  stardust diff notes.stardust 12 latest
   stardust diff notes.stardust yesterday latest essays --json
   stardust diff photos.stardust ~/Pictures`,

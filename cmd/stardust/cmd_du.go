@@ -16,12 +16,12 @@ func newDuCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "du FILE [PATH]",
 		Short: "Show how much space directories take, before and after deduplication and compression",
-		Long: `Show, for each directory in PATH (the root by default) and for all of it, the bytes
-of its files (logical), of the distinct chunks that they are made of (unique), and
-what these take in the database, compressed or not (stored).
+		Long: `Show three sizes for each directory in PATH (the root by default) and in total: its
+files (logical), their distinct chunks (unique), and the space those chunks use in
+the database after any compression (stored).
 
-Chunks that several directories share count in each of them and once in the total,
-so the bytes of the parts may add up to more than the total.`,
+A shared chunk counts in every directory that uses it but only once in the total, so
+the parts may add up to more than the total.`,
 		Example: `  stardust du photos.stardust
   stardust du photos.stardust 2025 -s --json`,
 		Args:    arguments(1, 2),

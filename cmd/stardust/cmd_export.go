@@ -19,20 +19,18 @@ func newExportCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
 		Short: "Copy files and directories out of the database into a local directory",
-		Long: `Copy what is in the directory PATH of the database (its root by default), or the
-file PATH, into the local directory DIR, which is made when it is missing.
+		Long: `Copy the file PATH, or the contents of the directory PATH (the root by default),
+into the local directory DIR, which is created if missing.
 
-Files that have the content already are left alone; those with other content are
-reported, or overwritten with --replace. Each file is there whole or not at all,
-and nothing is written outside DIR, whatever names and links there are. With
---delete, DIR holds in the end what PATH holds and nothing else. What patterns leave
-out is neither written nor removed, unless with --delete-excluded; --dry-run prints
-what would change.
+Identical files are left alone. Files that differ are reported, or overwritten with
+--replace. Each file is written atomically, and no name or link can cause a write
+outside DIR. --delete makes DIR match PATH exactly. Excluded files are not written,
+and are removed only with --delete-excluded. --dry-run prints what would change.
 
-Permissions, times and holes are restored. What else was kept is not, since the
-database may come from a stranger, unless --preserve names it: owner, user's extended
-attributes (xattrs), hardlinks, and privileges: setuid, setgid and sticky bits and
-the other extended attributes. What a file cannot be given is reported.`,
+Permissions, times and holes are restored. Because the database may be untrusted,
+other metadata is restored only if listed in --preserve: owner, xattrs (user
+extended attributes), hardlinks, and privileges (setuid, setgid and sticky bits, and
+other extended attributes). Metadata that cannot be applied is reported.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace`,
 		Args:    arguments(2, 3),
@@ -55,13 +53,13 @@ the other extended attributes. What a file cannot be given is reported.`,
 	}
 	flags.addFlags(cmd)
 	atFlag(cmd, &at)
-	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files that have other content")
-	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove from DIR what PATH does not have")
+	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
+	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
 	exclude.addFlags(cmd)
-	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "--delete, and remove from DIR what the patterns leave out")
-	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change, and change nothing")
+	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
+	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change without changing anything")
 	preserveFlag(cmd, &keep, "restore")
-	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "make holes of zeros in every file, not only in those that had some")
+	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
 }
 

@@ -18,12 +18,12 @@ func newFindCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "find FILE [PATH]",
 		Short: "Find files and directories by name, size, digest or age",
-		Long: `Print the paths of what lies beneath PATH (the root by default) and meets all the
-conditions. Patterns know * ? [a-z] {a,b}, and in --path ** for any directories.
+		Long: `Print the paths under PATH (the root by default) that meet all conditions. Patterns
+support * ? [a-z] {a,b}, and --path also supports ** for any number of directories.
 
---size takes a number of bytes or of K, M, G or T (powers of 1024): +10M is larger
-than, -10M smaller than, 10M exactly that. --digest finds the files that hold a
-payload, through an index.`,
+--size takes a number of bytes, optionally with K, M, G or T (powers of 1024): +10M
+means larger than, -10M smaller than, and 10M exactly that size. --digest uses an
+index to find the files that hold a payload.`,
 		Example: `  stardust find photos.stardust --name '*.jpg' --size +5M
   stardust find work.stardust --path '/src/**/*.go' --since 40
   stardust find photos.stardust --digest 95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb`,

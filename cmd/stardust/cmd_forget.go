@@ -25,23 +25,25 @@ func newForgetCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget FILE",
 		Short: "Forget old revisions, and free the space that only they used",
-		Long: `End all revisions that no rule keeps, for good, and free the content that only they
-had. Rules add up: a revision that any of them wants stays. Revisions that have a tag
-stay, and so does the latest; the present is never changed. Revisions that only set a tag
-are not counted.
+		Long: `Permanently drop all revisions that no rule keeps, and free the content that only
+they used. A revision is kept if any rule matches it. Tagged revisions and the
+latest revision are always kept, so the current state never changes. Revisions that
+only set a tag are not counted.
 
-Content that was stored and never named stays, unless --unnamed is given. Give it for a
-database that is served over S3, where each part of a large upload is such content; leave
-it out if a program finds content by its digest alone. By itself it keeps all revisions.
+Content that no file ever referenced is kept unless --unnamed is given. Use it for a
+database served over S3, where each part of a large upload is such content. Don't
+use it if a program looks up content by digest alone. On its own, it keeps all
+revisions.
 
---keep-daily 7 keeps the newest revision of each of the last seven days that have any, by
-this machine's time zone; hours, weeks, months and years work alike. A number of -1 keeps
-all. --keep-within takes a time such as 36h, 30d, 8w or 2y, and counts from the latest
-revision.
+--keep-daily 7 keeps the newest revision from each of the last seven days that have
+one, in the local time zone. Hours, weeks, months and years work the same way, and
+-1 means no limit. --keep-within takes a duration such as 36h, 30d, 8w or 2y,
+counted back from the latest revision.
 
-A forgotten revision can no longer be read, and says so; a database that has forgotten
-can't be pushed to a bucket. Freed space is used again by what is stored later; compact
-gives it back to the file system. --dry-run lists what would stay and what would go.`,
+Reading a forgotten revision returns an error, and a database with forgotten
+revisions can't be pushed to a bucket. Freed space is reused for new content;
+compact returns it to the file system. --dry-run lists what would be kept and
+forgotten.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1`,
 		Args:    arguments(1, 1),
@@ -66,9 +68,9 @@ gives it back to the file system. --dry-run lists what would stay and what would
 	flags.IntVar(&f.KeepWeekly, "keep-weekly", 0, "keep the newest revision of each of this many weeks")
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest revision of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest revision of each of this many years")
-	flags.StringVar(&f.within, "keep-within", "", "keep all revisions that are at most this much older than the latest")
-	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever named")
-	flags.BoolVar(&f.DryRun, "dry-run", false, "only list what would stay and what would go")
+	flags.StringVar(&f.within, "keep-within", "", "keep all revisions within this duration of the latest")
+	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
+	flags.BoolVar(&f.DryRun, "dry-run", false, "only list what would be kept and forgotten")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd

@@ -33,9 +33,9 @@ func newFsckCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fsck URL",
 		Short: "Verify the database in a bucket",
-		Long: `Read the log of the database in a bucket, and look for every pack that it names. With
---read all packs are read back, and every chunk in them is compared with its digest.
-Everything that is wrong is listed, and the exit code is then 1.`,
+		Long: `Read the log of a database in a bucket, and check that every pack it references
+exists. With --read, also read all packs and verify every chunk against its digest.
+Any problems are listed, and the exit code is then 1.`,
 		Example: `  stardust fsck s3://backups/photos
   stardust fsck s3://backups/photos --read`,
 		Args:    arguments(1, 1),
@@ -54,7 +54,7 @@ Everything that is wrong is listed, and the exit code is then 1.`,
 		},
 		ValidArgsFunction: e.complete(completeLocal),
 	}
-	cmd.Flags().BoolVar(&read, "read", false, "read all packs back")
+	cmd.Flags().BoolVar(&read, "read", false, "read and verify all packs")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }

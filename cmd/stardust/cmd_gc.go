@@ -27,13 +27,13 @@ func newGCCommand(e *env) *cobra.Command {
 	var keep time.Duration
 	cmd := &cobra.Command{
 		Use:   "gc URL",
-		Short: "Delete from a bucket what interrupted pushes left",
-		Long: `Delete the packs in a bucket that no commit of the database there needs, which pushes
-left that were interrupted or lost a race, and all snapshots but the newest three. It may
-run beside pushes, pulls and others of its kind, on any machine, and be interrupted. A
-push that takes longer than --keep sends again what it has sent; nothing else is lost.
+		Short: "Delete data left in a bucket by interrupted pushes",
+		Long: `Delete packs that no commit needs, left by pushes that were interrupted or lost a
+race, and all but the three newest snapshots. It is safe to interrupt gc, and to run
+it on any machine alongside pushes, pulls and other gc runs. A push that takes
+longer than --keep must resend its data; nothing else is lost.
 
-It needs the right to delete, which pushes do not.`,
+Unlike push, gc needs permission to delete.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos`,
 		Args:    arguments(1, 1),
@@ -55,8 +55,8 @@ It needs the right to delete, which pushes do not.`,
 		},
 		ValidArgsFunction: e.complete(completeLocal),
 	}
-	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only say what would go")
-	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "leave what is younger than this")
+	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only report what would be deleted")
+	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "keep anything newer than this")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }

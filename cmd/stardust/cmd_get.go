@@ -25,13 +25,13 @@ func newGetCommand(e *env) *cobra.Command {
 		Use:        "get FILE PATH [LOCAL]",
 		SuggestFor: []string{"cp", "copy"},
 		Short:      "Copy one file out of the database",
-		Long: `Copy the file PATH of the database to the local file LOCAL. When LOCAL is a
-directory, or left out, the file lands in it, or in the working directory, under
-its own name. LOCAL - is standard output.
+		Long: `Copy the file PATH from the database to the local file LOCAL. If LOCAL is a
+directory (the working directory by default), the file is saved there under its own
+name. Use - for standard output.
 
-The local file is there whole or not at all; one that exists is only overwritten
-with --replace. A symbolic link is made again as a link, and on standard output
-is its target.`,
+The local file is written atomically. An existing file is overwritten only with
+--replace. A symbolic link is recreated as a link; on standard output, its target is
+printed.`,
 		Example: `  stardust get notes.stardust essays/2026/draft.md
   stardust get notes.stardust todo.txt old-todo.txt --at 12`,
 		Args:    arguments(2, 3),
@@ -46,7 +46,7 @@ is its target.`,
 	}
 	atFlag(cmd, &at)
 	preserveFlag(cmd, &keep, "restore")
-	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite a local file that is there already")
+	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite an existing local file")
 	return cmd
 }
 

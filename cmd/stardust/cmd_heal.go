@@ -18,11 +18,11 @@ func newHealCommand(e *env) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use:   "heal FILE --from BACKUP|DIR",
-		Short: "Bring damaged content back from a copy",
-		Long: `Check the database, and bring back the content that is damaged from another database or
-from the files of a directory, wherever they are there and whatever they are called:
-what counts is the digest. What cannot be found there is listed, and the exit code is 1
-then. Damage to the names and tables is for salvage.`,
+		Short: "Restore damaged content from a copy",
+		Long: `Check the database, and restore damaged content from another database or a directory
+of files. Content is matched by digest, regardless of name or location. Anything not
+found is listed, and the exit code is then 1. For damaged names and tables, use
+salvage.`,
 		Example: `  stardust heal photos.stardust --from backup.stardust
   stardust heal photos.stardust --from ~/Pictures`,
 		Args:    arguments(1, 1),
@@ -35,7 +35,7 @@ then. Damage to the names and tables is for salvage.`,
 		},
 		ValidArgsFunction: e.complete(completeFile),
 	}
-	cmd.Flags().StringVar(&from, "from", "", "a database, or a directory of files, that has what is damaged")
+	cmd.Flags().StringVar(&from, "from", "", "database or directory with intact copies of the content")
 	return cmd
 }
 

@@ -33,24 +33,22 @@ func newImportCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
 		Short: "Copy a local directory's files and directories into the database",
-		Long: `Copy what is in the local directory DIR into the directory PATH of the database
-(its root by default), which is made when it is missing, like FILE itself.
+		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
+root by default). FILE and PATH are created if missing.
 
-Content that is stored already is not stored again, and files that have it keep
-their revision; others get a new version. Files whose size, times and inode are as
-an earlier import saw them are not read again, unless with --read-all. Symbolic
-links are kept as links and never followed; special files are skipped and reported.
-What fails is reported, and the rest goes on. Run it again after an interruption,
-and it takes up where it stopped.
+Content is stored only once. Files with unchanged content keep their revision;
+others get a new version. Files whose size, times and inode match an earlier import
+are not reread unless --read-all is given. Symbolic links are stored as links and
+never followed; special files are skipped and reported. Failures are reported and do
+not stop the import. To resume an interrupted import, run it again.
 
-With --delete, PATH holds in the end what DIR holds and nothing else: what is gone
-is removed, renamed files are moved, and history keeps how it was. Patterns are
-those of gitignore; the last one that matches decides, --include taking out what
-an earlier one excludes.
+--delete makes PATH match DIR exactly: missing files are removed, renamed files are
+moved, and the old state stays in the history. Patterns use gitignore syntax. The
+last match wins, so --include can override an earlier exclusion.
 
-Permissions and times are always kept, and where a file has holes. --preserve keeps
-owner, user's extended attributes (xattrs), which files are hard links of one, and
-with privileges the other extended attributes, such as capabilities.`,
+Permissions, times and holes are always kept. --preserve can add owner, xattrs (user
+extended attributes), hardlinks, and privileges (other extended attributes, such as
+capabilities).`,
 		Example: `  stardust import photos.stardust ~/Pictures
   stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run`,
 		Args:    arguments(2, 3),
@@ -63,11 +61,11 @@ with privileges the other extended attributes, such as capabilities.`,
 	im.addFlags(cmd)
 	im.addSelection(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&im.delete, "delete", false, "remove from PATH what DIR does not have")
-	flags.BoolVar(&im.excluded, "delete-excluded", false, "--delete, and remove from PATH what the patterns leave out")
-	flags.BoolVarP(&im.dryRun, "dry-run", "n", false, "print what would change, and change nothing")
+	flags.BoolVar(&im.delete, "delete", false, "remove anything in PATH that is not in DIR")
+	flags.BoolVar(&im.excluded, "delete-excluded", false, "like --delete, but also remove excluded files from PATH")
+	flags.BoolVarP(&im.dryRun, "dry-run", "n", false, "print what would change without changing anything")
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
-	flags.StringVar(&im.tag, "tag", "", "give the import's revision this name")
+	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
 	return cmd
 }
@@ -75,8 +73,8 @@ with privileges the other extended attributes, such as capabilities.`,
 // addSelection adds the flags that select which files and metadata are imported.
 func (im *importing) addSelection(cmd *cobra.Command) {
 	im.patterns.addFlags(cmd)
-	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "leave out what is in directories with a CACHEDIR.TAG")
-	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "leave out what is on other file systems than DIR")
+	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
+	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
 	preserveFlag(cmd, &im.preserve, "keep")
 }
 

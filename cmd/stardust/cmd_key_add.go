@@ -13,9 +13,9 @@ func newKeyAddCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add FILE|URL",
 		Short: "Add a passphrase or an age recipient",
-		Long: `Add a passphrase, which is asked for twice at the terminal or is the first line of
---new-passphrase-file, or with --recipient an age recipient. The keys of a bucket are its
-own: one that is added to a file does not open it.`,
+		Long: `Add a passphrase, entered twice at the terminal or read from the first line of
+--new-passphrase-file, or add an age recipient with --recipient. A bucket has its
+own keys: a key added to a file does not open the bucket.`,
 		Example: `  stardust key add photos.stardust --label "in the safe"
   stardust key add photos.stardust --recipient age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p`,
 		Args: arguments(1, 1),
@@ -33,7 +33,7 @@ own: one that is added to a file does not open it.`,
 		},
 		ValidArgsFunction: e.complete(completeFile),
 	}
-	cmd.Flags().StringVar(&label, "label", "", "what the passphrase is for; up to 32 bytes are kept, encrypted")
+	cmd.Flags().StringVar(&label, "label", "", "label for the passphrase; up to 32 bytes are kept, encrypted")
 	cmd.Flags().StringVar(&file, newPassphraseFlag, "", "file with the new passphrase")
 	cmd.Flags().StringVar(&recipient, "recipient", "", "an age recipient, age1…")
 	cmd.MarkFlagsMutuallyExclusive("recipient", newPassphraseFlag)

@@ -9,9 +9,9 @@ import (
 func newKeyRemoveCommand(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove FILE|URL NUMBER",
-		Short: "Remove a key; the last one stays",
-		Long: `Remove the key with a number, as stardust key list prints it. The last one cannot be
-removed.`,
+		Short: "Remove a key, unless it is the last one",
+		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
+cannot be removed.`,
 		Example: `  stardust key remove photos.stardust 2`,
 		Args:    arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -30,11 +30,11 @@ func newLogCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log FILE [PATH]",
 		Short: "Show the history of the database, or of one file or directory",
-		Long: `Show the transactions of the database, the oldest first, and what each did:
-+ created, - removed, > moved, ~ changed content, = patched.
+		Long: `Show the database's transactions, oldest first, and what each did: + created, -
+removed, > moved, ~ changed content, = patched.
 
-With PATH, show the versions of that file or directory. To see those of one that
-was removed, say with --at when it was there.`,
+With PATH, show the versions of that file or directory. If it was removed, use --at
+to give a revision at which it existed.`,
 		Example: `  stardust log notes.stardust -n 5
   stardust log notes.stardust todo.txt`,
 		Args:    arguments(1, 2),
@@ -54,9 +54,9 @@ was removed, say with --at when it was there.`,
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
 	atFlag(cmd, &at)
-	cmd.Flags().Int64Var(&h.from, "from", 0, "begin with this revision")
-	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the last (0: all)")
-	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes of a transaction, not only the first")
+	cmd.Flags().Int64Var(&h.from, "from", 0, "start at this revision")
+	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the most recent entries (0: all)")
+	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes in each transaction, not just the first few")
 	jsonFlag(cmd, &h.json)
 	h.addFlags(cmd)
 	return cmd

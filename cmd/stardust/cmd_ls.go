@@ -19,7 +19,7 @@ type listing struct {
 }
 
 func (l *listing) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVarP(&l.long, "long", "l", false, "print kind, size, revision and digest, too")
+	cmd.Flags().BoolVarP(&l.long, "long", "l", false, "also print kind, size, revision and digest")
 	cmd.Flags().BoolVarP(&l.null, "null", "0", false, "end names with a NUL byte, not a line feed")
 	jsonFlag(cmd, &l.json)
 	l.sizes.addFlags(cmd)
@@ -33,11 +33,10 @@ func newLsCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls FILE [PATH]...",
 		Short: "List directories",
-		Long: `List what is in directories of the database (the root by default), in the order
-of the names' bytes; directories end in a slash. A file lists itself.
+		Long: `List the contents of database directories (the root by default), sorted bytewise by
+name. Directories end in a slash. A file path lists just that file.
 
-On a terminal, names that could confuse are quoted; in a pipe names are as they
-are.`,
+Ambiguous names are quoted on a terminal, but not in a pipe.`,
 		Example: `  stardust ls notes.stardust
   stardust ls notes.stardust essays -l
   stardust ls notes.stardust essays --json`,

@@ -19,7 +19,7 @@ func manCommands() []func(*env) *cobra.Command {
 func newManCommand(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",
-		Short:   "Write a man page of every command into a directory",
+		Short:   "Write a man page for every command into a directory",
 		Example: `  stardust man build/man`,
 		Hidden:  true,
 		Args:    arguments(1, 1),

@@ -44,9 +44,9 @@ type mirrorFlags struct {
 func (f *mirrorFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.upstream, "upstream", "", "URL of the store to mirror, such as s3://bucket")
-	flags.StringVar(&f.dir, "dir", "", "directory of the local copies; made when it is missing")
-	flags.StringVar(&f.identity, "identity", "", "name of the mirrored store as the directory's LOCK has it, if that was made under another URL of the store")
-	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "download with this many requests at a time")
+	flags.StringVar(&f.dir, "dir", "", "directory for local copies; created if missing")
+	flags.StringVar(&f.identity, "identity", "", "store name recorded in the directory's LOCK, if it was created with a different URL for the same store")
+	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "number of concurrent download requests")
 }
 
 // check refuses flags that are missing or make no sense.

@@ -23,11 +23,11 @@ func newMirrorMountCommand(e *env) *cobra.Command {
 	var f mirrorMountFlags
 	cmd := &cobra.Command{
 		Use:   "mount DIR",
-		Short: "Show a bucket as a directory, read-only, through its mirror",
-		Long: `Show a bucket as the local directory DIR, read-only, by FUSE, until SIGINT, SIGTERM or
-umount ends it. Names come from the bucket, contents through the mirror in --dir: what
-its policy keeps is downloaded whole, once, and read from the local disk from then on.
-docs/mount.md says which keys are no paths.`,
+		Short: "Mount a bucket as a directory, read-only, through its mirror",
+		Long: `Mount a bucket read-only at DIR using FUSE, until SIGINT, SIGTERM or umount. Names
+come from the bucket, and content through the mirror in --dir. Objects that the
+policy keeps are fetched once, in full, and then read from local disk. See
+docs/mount.md for keys that are not valid paths.`,
 		Example: `  stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy lru --limit 10GiB /mnt/bucket
   stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix models/ /mnt/bucket`,
 		Args: arguments(1, 1),
@@ -49,9 +49,9 @@ docs/mount.md says which keys are no paths.`,
 	f.policy.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
-	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long names and sizes count as current before the bucket is asked again")
-	flags.BoolVar(&f.unchecked, "no-verification", false, "show local bytes without checking them")
-	flags.BoolVar(&f.allowOther, "allow-other", false, "let other users in")
+	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long to cache names and sizes")
+	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
+	flags.BoolVar(&f.allowOther, "allow-other", false, "allow access by other users")
 	return cmd
 }
 

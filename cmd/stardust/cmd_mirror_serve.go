@@ -55,13 +55,14 @@ here instead of at the bucket. With --policy slatedb the program is a SlateDB in
 language, and every read of a compacted SST is local.
 
 Clients sign with the endpoint's own keys: the access key is --access-key or
-$` + envAccessKey + `, the secret key $` + envSecretKey + `. Without any, a pair is
-made up and printed. The upstream's keys are found as every AWS tool finds them.
+$` + envAccessKey + `, the secret key $` + envSecretKey + `. If neither is set,
+a pair is generated and printed. Upstream credentials come from the standard AWS
+sources.
 
-Beside the bucket there are pages: /healthz, /readyz (200 once warm), /metrics
-(Prometheus: requests, the mirror, and the calls to the upstream), /status and
-/status.json. --verbose logs every request and every call to the upstream. SIGINT or
-SIGTERM finishes the requests under way and stops.`,
+The endpoint also serves /healthz, /readyz (200 once warm), /metrics (Prometheus:
+requests, the mirror, and upstream calls), /status and /status.json. --verbose logs
+every request and every upstream call. On SIGINT or SIGTERM, the server finishes
+active requests and exits.`,
 		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --listen 127.0.0.1:9000
   stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --anonymous`,
 		Args: arguments(0, 0),
@@ -87,20 +88,20 @@ SIGTERM finishes the requests under way and stops.`,
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.listen, "listen", "127.0.0.1:9000", "address to listen on; one beyond loopback needs --tls-cert and --tls-key")
-	flags.StringVar(&f.bucket, "bucket", "mirror", "the bucket's name for clients")
-	flags.StringVar(&f.accessKey, "access-key", "", "the access key that clients sign with, rather than that in the environment")
+	flags.StringVar(&f.listen, "listen", "127.0.0.1:9000", "address to listen on; a non-loopback address needs --tls-cert and --tls-key")
+	flags.StringVar(&f.bucket, "bucket", "mirror", "bucket name that clients use")
+	flags.StringVar(&f.accessKey, "access-key", "", "access key that clients sign with; overrides the environment")
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
-	flags.StringVar(&f.region, "region", "us-east-1", "the region that signatures name")
-	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let pages of this site, such as https://example.com, use the bucket with their keys; may be repeated")
-	flags.StringVar(&f.certFile, "tls-cert", "", "file with the certificate chain, for TLS")
-	flags.StringVar(&f.keyFile, "tls-key", "", "file with the certificate's key")
-	flags.DurationVar(&f.poll, "compactions-poll", 0, "slatedb: how often to look for compactions' output (0: 5s, negative: never)")
+	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
+	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
+	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
+	flags.StringVar(&f.keyFile, "tls-key", "", "TLS private key file")
+	flags.DurationVar(&f.poll, "compactions-poll", 0, "slatedb: how often to poll for compaction output (0: 5s, negative: never)")
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
-	flags.BoolVar(&f.unchecked, "no-verification", false, "serve local bytes without checking them")
-	flags.IntVar(&f.requests, "max-requests", 0, "serve this many requests at a time (0: 512)")
-	flags.IntVar(&f.calls, "upstream-calls", 0, "make at most this many reads and this many writes upstream at a time (0: no bound)")
-	flags.Var(&f.bandwidth, "upstream-bandwidth", "move at most this many bytes a second between here and the upstream, such as 50MiB (default: no bound)")
+	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
+	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
+	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for reads and writes separately (0: no limit)")
+	flags.Var(&f.bandwidth, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		},
 	}
 	f.addFlags(cmd)
-	cmd.Flags().BoolVar(&repair, "repair", false, "download damaged copies again")
+	cmd.Flags().BoolVar(&repair, "repair", false, "refetch damaged copies")
 	return cmd
 }
 

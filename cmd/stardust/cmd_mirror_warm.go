@@ -13,7 +13,7 @@ func newMirrorWarmCommand(e *env) *cobra.Command {
 	var f mirrorFlags
 	cmd := &cobra.Command{
 		Use:   "warm",
-		Short: "Download what the mirror should have and lacks",
+		Short: "Fetch the objects missing from the mirror",
 		Example: `  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix db/
   stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db`,
 		Args: arguments(0, 0),

@@ -12,10 +12,9 @@ func newMkdirCommand(e *env) *cobra.Command {
 	var parents bool
 	cmd := &cobra.Command{
 		Use:   "mkdir FILE PATH...",
-		Short: "Make directories",
-		Long: `Make directories in the database. FILE is made when it is missing. With -p,
-directories that are missing on the way are made, too, in the same commit, and one
-that exists already is fine.`,
+		Short: "Create directories",
+		Long: `Create directories in the database. FILE is created if missing. With -p, missing
+parents are created in the same commit, and an existing directory is not an error.`,
 		Example: `  stardust mkdir notes.stardust essays
   stardust mkdir notes.stardust essays/2026/drafts -p`,
 		Args:    arguments(2, -1),
@@ -32,7 +31,7 @@ that exists already is fine.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
-	cmd.Flags().BoolVarP(&parents, "parents", "p", false, "also make missing parents; an existing directory is fine")
+	cmd.Flags().BoolVarP(&parents, "parents", "p", false, "create missing parents; an existing directory is not an error")
 	return cmd
 }
 

@@ -23,13 +23,13 @@ func newMountCommand(e *env) *cobra.Command {
 	var f mountFlags
 	cmd := &cobra.Command{
 		Use:   "mount FILE DIR",
-		Short: "Show the database as a directory, for every program",
-		Long: `Show the database as the local directory DIR, by FUSE, until SIGINT, SIGTERM or
-umount ends it. What a program writes is one commit when it closes the file or asks for
-fsync. Every revision is there too, read-only: DIR/.stardust/118.
+		Short: "Mount the database as a directory",
+		Long: `Mount the database at DIR using FUSE, until SIGINT, SIGTERM or umount. A program's
+writes become one commit when it closes the file or calls fsync. Every revision is
+available read-only, for example at DIR/.stardust/118.
 
-With --read-only or --at others may write the database meanwhile, and it may be mounted
-more than once. docs/mount.md says what file systems do and this one doesn't.`,
+With --read-only or --at, others can write to the database, and it can be mounted
+more than once. See docs/mount.md for differences from other file systems.`,
 		Example: `  stardust mount work.stardust ~/work
   stardust mount work.stardust /mnt/then --at 118`,
 		Args:    arguments(2, 2),
@@ -41,9 +41,9 @@ more than once. docs/mount.md says what file systems do and this one doesn't.`,
 	}
 	flags := cmd.Flags()
 	flags.Var(&f.at, "at", "show the tree as it was at this revision (see stardust log), read-only")
-	flags.BoolVar(&f.readOnly, "read-only", false, "let nobody write there")
-	flags.BoolVar(&f.allowOther, "allow-other", false, "let other users in, as permissions say")
-	flags.StringVar(&f.drafts, "drafts", "", "directory for what is written and not committed yet (default: the database's own)")
+	flags.BoolVar(&f.readOnly, "read-only", false, "mount read-only")
+	flags.BoolVar(&f.allowOther, "allow-other", false, "allow access by other users, subject to permissions")
+	flags.StringVar(&f.drafts, "drafts", "", "directory for uncommitted writes (default: the database's directory)")
 	return cmd
 }
 

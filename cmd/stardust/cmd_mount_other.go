@@ -10,7 +10,7 @@ import (
 
 func newMountCommand(*env) *cobra.Command {
 	return &cobra.Command{
-		Use: "mount FILE DIR", Short: "Show the database as a directory (Linux only)", GroupID: groupTransfer, Hidden: true,
+		Use: "mount FILE DIR", Short: "Mount the database as a directory (Linux only)", GroupID: groupTransfer, Hidden: true,
 		RunE: func(*cobra.Command, []string) error { return errors.New("mount: it needs Linux") },
 	}
 }

@@ -13,11 +13,11 @@ func newMvCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mv FILE SOURCE... DEST",
 		Short: "Move or rename files and directories",
-		Long: `Move each SOURCE of the database to DEST. When DEST is a directory, ends in a slash
-or takes several sources, they land in it under their own names.
+		Long: `Move each SOURCE in the database to DEST. If DEST is a directory or ends in a slash,
+or if there are several sources, they are moved into it under their own names.
 
-With --replace a file may take the place of a file, and a directory that of an
-empty directory.`,
+With --replace, a file can replace a file, and a directory can replace an empty
+directory.`,
 		Example: `  stardust mv notes.stardust todo.txt done.txt
   stardust mv notes.stardust a.md b.md essays/`,
 		Args:    arguments(3, -1),
@@ -39,7 +39,7 @@ empty directory.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "replace what has the name already")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace an existing destination")
 	return cmd
 }
 

@@ -41,7 +41,7 @@ PATCH is DUST or JSON; - reads it from standard input.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath, completeNothing),
 	}
-	cmd.Flags().Int64Var(&expected, "expect", 0, "refuse when this is no longer the node's revision (0: don't look)")
+	cmd.Flags().Int64Var(&expected, "expect", 0, "fail unless the node is at this revision (0: don't check)")
 	return cmd
 }
 

@@ -16,16 +16,15 @@ func newPullCommand(e *env) *cobra.Command {
 	var keep keeping
 	cmd := &cobra.Command{
 		Use:   "pull FILE [FROM]",
-		Short: "Bring what was pushed since then into a database",
-		Long: `Bring what the database at FROM has, and FILE lacks, into FILE: a bucket's URL, a
-directory, or a database file; without it, it is where FILE came from. Every chunk and
-every file's content is verified on the way.
+		Short: "Fetch new commits into a database",
+		Long: `Update FILE with new data from the database at FROM: a bucket URL, a directory, or a
+database file. FROM defaults to FILE's origin. Every chunk and every file's content
+is verified.
 
-What came by then stays when a pull is interrupted; the next one goes on there. When
-each of the two has something that the other lacks, nothing is changed, and the message
-says where they parted.
+An interrupted pull keeps its progress, and the next one resumes. If the histories
+have diverged, nothing is changed and the error says where they diverged.
 
---keep changes how much of the content FILE holds from now on; see stardust clone.`,
+--keep changes how much content FILE holds from now on; see stardust clone.`,
 		Example: `  stardust pull photos.stardust
   stardust pull photos.stardust s3://backups/photos --at 1200
   stardust pull photos.stardust --keep all`,
@@ -57,8 +56,8 @@ says where they parted.
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
 	keep.addFlag(cmd)
-	cmd.Flags().Var(&at, "at", "go no further than this revision")
-	cmd.Flags().BoolVar(&plain, "plain", false, "pull from an encrypted file into one that is not")
+	cmd.Flags().Var(&at, "at", "stop at this revision")
+	cmd.Flags().BoolVar(&plain, "plain", false, "pull from an encrypted file into an unencrypted one")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }

@@ -17,17 +17,17 @@ func newPushCommand(e *env) *cobra.Command {
 	p := pushing{env: e}
 	cmd := &cobra.Command{
 		Use:   "push FILE [TO]",
-		Short: "Send what is new in a database to a bucket, or to another file",
-		Long: `Send what a database has, and the one at TO lacks, to a bucket or another file. TO is
-a URL such as s3://bucket/path, a directory, or a database file; without it, it is
-where FILE came from. The first push begins the database there. FILE may be in use.
+		Short: "Send new commits to a bucket or another file",
+		Long: `Send new data to the database at TO: a URL such as s3://bucket/path, a directory, or
+a database file. TO defaults to FILE's origin. The first push creates the database
+there. FILE may be in use.
 
-What was pushed by then stays when a push is interrupted; the next one goes on there.
-When each of the two has something that the other lacks, nothing is sent, and the
-message says where they parted.
+An interrupted push keeps its progress, and the next one resumes. If the histories
+have diverged, nothing is sent and the error says where they diverged.
 
-An encrypted database is encrypted in the bucket, too, with the same keys; --plain leaves
-that out. With --encrypt a new bucket is encrypted whatever FILE is, with keys of its own.`,
+An encrypted database stays encrypted in the bucket, with the same keys, unless
+--plain is given. With --encrypt, a new bucket is encrypted with its own keys,
+whether or not FILE is encrypted.`,
 		Example: `  stardust push photos.stardust s3://backups/photos
   stardust push photos.stardust /mnt/usb/photos.stardust
   stardust push photos.stardust s3://backups/photos --at 1200
@@ -50,10 +50,10 @@ that out. With --encrypt a new bucket is encrypted whatever FILE is, with keys o
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
-	cmd.Flags().BoolVar(&p.follow, "follow", false, "keep running and push what is committed later, until interrupted")
-	cmd.Flags().DurationVar(&p.every, "every", time.Second, "with --follow, how often to look for something new")
+	cmd.Flags().BoolVar(&p.follow, "follow", false, "keep pushing new commits until interrupted")
+	cmd.Flags().DurationVar(&p.every, "every", time.Second, "with --follow, how often to check for new commits")
 	cmd.Flags().StringVar(&p.metrics, "metrics", "", "with --follow, serve Prometheus metrics at /metrics on this address")
-	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time, and leave out what only later commits name")
+	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time, omitting content that only later commits reference")
 	cmd.MarkFlagsMutuallyExclusive("at", "follow")
 	e.keys.addNewFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&p.plain, "plain", false, "do not encrypt the copy of an encrypted database")

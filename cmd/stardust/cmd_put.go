@@ -29,16 +29,15 @@ func newPutCommand(e *env) *cobra.Command {
 		Use:        "put FILE LOCAL... DEST",
 		SuggestFor: []string{"cp", "copy", "add", "store"},
 		Short:      "Store local files, or standard input, in the database",
-		Long: `Store each local file LOCAL at the path DEST of the database. When DEST is a
-directory, ends in a slash or takes several files, they land in it under their own
-names. LOCAL - is standard input, which needs DEST to be a file's name.
+		Long: `Store each local file LOCAL at the path DEST in the database. If DEST is a directory
+or ends in a slash, or if there are several files, they are stored in it under their
+own names. Use - for standard input; DEST must then be a file name.
 
-A file that is there already gets a new version; its earlier ones stay in the
-history. Permissions and time of a local file are kept. FILE is made when it is
-missing.
+An existing file gets a new version, and earlier versions stay in the history. A
+local file's permissions and time are kept. FILE is created if missing.
 
-With --from-command, what stands after -- is a command whose output is stored at
-DEST: whole, or nothing when it fails.`,
+With --from-command, run the command after -- and store its output at DEST. Nothing
+is stored if the command fails.`,
 		Example: `  stardust put notes.stardust todo.txt /
   stardust put notes.stardust draft.md outline.md essays/2026/ -p
   tar c src | stardust put notes.stardust - backups/src.tar -p
@@ -59,9 +58,9 @@ DEST: whole, or nothing when it fails.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
-	cmd.Flags().BoolVarP(&p.parents, "parents", "p", false, "make missing directories on the way")
-	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace a file that exists already")
-	cmd.Flags().BoolVar(&p.command, "from-command", false, "store what the command after -- prints, unless it fails")
+	cmd.Flags().BoolVarP(&p.parents, "parents", "p", false, "create missing parent directories")
+	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
+	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	preserveFlag(cmd, &p.preserve, "store")
 	jsonFlag(cmd, &p.json)
 	return cmd

@@ -12,11 +12,11 @@ func newRestoreCommand(e *env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "restore FILE PATH --at REVISION",
-		Short: "Bring back an old version of a file or directory",
-		Long: `Bring back what the file or directory PATH was at a revision, as a new commit:
-changed files get their old content again, as another version, and removed files
-and directories are made again. What came to a directory since then stays. No
-content is read or stored, so it takes no time and no space.`,
+		Short: "Restore an old version of a file or directory",
+		Long: `Restore the file or directory PATH to its state at a revision, as a new commit.
+Changed files get a new version with their old content, and removed files and
+directories are recreated. Entries added since then are kept. No content is read or
+stored, so restoring is fast and needs no space for content.`,
 		Example: `  stardust restore notes.stardust todo.txt --at 12
   stardust restore notes.stardust essays --at 40 --to old-essays`,
 		Args:    arguments(2, 2),
@@ -36,7 +36,7 @@ content is read or stored, so it takes no time and no space.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
-	cmd.Flags().Var(&at, "at", "the revision to go back to (see stardust log)")
+	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path instead")
 	return cmd
 }

@@ -27,12 +27,12 @@ func newRmCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm FILE PATH...",
 		Short: "Remove files and directories",
-		Long: `Remove files and empty directories from the tree of the database; with -r
-directories with all that is in them.
+		Long: `Remove files and empty directories from the database. With -r, remove directories
+and their contents.
 
 Nothing is lost: history keeps every version, which cat --at reads and restore
-brings back. Each node is a commit of its own, so an interrupted rm -r leaves some
-of them; run it again.`,
+brings back. Each node is removed in its own commit, so an interrupted rm -r leaves
+some behind; run it again.`,
 		Example: `  stardust rm notes.stardust done.txt
   stardust rm notes.stardust essays -r`,
 		Args:    arguments(2, -1),
@@ -51,8 +51,8 @@ of them; run it again.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
-	cmd.Flags().BoolVarP(&r.recursive, "recursive", "r", false, "remove directories with everything in them")
-	cmd.Flags().BoolVarP(&r.force, "force", "f", false, "a path that does not exist is fine")
+	cmd.Flags().BoolVarP(&r.recursive, "recursive", "r", false, "remove directories and their contents")
+	cmd.Flags().BoolVarP(&r.force, "force", "f", false, "ignore paths that do not exist")
 	return cmd
 }
 

@@ -36,10 +36,10 @@ func newSalvageCommand(e *env) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "salvage FILE NEW",
-		Short: "Save what is left of a damaged database in a new one",
-		Long: `Make the new database NEW of everything that the damaged FILE still proves, page by page
-and chunk by chunk: names, versions and content. FILE is only read. What is lost is
-listed, and the exit code is then 1; what has lost its place is in lost+found.`,
+		Short: "Recover a damaged database into a new file",
+		Long: `Create the database NEW from all names, versions and content that can still be
+verified in the damaged FILE, page by page and chunk by chunk. FILE is not modified.
+Any losses are listed, and the exit code is then 1. Orphaned items go to lost+found.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
 		Args:    arguments(2, 2),
 		GroupID: groupCare,

@@ -65,18 +65,18 @@ func newServeCommand(e *env) *cobra.Command {
 		Use:     "serve FILE...",
 		Short:   "Serve databases to browsers, WebDAV clients and programs",
 		GroupID: groupTransfer,
-		Long: `Serve databases: a web page, an interface for programs under /v1/, WebDAV under /dav/
-and S3, all on the same address. With several databases, each is beneath the name of its
-file, and there is no S3. A missing database is made.
+		Long: `Serve databases: a web page, an API under /v1/, WebDAV under /dav/ and S3, all on
+the same address. With several databases, each is served under its file name, and S3
+is unavailable. A missing database is created.
 
-Without --users everybody who reaches the address may do everything, so that it must
-be on loopback. With --users FILE, which stardust user add makes, people log in with
-passwords and programs send tokens. An address beyond loopback needs both --users and
-TLS. S3 clients sign with the tokens that stardust token add --s3 makes, or without
---users with the keys in $` + envAccessKey + ` and $` + envSecretKey + `.
+Without --users, anyone who can connect has full access, so the address must be on
+loopback. With --users FILE, created by stardust user add, people log in with
+passwords and programs send tokens. A non-loopback address needs both --users and
+TLS. S3 clients sign with tokens from stardust token add --s3, or without --users
+with the keys in $` + envAccessKey + ` and $` + envSecretKey + `.
 
-Beside them are /healthz, /readyz and /metrics (Prometheus). SIGINT or SIGTERM finishes
-the requests under way and stops. docs/serve.md is the guide.`,
+The server also provides /healthz, /readyz and /metrics (Prometheus). On SIGINT or
+SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 		Example: `  stardust serve files.db
   stardust serve files.db --listen 0.0.0.0:8443 --users accounts --tls-cert cert.pem --tls-key key.pem
   stardust serve files.db --read-only --socket /run/stardust.sock`,
@@ -96,26 +96,26 @@ the requests under way and stops. docs/serve.md is the guide.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.listen, "listen", []string{"127.0.0.1:8080"}, "address to listen on; may be given several times, and empty for none")
-	flags.StringVar(&f.socket, "socket", "", "Unix socket to listen on, for this user alone")
-	flags.StringVar(&f.accounts, "users", "", "file with the users, the tokens and the key of share links")
-	flags.StringVar(&f.certFile, "tls-cert", "", "file with the certificate chain, for TLS")
-	flags.StringVar(&f.keyFile, "tls-key", "", "file with the certificate's key")
-	flags.StringArrayVar(&f.hosts, "host", nil, "name by which browsers reach a server without users, besides localhost and addresses")
-	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every change; works while another process writes the database")
-	flags.BoolVar(&f.api, "api", true, "serve the interface for programs")
-	flags.BoolVar(&f.page, "page", true, "serve the web page, which needs the interface")
+	flags.StringArrayVar(&f.listen, "listen", []string{"127.0.0.1:8080"}, "address to listen on; may be repeated, or empty for none")
+	flags.StringVar(&f.socket, "socket", "", "Unix socket to listen on, accessible only to the current user")
+	flags.StringVar(&f.accounts, "users", "", "accounts file with users, tokens and the share link key")
+	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
+	flags.StringVar(&f.keyFile, "tls-key", "", "TLS private key file")
+	flags.StringArrayVar(&f.hosts, "host", nil, "host name to accept on a server without users, besides localhost and IP addresses")
+	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every change; works while another process writes to the database")
+	flags.BoolVar(&f.api, "api", true, "serve the API")
+	flags.BoolVar(&f.page, "page", true, "serve the web page, which needs the API")
 	flags.BoolVar(&f.webdav, "webdav", true, "serve WebDAV")
 	flags.BoolVar(&f.s3, "s3", true, "serve S3 to clients that have keys")
-	flags.StringVar(&f.region, "region", "us-east-1", "the region that S3 signatures name")
-	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let pages of this site, such as https://example.com, use S3 with their keys; may be repeated")
+	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
+	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use S3 with their keys; may be repeated")
 	flags.Var(&f.maxUpload, "max-upload", "largest file to accept, such as 10GiB (0: any)")
 	f.memory = defaultServeMemory
-	flags.Var(&f.memory, "memory", "memory that the process aims to stay within; more than a third is for uploads and chunks")
-	flags.DurationVar(&f.keepUploads, "keep-uploads", 24*time.Hour, "how long an unfinished upload waits beside the database, in FILE"+uploadsSuffix+", to be resumed")
-	flags.IntVar(&f.perClient, "max-connections", 0, "connections of one client's address (0: 256)")
-	flags.IntVar(&f.requests, "max-requests", 0, "requests at a time (0: 1024)")
-	flags.DurationVar(&f.stall, "stall", 0, "end a request whose client sends or takes nothing for this long (0: 1m)")
+	flags.Var(&f.memory, "memory", "memory target for the process; more than a third is for uploads and chunks")
+	flags.DurationVar(&f.keepUploads, "keep-uploads", 24*time.Hour, "how long to keep unfinished uploads in FILE"+uploadsSuffix+" so they can be resumed")
+	flags.IntVar(&f.perClient, "max-connections", 0, "maximum connections per client address (0: 256)")
+	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 1024)")
+	flags.DurationVar(&f.stall, "stall", 0, "abort a request whose client sends or reads nothing for this long (0: 1m)")
 	return cmd
 }
 

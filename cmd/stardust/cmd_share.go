@@ -14,17 +14,18 @@ func newShareCommand(e *env) *cobra.Command {
 	var server string
 	var life time.Duration
 	cmd := &cobra.Command{
-		Use: "share ACCOUNTS PATH", Short: "Make a link by which others read a file or directory", GroupID: groupTransfer,
-		Long: `Make a link by which whoever has it reads a file or directory through a server, until
-it expires: the present, or with --at one revision for good. The link is signed with the
-key in the file of accounts and kept nowhere; share --revoke ACCOUNTS ends all of them.`,
+		Use: "share ACCOUNTS PATH", Short: "Create a read-only link to a file or directory", GroupID: groupTransfer,
+		Long: `Create a link that lets anyone who has it read a file or directory through a server
+until it expires. It shows the current state, or a fixed revision with --at. Links
+are signed with the key in the accounts file and are not stored. share --revoke
+ACCOUNTS revokes them all.`,
 		Example:           `  stardust share accounts /photos/2026 --server https://files.example --expires 72h`,
 		Args:              arguments(1, 2),
 		ValidArgsFunction: e.complete(completeLocal, completeNothing),
 	}
-	revoke := cmd.Flags().Bool("revoke", false, "end every link that there is")
+	revoke := cmd.Flags().Bool("revoke", false, "revoke all links")
 	cmd.Flags().StringVar(&server, "server", "http://127.0.0.1:8080", "the server's address")
-	cmd.Flags().Int64Var(&link.At, "at", 0, "show this revision and no other")
+	cmd.Flags().Int64Var(&link.At, "at", 0, "pin the link to this revision")
 	cmd.Flags().DurationVar(&life, "expires", 7*24*time.Hour, "how long the link works")
 	cmd.Flags().StringVar(&link.Database, "database", "", "the database's name, when the server has several")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {

@@ -14,10 +14,10 @@ import (
 func newSlateDBCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "slatedb",
-		Short: "Look into a SlateDB database in an object store",
-		Long: `Look into a SlateDB database: what its manifests and compactions say, and what its
-SSTs take up. URL is the database's root in its store, such as
-s3://bucket/path/to/db or file:///var/db.`,
+		Short: "Inspect a SlateDB database in an object store",
+		Long: `Inspect a SlateDB database: its manifests, its compactions, and the space its SSTs
+use. URL is the database's root in its store, such as s3://bucket/path/to/db or
+file:///var/db.`,
 		Args:    arguments(0, -1),
 		GroupID: groupRemote,
 		RunE:    runGroup,

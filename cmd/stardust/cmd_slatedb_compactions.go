@@ -14,7 +14,7 @@ func newSlateDBCompactionsCommand(e *env) *cobra.Command {
 	var f slateFlags
 	cmd := &cobra.Command{
 		Use:     "compactions URL",
-		Short:   "Show what a compactions object says",
+		Short:   "Show the contents of a compactions object",
 		Example: `  stardust slatedb compactions s3://bucket/db --json`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -14,12 +14,12 @@ func newSlateDBDuCommand(e *env) *cobra.Command {
 	var size sizes
 	cmd := &cobra.Command{
 		Use:   "du URL",
-		Short: "Show what a database's SSTs take up: live, retained, garbage",
-		Long: `Show what a database's compacted SSTs take up: live (in the latest manifest),
-retained (in active checkpoints only), in flight (output of compactions under way),
+		Short: "Show the space used by SSTs: live, retained, garbage",
+		Long: `Show the space used by a database's compacted SSTs: live (in the latest manifest),
+retained (in active checkpoints only), in flight (output of running compactions),
 garbage (all others, which a collector may delete once they are old enough), and
-external (other databases' SSTs that it borrows). A volume for a mirror needs room
-for live, retained and in flight.`,
+external (other databases' SSTs that it borrows). A mirror's volume needs room for
+live, retained and in-flight SSTs.`,
 		Example: `  stardust slatedb du s3://bucket/db`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -11,7 +11,7 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
 	var f slateFlags
 	cmd := &cobra.Command{
 		Use:   "manifest URL",
-		Short: "Show what a manifest says",
+		Short: "Show the contents of a manifest",
 		Example: `  stardust slatedb manifest s3://bucket/db
   stardust slatedb manifest s3://bucket/db --id 42 --json`,
 		Args: arguments(1, 1),

@@ -24,7 +24,7 @@ func newStatCommand(e *env) *cobra.Command {
 	var size sizes
 	cmd := &cobra.Command{
 		Use:   "stat FILE PATH...",
-		Short: "Show everything about files and directories",
+		Short: "Show details of files and directories",
 		Long: `Show the record of files and directories, when they last changed, how many chunks
 and versions they have, and, in the latest state, their attributes.`,
 		Example: `  stardust stat notes.stardust todo.txt`,

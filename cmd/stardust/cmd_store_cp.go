@@ -18,9 +18,9 @@ func newStoreCpCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cp FROM-URL TO-URL",
 		Short: "Copy objects from one store to another",
-		Long: `Copy an object, with its attributes, from one store to another or within one. A
-TO-URL that ends in a slash takes it in under its own name. With --recursive
-everything under FROM-URL is copied to under TO-URL.`,
+		Long: `Copy an object, with its attributes, from one store to another or within one. If
+TO-URL ends in a slash, the object's name is appended. With --recursive, everything
+under FROM-URL is copied under TO-URL.`,
 		Example: `  stardust store cp s3://bucket/a.bin file:///tmp/a.bin
   stardust store cp -r s3://bucket/db file:///backup/db`,
 		Args: arguments(2, 2),

@@ -15,12 +15,12 @@ func newStoreGetCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get URL [LOCAL]",
 		Short: "Copy an object to a file, or to standard output with -",
-		Long: `Copy the object at URL to the local file LOCAL. When LOCAL is a directory, or left
-out, the file lands in it, or in the working directory, under the object's name.
-LOCAL - is standard output.
+		Long: `Copy the object at URL to the local file LOCAL. If LOCAL is a directory (the working
+directory by default), the file is saved there under the object's name. Use - for
+standard output.
 
-The local file is there whole or not at all; one that exists is only overwritten
-with --replace.`,
+The local file is written atomically. An existing file is overwritten only with
+--replace.`,
 		Example: `  stardust store get s3://bucket/logs/today.log
   stardust store get s3://bucket/logs/today.log - | grep error`,
 		Args: arguments(1, 2),
@@ -34,7 +34,7 @@ with --replace.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite a local file that is there already")
+	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite an existing local file")
 	return cmd
 }
 

@@ -28,7 +28,7 @@ func newStoreLsCommand(e *env) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "list what lies deeper, too")
+	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "list recursively")
 	jsonFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd

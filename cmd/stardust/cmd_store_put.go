@@ -18,9 +18,9 @@ func newStorePutCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put LOCAL URL",
 		Short: "Copy a file, or standard input with -, to an object",
-		Long: `Copy the local file LOCAL, or standard input with -, to the object at URL. A URL that
-ends in a slash takes the file in under its own name. An object that exists is
-overwritten, unless --create refuses that. Others see the whole object or none.`,
+		Long: `Copy the local file LOCAL, or standard input with -, to the object at URL. If URL
+ends in a slash, the file's name is appended. An existing object is overwritten
+unless --create is given. The write is atomic.`,
 		Example: `  stardust store put today.log s3://bucket/logs/
   stardust store put - s3://bucket/lock --create </dev/null`,
 		Args: arguments(2, 2),
@@ -28,7 +28,7 @@ overwritten, unless --create refuses that. Others see the whole object or none.`
 			return e.upload(cmd.Context(), args[0], args[1], create)
 		},
 	}
-	cmd.Flags().BoolVar(&create, "create", false, "fail when the object exists already")
+	cmd.Flags().BoolVar(&create, "create", false, "fail if the object already exists")
 	return cmd
 }
 

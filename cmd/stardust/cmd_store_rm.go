@@ -14,8 +14,8 @@ func newStoreRmCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm URL...",
 		Short: "Delete objects",
-		Long: `Delete objects. With --recursive everything under the URL goes. There is no way
-back, unless the bucket keeps versions.`,
+		Long: `Delete objects. With --recursive, delete everything under the URL. This cannot be
+undone unless the bucket is versioned.`,
 		Example: `  stardust store rm s3://bucket/logs/today.log
   stardust store rm -r s3://bucket/tmp/`,
 		Args: arguments(1, -1),

@@ -12,10 +12,10 @@ func newTagCommand(e *env) *cobra.Command {
 	var remove, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "tag FILE [NAME]",
-		Short: "Name a revision, or list the names",
-		Long: `Give the latest revision, or that of --at, the name NAME, which every --at takes from
-then on. Without NAME, list the names and their revisions. A name that is in use
-moves; history keeps where it was.`,
+		Short: "Tag a revision, or list tags",
+		Long: `Tag the latest revision, or the one given by --at, as NAME. Any --at then accepts
+that name. Without NAME, list the tags and their revisions. An existing tag is
+moved; its old position stays in the history.`,
 		Example: `  stardust tag notes.stardust release-1
   stardust tag notes.stardust before-the-move --at 118
   stardust tag notes.stardust`,
@@ -36,8 +36,8 @@ moves; history keeps where it was.`,
 		},
 		ValidArgsFunction: e.complete(completeFile, completeNothing),
 	}
-	cmd.Flags().Var(&at, "at", "the revision to name: a number, a tag or a time (latest by default)")
-	cmd.Flags().BoolVarP(&remove, "delete", "d", false, "remove the name")
+	cmd.Flags().Var(&at, "at", "the revision to tag: a number, a tag or a time (latest by default)")
+	cmd.Flags().BoolVarP(&remove, "delete", "d", false, "remove the tag")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }

@@ -14,10 +14,10 @@ func newTarCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tar FILE [PATH]",
 		Short: "Write files and directories as a tar archive to standard output",
-		Long: `Write what is in the directory PATH of the database (its root by default), or the
-file PATH, to standard output as a tar archive, with permissions, times and
-symbolic links, and with what else was kept, unless --preserve says less: the program
-that unpacks the archive decides what of it counts. Nothing is written to disk.`,
+		Long: `Write the file PATH, or the contents of the directory PATH (the root by default), to
+standard output as a tar archive. It includes permissions, times, symbolic links
+and, unless --preserve limits it, all other stored metadata. The program that
+unpacks it decides what to apply. Nothing is written to disk.`,
 		Example: `  stardust tar photos.stardust 2025 | ssh host tar x -C photos
   stardust tar notes.stardust --at v1 >v1.tar`,
 		Args:    arguments(1, 2),

@@ -6,10 +6,11 @@ import (
 
 func newTokenCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "token", Short: "Say which programs may use a server", GroupID: groupCare,
-		Long: `Say which programs may use a server. A token is sent as Authorization: Bearer TOKEN, or
-as the password of a user of its name. The file of accounts has its SHA-256, and shows
-it once; with --s3, the token itself, since S3's signatures cannot be checked otherwise.`,
+		Use: "token", Short: "Manage a server's access tokens", GroupID: groupCare,
+		Long: `Manage the tokens that programs use to access a server. Send a token as
+Authorization: Bearer TOKEN, or as a password with the token's name as the user
+name. A token is shown only once, and the accounts file stores its SHA-256. With
+--s3, the file stores the token itself, which is needed to verify S3 signatures.`,
 		Args: arguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: e.complete(completeNothing),
 	}

@@ -10,7 +10,7 @@ func newTokenAddCommand(e *env) *cobra.Command {
 	var f grantFlags
 	var s3 bool
 	cmd := &cobra.Command{
-		Use: "add ACCOUNTS NAME", Short: "Make a token and print it", Args: arguments(2, 2),
+		Use: "add ACCOUNTS NAME", Short: "Create a token and print it", Args: arguments(2, 2),
 		Example: `  stardust token add accounts backup --root /backups`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], true)
@@ -29,6 +29,6 @@ func newTokenAddCommand(e *env) *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&s3, "s3", false, "for S3 clients, whose access key is NAME")
+	cmd.Flags().BoolVar(&s3, "s3", false, "create an S3 key, with NAME as the access key")
 	return cmd
 }

@@ -14,13 +14,12 @@ func newUntarCommand(e *env) *cobra.Command {
 	keep := preserve(stardust.PreserveAll())
 	cmd := &cobra.Command{
 		Use:   "untar FILE [PATH]",
-		Short: "Store what is in a tar archive on standard input",
-		Long: `Store the files, directories and symbolic links of a tar archive on standard input
-in the directory PATH of the database (its root by default), which is made when it
-is missing, like FILE itself. Hard links become files of the same content; what
-else there is, and names that lead out of the archive, is skipped and reported.
-Nothing of it is applied to this machine: export restores what its own --preserve
-names.`,
+		Short: "Import a tar archive from standard input",
+		Long: `Read a tar archive from standard input, and store its files, directories and
+symbolic links in the database directory PATH (the root by default). FILE and PATH
+are created if missing. Hard links become files with the same content. Other entry
+types and names that escape the archive are skipped and reported. Nothing is applied
+to this machine; export restores the metadata selected by its own --preserve.`,
 		Example: `  tar c -C src . | stardust untar work.stardust src
   zstd -dc backup.tar.zst | stardust untar old.stardust`,
 		Args:    arguments(1, 2),

@@ -6,9 +6,9 @@ import (
 
 func newUserCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "user", Short: "Say who may use a server, with passwords", GroupID: groupCare,
-		Long: `Say who may use a server. The file of accounts, which serve reads by --users, has a
-hash of each password (argon2id). A server that runs takes changes within a second.`,
+		Use: "user", Short: "Manage a server's users and passwords", GroupID: groupCare,
+		Long: `Manage a server's users. The accounts file, passed to serve with --users, stores a
+hash of each password (argon2id). A running server picks up changes within a second.`,
 		Args: arguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: e.complete(completeNothing),
 	}

@@ -16,7 +16,7 @@ import (
 func newUserAddCommand(e *env) *cobra.Command {
 	var f grantFlags
 	cmd := &cobra.Command{
-		Use: "add ACCOUNTS NAME", Short: "Add a user, or change one: password from the terminal or standard input",
+		Use: "add ACCOUNTS NAME", Short: "Add or update a user, reading the password from the terminal or standard input",
 		Example: `  stardust user add accounts ann
   stardust user add accounts guest --read-only --root /public <password-file`,
 		Args: arguments(2, 2),

@@ -24,7 +24,7 @@ func newVersionCommand(e *env) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
-		Short:   "Show which program this is",
+		Short:   "Show version information",
 		Example: `  stardust version`,
 		Args:    arguments(0, 0),
 		RunE: func(*cobra.Command, []string) error {

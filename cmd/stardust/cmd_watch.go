@@ -42,18 +42,19 @@ func newWatchCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "watch FILE DIR [PATH]",
 		Short: "Import a local directory's files as they change",
-		Long: `Import the local directory DIR into the directory PATH of the database (its root by
-default), and then what changes in it, until the command is interrupted. Changes that
-follow each other closely are one batch, and each batch is one commit where it is not
-very large. The database is open only while a batch is stored, so other commands can
-write, too. DIR FILE:/PATH is understood as well.
+		Long: `Import the local directory DIR into the database directory PATH (the root by
+default), then keep importing changes until interrupted. Changes in quick succession
+form a batch, and each batch is one commit unless it is very large. The database is
+open only while a batch is stored, so other commands can write too. The form DIR
+FILE:/PATH is also accepted.
 
-With --delete, what is removed from DIR is removed from PATH, and what is renamed is
-moved; without it, nothing ever leaves PATH. A file that changes while it is read
-comes again with a later batch. When the system loses sight of something, because too
-much happens at once or a directory moves, everything is looked at again.
+With --delete, removals and renames in DIR are applied to PATH. Without it, nothing
+is ever removed from PATH. A file that changes while being read is retried in a
+later batch. If events are lost, because too much happens at once or a directory
+moves, everything is rescanned.
 
-An interruption finishes the batch, stores what changed until then, and exits with 0.`,
+When interrupted, watch finishes the batch, stores pending changes, and exits with
+0.`,
 		Example: `  stardust watch notes.stardust ~/notes --delete
   stardust watch work.stardust src projects/app --delete --exclude '*.o'`,
 		Args:    arguments(2, 3),
@@ -67,9 +68,9 @@ An interruption finishes the batch, stores what changed until then, and exits wi
 	}
 	flags := cmd.Flags()
 	w.addFlags(cmd)
-	flags.BoolVar(&w.delete, "delete", false, "remove from PATH what is removed from DIR")
+	flags.BoolVar(&w.delete, "delete", false, "remove files from PATH when they are removed from DIR")
 	w.addSelection(cmd)
-	flags.DurationVar(&w.quietTime, "settle", 500*time.Millisecond, "a batch is complete when nothing changed for so long")
+	flags.DurationVar(&w.quietTime, "settle", 500*time.Millisecond, "end a batch after this long without changes")
 	return cmd
 }
 

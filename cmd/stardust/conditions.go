@@ -26,13 +26,13 @@ type conditions struct {
 }
 
 func (c *conditions) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.name, "name", "", "whose name matches this pattern")
-	cmd.Flags().StringVar(&c.iname, "iname", "", "whose name matches this pattern in upper or lower case")
-	cmd.Flags().StringVar(&c.path, "path", "", "whose whole path matches this pattern")
+	cmd.Flags().StringVar(&c.name, "name", "", "match names against this pattern")
+	cmd.Flags().StringVar(&c.iname, "iname", "", "match names against this pattern, ignoring case")
+	cmd.Flags().StringVar(&c.path, "path", "", "match full paths against this pattern")
 	cmd.Flags().StringVar(&c.kind, "type", "", "only files (f) or directories (d)")
 	cmd.Flags().StringVar(&c.size, "size", "", "only files of this size; + larger, - smaller")
 	cmd.Flags().StringVar(&c.digest, "digest", "", "only files that hold the payload with this SHA-256")
-	cmd.Flags().Int64Var(&c.since, "since", 0, "only what changed after this revision")
+	cmd.Flags().Int64Var(&c.since, "since", 0, "only entries changed after this revision")
 }
 
 // check refuses conditions that make no sense.

@@ -11,8 +11,8 @@ type grantFlags struct {
 }
 
 func (f *grantFlags) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "may only read")
-	cmd.Flags().StringVar(&f.root, "root", "", "sees only this directory of the tree, such as /team")
+	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "grant read-only access")
+	cmd.Flags().StringVar(&f.root, "root", "", "restrict access to this directory, such as /team")
 }
 
 func (e *env) listGrant(name string, write bool, root, more string) {

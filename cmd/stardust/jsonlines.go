@@ -10,7 +10,7 @@ import (
 
 // jsonFlag adds --json to a command that lists things.
 func jsonFlag(cmd *cobra.Command, value *bool) {
-	cmd.Flags().BoolVar(value, "json", false, "print JSON, one document a line")
+	cmd.Flags().BoolVar(value, "json", false, "print JSON, one document per line")
 }
 
 // printJSON writes v as one line of JSON.

@@ -20,7 +20,7 @@ type policyFlags struct {
 func (p *policyFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
-	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, to warm it at the start")
+	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, for warming at startup")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
 	flags.StringArrayVar(&p.rules, "keep", nil, "rules: keep paths that match this glob, such as '**/*.sst'; may be repeated")
 	flags.Var(&p.limit, "limit", "lru: keep up to this many bytes, such as 10GiB")

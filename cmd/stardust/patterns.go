@@ -13,9 +13,9 @@ type patterns []string
 
 func (p *patterns) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Var(patternFlag{p, p.exclude, "pattern"}, "exclude", "leave out what matches this gitignore pattern; may be repeated")
-	flags.Var(patternFlag{p, p.include, "pattern"}, "include", "take what matches this pattern after all; may be repeated")
-	flags.Var(patternFlag{p, p.read, "file"}, "exclude-from", "leave out what the patterns in this file match; may be repeated")
+	flags.Var(patternFlag{p, p.exclude, "pattern"}, "exclude", "exclude paths that match this gitignore pattern; may be repeated")
+	flags.Var(patternFlag{p, p.include, "pattern"}, "include", "re-include paths that match this pattern; may be repeated")
+	flags.Var(patternFlag{p, p.read, "file"}, "exclude-from", "read exclude patterns from this file; may be repeated")
 }
 
 func (p *patterns) exclude(pattern string) error {

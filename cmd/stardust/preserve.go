@@ -22,7 +22,7 @@ func preserveKinds() []string {
 
 // preserveFlag adds the flag; verb is what the command does with the rest.
 func preserveFlag(cmd *cobra.Command, p *preserve, verb string) {
-	cmd.Flags().Var(p, "preserve", verb+" these, too, divided by commas: owner, xattrs, hardlinks, privileges, all, none")
+	cmd.Flags().Var(p, "preserve", verb+" extra metadata (comma-separated): owner, xattrs, hardlinks, privileges, all, none")
 	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // the flag exists
 }
 

@@ -27,14 +27,13 @@ const defaultLockTimeout = 5 * time.Second
 func newRootCommand(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "stardust",
-		Short: "Keep files in one file, with every version of them",
-		Long: `Stardust keeps files in a database that is one file: content is stored once
-however often it occurs, every change is a commit, and every earlier version stays
-readable.
+		Short: "Keep files and all their versions in a single file",
+		Long: `Stardust keeps files in a single-file database: content is stored once however often
+it occurs, every change is a commit, and every earlier version stays readable.
 
 Most commands take the database FILE first and then paths in it, such as /a/b or
 a/b. - stands for standard input or output. Exit codes: 0 done, 1 something failed,
-2 the command line makes no sense, 130 interrupted.`,
+2 invalid usage, 130 interrupted.`,
 		Args:              arguments(0, -1),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
@@ -46,12 +45,12 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 	root.SetIn(e.in)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
 	flags := root.PersistentFlags()
-	flags.DurationVar(&e.lockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing the database")
-	flags.BoolVar(&e.acceptMissingLog, "accept-missing-log", false, "open a database although its log is missing, and the latest commits with it")
-	flags.StringVar(&e.upstream, "upstream", "", "the database is in the bucket at this URL, and FILE is a replica: writes are there before the command ends")
+	flags.DurationVar(&e.lockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
+	flags.BoolVar(&e.acceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
+	flags.StringVar(&e.upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
 	e.keys.addFlags(flags)
-	flags.BoolVarP(&e.quiet, "quiet", "q", false, "no progress bar and no notices")
-	flags.BoolVarP(&e.verbose, "verbose", "v", false, "log what the database does to standard error")
+	flags.BoolVarP(&e.quiet, "quiet", "q", false, "hide the progress bar and notices")
+	flags.BoolVarP(&e.verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
 		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
 		&cobra.Group{ID: groupLook, Title: "Look:"},

@@ -152,7 +152,7 @@ func (h *Handler) brokenOff(w http.ResponseWriter, r *http.Request, nothingSent 
 		return
 	}
 	if r.Context().Err() == nil {
-		h.options.Logger.Error("an answer was broken off", "path", r.URL.Path, "error", err)
+		h.options.Logger.Error("response aborted", "path", r.URL.Path, "error", err)
 	}
 	panic(http.ErrAbortHandler)
 }

@@ -76,7 +76,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 		header.Set("Content-Disposition", disposition(kind, name))
 	}
 	if err := patience.Serve(&rangeProblem{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
-		h.options.Logger.Error("a read was broken off", "digest", d.String(), "error", err)
+		h.options.Logger.Error("read aborted", "digest", d.String(), "error", err)
 		panic(http.ErrAbortHandler)
 	}
 }

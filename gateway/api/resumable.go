@@ -44,7 +44,7 @@ func (h *Handler) addUploads() {
 		err = h.addResumable(area)
 	}
 	if err != nil {
-		h.options.Logger.Error("uploads cannot be resumed", "directory", h.options.Uploads, "error", err)
+		h.options.Logger.Error("resumable uploads unavailable", "directory", h.options.Uploads, "error", err)
 		return
 	}
 	h.area = area

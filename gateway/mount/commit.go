@@ -134,9 +134,9 @@ func (f *file) release() {
 	case err == nil:
 	case errnoOf(err) == syscall.ENOSPC:
 		f.giveUp()
-		f.view.log.Error("a file was closed and there was no room to commit it: what was written since its last commit is gone", "file", f.what(), "error", err)
+		f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.what(), "error", err)
 	default:
-		f.view.log.Error("a file was closed and could not be committed; unmount tries again", "file", f.what(), "error", err)
+		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.what(), "error", err)
 	}
 	f.end()
 }

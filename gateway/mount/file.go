@@ -139,7 +139,7 @@ func (f *file) describe() {
 	}
 	kept, err := f.view.tree.FileAttributes(f.who.entity.Load())
 	if err != nil {
-		f.view.log.Warn("a file's attributes can't be read", "file", f.what(), "error", err)
+		f.view.log.Warn("cannot read file attributes", "file", f.what(), "error", err)
 		return
 	}
 	f.described = true

@@ -65,7 +65,7 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 	record, err, ok := l.next()
 	for ok && err == nil && (len(record.Name) > maxName || l.made[record.Name]) {
 		if len(record.Name) > maxName {
-			l.view.log.Warn("a name is too long for the mount", "entity", record.Entity, "directory", l.directory.entity)
+			l.view.log.Warn("name too long for the mount", "entity", record.Entity, "directory", l.directory.entity)
 		}
 		record, err, ok = l.next()
 	}

@@ -104,7 +104,7 @@ func (s *Site) password(r *http.Request, name, password string, now time.Time) (
 	c := s.logins.Current(name, now) // first, so that a new password meanwhile ends it
 	g, err := s.logins.Check(r.Context(), name, password, now)
 	if err != nil && r.Context().Err() == nil {
-		s.options.Logger.Error("a password cannot be checked", "user", name, "error", err)
+		s.options.Logger.Error("cannot check password", "user", name, "error", err)
 	}
 	if g == nil {
 		return nil, s.failures.judge(client(r), now, errPassword)

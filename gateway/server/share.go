@@ -60,7 +60,7 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	g := &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}
 	if link.At == 0 {
 		if g.Since, err = s.links.first(s.db, link.Made); err != nil {
-			s.options.Logger.Error("the first revision of a link cannot be found", "error", err)
+			s.options.Logger.Error("cannot find first revision of share link", "error", err)
 			return nil
 		}
 	}

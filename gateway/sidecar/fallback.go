@@ -38,7 +38,7 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 		return result, err
 	}
 	c.reads.Inc()
-	c.logger.Warn("the local disk failed a read, which goes upstream", "path", path.String(), "error", local)
+	c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
 	return c.upstream.Get(ctx, path, options)
 }
 
@@ -61,7 +61,7 @@ func (c *fallback) settle(ctx context.Context, path objectstore.Path, result *ob
 		return result, err
 	}
 	c.writes.Inc()
-	c.logger.Warn("a write is durable upstream but not local; the first read downloads it", "path", path.String(), "error", local.Source)
+	c.logger.Warn("write is durable upstream but not local; the first read will fetch it", "path", path.String(), "error", local.Source)
 	meta, head := objectstore.Head(ctx, c.upstream, path)
 	if head != nil {
 		return nil, errors.Join(err, head)

@@ -30,7 +30,7 @@ func (s *Sidecar) newPages(m *metrics) map[string]http.Handler {
 			w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'nonce-"+nonce+"'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'")
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			if _, err := io.WriteString(w, renderStatus(s.Status(), nonce)); err != nil {
-				s.options.Logger.Debug("the status page could not be sent", "error", err)
+				s.options.Logger.Debug("cannot send status page", "error", err)
 			}
 		}),
 		"status.json": readOnly(func(w http.ResponseWriter, _ *http.Request) {
@@ -38,7 +38,7 @@ func (s *Sidecar) newPages(m *metrics) map[string]http.Handler {
 			encoder := json.NewEncoder(w)
 			encoder.SetIndent("", "  ")
 			if err := encoder.Encode(s.Status()); err != nil {
-				s.options.Logger.Debug("the status could not be sent", "error", err)
+				s.options.Logger.Debug("cannot send status", "error", err)
 			}
 		}),
 	}

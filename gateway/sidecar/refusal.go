@@ -20,7 +20,7 @@ func (o *Options) refusal(err error) *s3.Failure {
 	}
 	for _, refused := range []error{slatedb.ErrOtherRoot, slatedb.ErrMultipartMetadata, slatedb.ErrMutableSST} {
 		if errors.Is(policy.Source, refused) {
-			o.Logger.Warn("a call for what this sidecar does not serve was refused", "error", err)
+			o.Logger.Warn("refused a call outside this sidecar's scope", "error", err)
 			return s3err.RefusedByPolicy.Wrap(err, policy.Source)
 		}
 	}

@@ -94,7 +94,7 @@ func (s *Sidecar) Close(ctx context.Context) error {
 	s.work.Wait()
 	err := s.mirror.Close()
 	if local, ok := errors.AsType[*mirror.Local](err); ok {
-		s.options.Logger.Warn("the next start takes longer, since the local disk failed at the end", "error", local)
+		s.options.Logger.Warn("local disk failed during shutdown; the next start will be slower", "error", local)
 		err = nil
 	}
 	return errors.Join(s.endpoint.Close(ctx), err)

@@ -45,7 +45,7 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 			close(s.ready)
 			return
 		}
-		s.options.Logger.Warn("warming failed and is tried again", "error", err)
+		s.options.Logger.Warn("warming failed; will retry", "error", err)
 		if (mirror.SystemClock{}).Sleep(ctx, warmPause) != nil {
 			return
 		}

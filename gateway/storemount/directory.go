@@ -102,7 +102,7 @@ func (b *bucket) statfs(out *fuse.StatfsOut) syscall.Errno {
 func (b *bucket) fail(did, key string, err error) syscall.Errno {
 	errno := errnoOf(err)
 	if errno == syscall.EIO || errno == syscall.EACCES || errno == syscall.ETIMEDOUT {
-		b.log.Error("a call of a program failed", "did", did, "key", key, "error", err)
+		b.log.Error("file system call failed", "did", did, "key", key, "error", err)
 	}
 	return errno
 }

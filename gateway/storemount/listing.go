@@ -85,7 +85,7 @@ func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno
 			return false, l.directory.bucket.fail("list", l.directory.prefix, err)
 		case !ok:
 			if l.hidden > maxHidden {
-				l.directory.bucket.log.Warn("more keys are no paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)
+				l.directory.bucket.log.Warn("more keys are not valid paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)
 			}
 			l.hidden = 0
 			return false, 0
@@ -99,7 +99,7 @@ func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno
 			if e.directory {
 				key += "/"
 			}
-			l.directory.bucket.log.Warn("a key is no path and is left out", "key", key, "why", e.hidden)
+			l.directory.bucket.log.Warn("skipping key that is not a valid path", "key", key, "why", e.hidden)
 		}
 	}
 }

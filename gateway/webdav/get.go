@@ -47,7 +47,7 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	header.Set("ETag", tag(record))
 	header.Set("Content-Type", contentType(record))
 	if err := patience.Serve(w, r, about.ModTime(), reader); err != nil {
-		f.handler.options.Logger.Error("webdav: a read was broken off", "path", r.URL.Path, "error", err)
+		f.handler.options.Logger.Error("webdav: read aborted", "path", r.URL.Path, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 	return nil

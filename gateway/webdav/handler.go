@@ -67,7 +67,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	}
 	var err error
 	if h.locks, err = openLocks(h.options.Locks); err != nil {
-		h.options.Logger.Error("webdav: locks of before are lost", "error", err)
+		h.options.Logger.Error("webdav: cannot restore saved locks", "error", err)
 	}
 	return h
 }

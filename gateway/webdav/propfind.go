@@ -87,7 +87,7 @@ func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 		f.refuse(w, "propfind", name, err)
 	default:
 		if r.Context().Err() == nil {
-			f.handler.options.Logger.Error("webdav: a listing was broken off", "path", r.URL.Path, "error", err)
+			f.handler.options.Logger.Error("webdav: listing aborted", "path", r.URL.Path, "error", err)
 		}
 		panic(http.ErrAbortHandler) // only the end of the connection can tell the client
 	}

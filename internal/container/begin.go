@@ -26,7 +26,7 @@ func (c *Container) Begin() error {
 		return err
 	}
 	if c.damaged {
-		c.log.Warn("one copy of the superblock was damaged; it is rewritten", "path", c.path)
+		c.log.Warn("rewriting damaged copy of the superblock", "path", c.path)
 		if err := c.writeSuper(c.super.extents, c.super.tail); err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (c *Container) upgrade() error {
 	c.tail = align(c.tail, PageSize)
 	at := c.tail
 	c.tail += trailerSize
-	c.log.Info("the file's format is upgraded", "path", c.path, "from", c.super.version, "to", FormatVersion)
+	c.log.Info("upgrading file format", "path", c.path, "from", c.super.version, "to", FormatVersion)
 	return c.moveTrailer(c.super.extents, at, func() { c.tail = at })
 }
 

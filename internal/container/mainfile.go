@@ -117,7 +117,7 @@ func (c *Container) damagedPage(off, at int64) error {
 	if at < 0 {
 		err = fmt.Errorf("%w: page %d of %s lies in no extent", ErrPage, off/PageSize+1, c.path)
 	}
-	c.log.Error("damaged page of the database", "error", err)
+	c.log.Error("damaged database page", "error", err)
 	c.lastDamage.Store(&err)
 	return vfs.SystemError(err, sqlite3.IOERR_DATA)
 }

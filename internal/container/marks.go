@@ -42,7 +42,7 @@ func (c *Container) reachLog(m mark) {
 	}
 	c.log0.log.frames, c.log0.log.sum = m.frames, m.sum
 	if err := c.writeNote(holderOff); err != nil {
-		c.log.Warn("the note of the last commit could not be written", "path", c.path, "error", err)
+		c.log.Warn("cannot record last commit marker", "path", c.path, "error", err)
 	}
 }
 

@@ -60,7 +60,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.log.Debug("room for SQLite's pages given back", "path", c.path, "extents", len(gone)-1)
+	c.log.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
 	return gone, nil
 }
 

@@ -260,11 +260,11 @@ func (c *Container) setAside() error {
 		return err
 	case c.side.fate == logForeign:
 		to := c.logPath() + ".foreign-" + randomHex()
-		c.log.Warn("a write-ahead log beside the database is not its own; it is set aside", "path", c.path, "log", to)
+		c.log.Warn("setting aside write-ahead log that does not belong to this database", "path", c.path, "log", to)
 		return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error { return newfile.Name(c.logPath(), to) })
 	case c.side.fate == logOurs && c.side.accepted != nil:
 		to := c.logPath() + ".damaged-" + randomHex()
-		c.log.Warn("the database's write-ahead log is damaged; a copy is set aside", "path", c.path, "log", to)
+		c.log.Warn("write-ahead log is damaged; setting aside a copy", "path", c.path, "log", to)
 		return copyNew(c.logPath(), to)
 	case c.side.fate == logSpent, c.side.fate == logAbsent:
 		return c.hook.run(Op{Kind: OpTruncate, WAL: true}, func() error { return os.Truncate(c.logPath(), 0) })

@@ -183,7 +183,7 @@ func (c *Container) growPages(need int64) error {
 	if err := c.moveTrailer(longer, e.End(), func() { c.untake(from, taken) }); err != nil {
 		return err
 	}
-	c.log.Debug("room for SQLite's pages added", "path", c.path, "offset", off, "size", size)
+	c.log.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
 	return nil
 }
 

@@ -69,7 +69,7 @@ func (e *Engine) start(ctx context.Context) error {
 		}
 		if compression, err = Compression(v); payload.IsDamage(err) {
 			// The setting says nothing about what is stored, so nothing is lost with it.
-			e.options.Logger.Warn("new content is stored as it is", "error", err)
+			e.options.Logger.Warn("storing new content uncompressed", "error", err)
 			err = nil
 		}
 		if err != nil {

@@ -43,7 +43,7 @@ func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte) (out s
 	out.state = intact
 	if !same {
 		out.state = damaged
-		s.log.Warn("a stored chunk is damaged; an upload of the same bytes replaces it",
+		s.log.Warn("stored chunk is damaged; replacing it with the uploaded copy",
 			"chunk", d.String(), "offset", out.row.Offset)
 	}
 	return out, nil

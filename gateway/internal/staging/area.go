@@ -93,7 +93,7 @@ func (a *Area) load() error {
 	for _, entry := range entries {
 		if id, ok := strings.CutSuffix(entry.Name(), described); ok && validID(id) {
 			if err := a.loadOne(id); err != nil {
-				a.options.Logger.Warn("an unfinished upload cannot go on", "upload", filepath.Join(a.dir, entry.Name()), "error", err)
+				a.options.Logger.Warn("cannot resume unfinished upload", "upload", filepath.Join(a.dir, entry.Name()), "error", err)
 			}
 		}
 	}
@@ -205,7 +205,7 @@ func (a *Area) Sweep() {
 	for id, u := range a.uploads {
 		if !u.Active && !now.Before(a.Expires(u)) {
 			if err := a.remove(id); err != nil {
-				a.options.Logger.Warn("an expired upload is still there", "upload", a.file(id, described), "error", err)
+				a.options.Logger.Warn("cannot remove expired upload", "upload", a.file(id, described), "error", err)
 			}
 		}
 	}

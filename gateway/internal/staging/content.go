@@ -134,10 +134,10 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	// It is stored, whatever happens to what is kept of it here.
 	u.Done, u.Touched = true, a.options.Now().UTC()
 	if err := a.save(&u); err != nil {
-		a.options.Logger.Warn("a finished upload is still described as unfinished", "upload", a.file(id, described), "error", err)
+		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.file(id, described), "error", err)
 	}
 	if err := os.Remove(a.file(id, content)); err != nil {
-		a.options.Logger.Warn("the bytes of a finished upload are still there", "upload", a.file(id, content), "error", err)
+		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.file(id, content), "error", err)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 	for _, file := range []string{name.object(), name.Meta()} {
 		if err := d.FS.Remove(d.Join(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			d.Tally.Errors.Add(1)
-			d.logger.Warn("local file can't be removed", "path", path, "file", file, "error", err)
+			d.logger.Warn("cannot remove local file", "path", path, "file", file, "error", err)
 			if errs == nil {
 				errs = err // the other file's error is usually the same
 			}

@@ -163,6 +163,6 @@ func (s *Staged) writeMeta(ctx context.Context, md Metadata) (name string, info 
 func (d *Dir) CleanTemp(path objectstore.Path, name string) {
 	if err := d.FS.Remove(name); err != nil {
 		d.Tally.Errors.Add(1)
-		d.logger.Warn("temporary file can't be removed", "path", path, "file", name, "error", err)
+		d.logger.Warn("cannot remove temporary file", "path", path, "file", name, "error", err)
 	}
 }

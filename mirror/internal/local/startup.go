@@ -228,7 +228,7 @@ func (r *Recovery) settle(f found) error {
 		// tries again.
 		r.Result.Unreadable++
 		r.d.Tally.Errors.Add(1)
-		r.d.logger.Warn("local copy can't be read and is left alone", "file", f.name.object(), "error", err)
+		r.d.logger.Warn("cannot read local copy; leaving it in place", "file", f.name.object(), "error", err)
 		return nil
 	}
 	if err == nil {
@@ -242,7 +242,7 @@ func (r *Recovery) settle(f found) error {
 		return nil
 	}
 	r.Result.Invalid++
-	r.d.logger.Warn("invalid local copy is removed", "file", f.name.object(), "path", f.path, "error", err)
+	r.d.logger.Warn("removing invalid local copy", "file", f.name.object(), "path", f.path, "error", err)
 	_ = r.d.unlink(f.path, f.name) // logged there; the next startup tries again
 	return nil
 }

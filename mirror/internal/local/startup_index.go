@@ -33,7 +33,7 @@ func (r *Recovery) fromIndex(ctx context.Context) error {
 	index, err := r.d.FS.Open(r.d.Join(indexName))
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			r.d.logger.Warn("startup index can't be read", "error", err)
+			r.d.logger.Warn("cannot read startup index", "error", err)
 		}
 		return r.listRest(ctx)
 	}
