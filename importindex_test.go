@@ -1,6 +1,8 @@
 package stardust_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -431,5 +433,39 @@ func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 	x.run(t, db, stardust.ImportOptions{Delete: true})
 	if got, want := treeLines(t, db), directoryText(t, x.dir); got != want {
 		t.Errorf("the tree is\n%s\nthe directory\n%s", got, want)
+	}
+}
+
+// interrupting is a directory that ends a context when its last file is opened.
+type interrupting struct {
+	fs.ReadLinkFS
+	cancel context.CancelFunc
+}
+
+func (i interrupting) Open(name string) (fs.File, error) {
+	if name == "z/last" {
+		i.cancel()
+	}
+	return i.ReadLinkFS.Open(name)
+}
+
+func TestAnInterruptedImportLeavesItsRemovalsToTheNext(t *testing.T) {
+	x := newIndexed(t)
+	writeFiles(t, x.dir, map[string]string{"kept": "1", "secret": "2", "z/first": "3"})
+	db := x.open(t, later)
+	options := stardust.ImportOptions{Delete: true, IndexDir: x.index, Source: x.dir}
+	x.run(t, db, options)
+	writeFiles(t, x.dir, map[string]string{"z/last": "4"})
+	if err := os.Remove(filepath.Join(x.dir, "secret")); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if _, err := db.Tree().Import(ctx, interrupting{os.DirFS(x.dir).(fs.ReadLinkFS), cancel}, 0, &options); err == nil {
+		t.Fatal("it was not interrupted")
+	}
+	x.run(t, db, options)
+	if _, err := db.Tree().Resolve("secret"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("what was removed: %v", err)
 	}
 }

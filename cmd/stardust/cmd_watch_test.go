@@ -154,7 +154,7 @@ func TestWatchEndsWithItsDirectory(t *testing.T) {
 	if err := os.Rename(filepath.Join(dir, "src"), filepath.Join(dir, "away")); err != nil {
 		t.Fatal(err)
 	}
-	if code, stderr := w.end(t); code != 1 || !strings.Contains(stderr, "moved or removed") {
+	if code, stderr := w.end(t); code != 1 || !strings.Contains(stderr, "moved, removed or unmounted") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	if code, out, _ := stardustCommand(t, dir, "ls", "db"); code != 0 || out != "a\n" {

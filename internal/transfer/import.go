@@ -59,7 +59,7 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 	if err == nil {
 		err = im.run(ctx)
 	}
-	if closed := im.closeIndex(); err == nil {
+	if closed := im.closeIndex(err == nil); err == nil {
 		err = closed
 	}
 	return im.finish(), err

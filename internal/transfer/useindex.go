@@ -77,7 +77,7 @@ func (im *importer) rules() string {
 }
 
 // closeIndex writes the new index. Failing to write it does not fail the import.
-func (im *importer) closeIndex() error {
+func (im *importer) closeIndex(finished bool) error {
 	defer func() { _ = im.index.reader.Close() }() // only read from
 	after, err := im.to.State(-1)
 	if err != nil {
@@ -93,6 +93,8 @@ func (im *importer) closeIndex() error {
 	for path := range im.incomplete {
 		im.index.writer.SetComplete(path, false)
 	}
+	// An import that broke off has seen more than it has done, removals above all.
+	after.Exact = after.Exact && finished
 	_ = im.index.writer.Commit(im.binding(after))
 	return nil
 }

@@ -205,3 +205,13 @@ func TestManyPathsAreEverything(t *testing.T) {
 		t.Errorf("all %v, %d paths", b.All, len(b.Paths))
 	}
 }
+
+func TestTheEndBringsEverythingWhenThatIsDue(t *testing.T) {
+	looped(t, func(p *paths, batches <-chan handled, end func() error) {
+		p.out <- change{path: "moved"}
+		synctest.Wait()
+		if err := end(); err != nil || len(batches) != 1 {
+			t.Errorf("%d batches, %v", len(batches), err)
+		}
+	}, func(ctx context.Context, _ *paths, _ Batch) ([]string, error) { return nil, ctx.Err() })
+}

@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/fsnotify/fsnotify"
 )
@@ -15,7 +17,7 @@ import (
 var errStale = errors.New("a directory moved")
 
 // errGone says that there is nothing left to watch.
-var errGone = errors.New("the directory that is watched was moved or removed")
+var errGone = errors.New("the directory that is watched was moved, removed or unmounted")
 
 // tree is the directories that are watched. One goroutine uses it.
 type tree struct {
@@ -106,9 +108,15 @@ func (t *tree) pump(w *fsnotify.Watcher, stop <-chan struct{}) {
 	}
 }
 
+// unmountLook is how often to see whether the directory is still watched: when its disk is
+// unmounted, the watcher drops it without a word.
+const unmountLook = 3 * time.Second
+
 // pumpErrors passes errors on at once, since the watcher waits until they are read.
 func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 	var waiting *change
+	look := time.NewTicker(unmountLook)
+	defer look.Stop()
 	for {
 		var out chan<- change
 		var next change
@@ -123,6 +131,10 @@ func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 			// An overflow of the queue, or an error of one watch: in both cases
 			// something may have gone unseen.
 			waiting = &change{lost: true}
+		case <-look.C:
+			if !slices.Contains(w.WatchList(), t.dir) {
+				waiting = &change{lost: true}
+			}
 		case out <- next:
 			waiting = nil
 		case <-stop:
@@ -173,7 +185,7 @@ func (t *tree) note(c change) (matters bool, err error) {
 	if t.skip != nil && t.skip(c.path, directory) {
 		return false, nil
 	}
-	if c.kind == appeared && err == nil && directory {
+	if (c.kind == appeared || !known) && err == nil && directory { // it may have become readable
 		return true, t.add(c.path)
 	}
 	return c.path != "." || c.kind != changed, nil

@@ -31,8 +31,8 @@ type Func func(ctx context.Context, b Batch) (again []string, err error)
 // Run watches a directory until ctx ends, and calls handle for batches, one call at a
 // time: at first for everything, once it is watched. When ctx ends, the batch under way
 // is finished, the changes up to then form one last batch, and Run returns nil. The
-// context passed to handle is never canceled, except for batches of everything, which
-// may take long.
+// context passed to handle is never canceled, except for batches of everything that
+// are under way, which may take long.
 //
 // It returns a [*LimitError] when the system can watch no more directories, the first
 // error of handle (ErrLater only if it occurs as ctx ends), and an error when the
@@ -88,6 +88,7 @@ type loop struct {
 
 	next  pending
 	stale bool // not everything is watched: renew first
+	begun bool // a batch was handed over
 	busy  bool // handle runs
 	wait  time.Time
 	done  chan outcome
@@ -169,7 +170,7 @@ func (l *loop) begin(ctx context.Context) error {
 		l.stale = false
 	}
 	b := l.next.take()
-	l.busy, l.wait = true, time.Time{}
+	l.begun, l.busy, l.wait = true, true, time.Time{}
 	if !b.All {
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -248,10 +249,10 @@ func (l *loop) finish(ctx context.Context) error {
 	if err == nil {
 		err = l.drain()
 	}
-	if err != nil || l.next.empty() || l.next.all {
-		return err // the next watch begins with everything
+	if err != nil || l.next.empty() || !l.begun {
+		return err
 	}
-	if err := l.begin(ctx); err != nil {
+	if err := l.begin(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
 	if err := l.settle(); err != nil {

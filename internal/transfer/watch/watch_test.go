@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // model is what one who handles batches knows of a directory: its files' contents.
@@ -276,5 +278,26 @@ func TestTheLimitOfWatchesIsTold(t *testing.T) {
 	}
 	if !strings.Contains(string(out), "the system watches no more directories: raise its limit fs.inotify.max_user_watches") {
 		t.Errorf("it says %s", out)
+	}
+}
+
+func TestADiskThatIsUnmountedEndsTheWatch(t *testing.T) {
+	need.Ask(t, need.Mount)
+	dir := t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
+		t.Fatal(err)
+	}
+	r := start(t, dir)
+	r.reach(t, "mark")
+	if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case err := <-r.result:
+		if !errors.Is(err, errGone) {
+			t.Errorf("it ends with %v", err)
+		}
+	case <-time.After(time.Minute):
+		t.Error("it goes on")
 	}
 }
