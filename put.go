@@ -21,7 +21,8 @@ type PutOptions struct {
 	// ExpectedRevision refuses the write unless the file is there and has this
 	// revision. Zero skips the check.
 	ExpectedRevision int64
-	// File, if not nil, is kept with the file in the same commit.
+	// File, if not nil, is kept with the file in the same commit. Without it, a file that
+	// gets new content keeps its permissions and owner, but not its time, and is no longer a link.
 	File *FileAttributes
 	// Attributes are given to the file in the same commit: an object whose members
 	// replace the file's attributes of these names; null removes one. Others stay.

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -178,6 +180,21 @@ func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 	for path, want := range map[string]error{"a/file": fs.ErrExist, "a/file/b": fs.ErrExist, "a/../b": stardust.StatusInvalidArgument, strings.Repeat("d/", stardust.MaxNodes+1): stardust.StatusInvalidArgument} {
 		if _, _, err := tree.MakeDirectories(path); !errors.Is(err, want) {
 			t.Errorf("%.20q: %v", path, err)
+		}
+	}
+}
+
+func TestNewContentKeepsPermissionsButIsNoLinkAndHasNoOldTime(t *testing.T) {
+	tree := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree()
+	for name, old := range map[string]stardust.FileAttributes{
+		"link": {Symlink: true},
+		"file": {HasMode: true, Mode: 0o600, ModTime: time.Unix(1, 0)},
+	} {
+		_, first := tree.Put(name, strings.NewReader("old"), &stardust.PutOptions{File: &old})
+		record, second := tree.Put(name, strings.NewReader("new"), nil)
+		now, err := tree.FileAttributes(record.Entity)
+		if err := errors.Join(first, second, err); err != nil || now.Symlink || !now.ModTime.IsZero() || now.Mode != old.Mode {
+			t.Errorf("%s: %+v, %v", name, now, err)
 		}
 	}
 }

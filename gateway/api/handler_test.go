@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/client"
@@ -296,5 +297,22 @@ func TestAListingGoesOnWhereAPageEnds(t *testing.T) {
 	}
 	if got := strings.Join(names, ""); got != "0123456" {
 		t.Errorf("listed %q", got)
+	}
+}
+
+func TestHistoryIsToldBesideTagsAndMessages(t *testing.T) {
+	db := openDB(t)
+	report, err := db.Tree().Import(t.Context(), fstest.MapFS{"a": {}}, 0, &stardust.ImportOptions{Message: "first"})
+	if err == nil {
+		err = db.SetTag(t.Context(), "tag", report.Revision)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := serve(t, api.New(db, nil), nil)
+	for _, path := range []string{"/v1/commits/", "/v1/history/a", "/v1/growth", "/v1/transactions"} {
+		if resp, body := do(t, "GET", url+path, ""); resp.StatusCode != http.StatusOK {
+			t.Errorf("%s: %s: %s", path, resp.Status, body)
+		}
 	}
 }

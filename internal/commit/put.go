@@ -1,6 +1,8 @@
 package commit
 
 import (
+	"slices"
+
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -24,7 +26,7 @@ type File struct {
 	Digest digest.Digest
 	Size   int64
 	// Attributes is the value of the attribute attributes.NameFile that the file
-	// gets, as compact JSON; nil leaves it alone.
+	// gets, as compact JSON; nil leaves what is not about its content.
 	Attributes []byte
 	// Speaks are the members that Attributes is responsible for.
 	Speaks attributes.Members
@@ -74,6 +76,9 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 		if n.Digest != f.Digest {
 			n.Digest, n.Size = f.Digest, f.Size
 			p.add(catalog.Digest(n.Entity, catalog.AttributeDigest, f.Digest))
+			if err := p.outdate(n.Entity, f); err != nil {
+				return n, err
+			}
 		}
 		if _, err := p.describeNode(n.Entity, f.Attributes, f.Speaks); err != nil {
 			return n, err
@@ -94,6 +99,19 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 		p.add(catalog.Raw(n.Entity, attributes.NameFile, f.Attributes))
 	}
 	return n, p.replace(n.Entity, nil, f.Changes)
+}
+
+// outdate removes what described a file's old content, unless the writer describes the new one:
+// it is no link's target, and an old time would hide the change from programs that go by times.
+func (p *Plan) outdate(entity int64, f *File) error {
+	if f.Attributes != nil || slices.ContainsFunc(f.Changes, func(c Change) bool { return c.Name == attributes.NameFile }) {
+		return nil
+	}
+	if old, err := p.tx.Attribute(entity, attributes.NameFile); err != nil || old == nil {
+		return err
+	}
+	_, err := p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink)
+	return err
 }
 
 // written reads the attributes of an entity, if the file has any to compare.
