@@ -79,7 +79,7 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.serviceLogger(),
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {
-		shown, err := storemount.New(m, dir, &storemount.Options{Refresh: f.refresh, AllowOther: f.allowOther, Log: e.serviceLogger()})
+		shown, err := storemount.New(m, dir, &storemount.Options{Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Log: e.serviceLogger()})
 		if err != nil {
 			return err
 		}

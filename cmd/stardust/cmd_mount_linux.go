@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/url"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/gateway/mount"
 )
 
@@ -50,6 +53,11 @@ more than once. See docs/mount.md for differences from other file systems.`,
 func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 	show := func(db *stardust.DB, snapshot *stardust.Snapshot, readOnly bool) error {
 		options := &mount.Options{Snapshot: snapshot, ReadOnly: readOnly, AllowOther: f.allowOther, Drafts: f.drafts, Log: slog.New(slog.NewTextHandler(e.err, nil))}
+		origin, err := bucketdb.Origin(ctx, db)
+		if err != nil {
+			return err
+		}
+		options.Uses = localPaths(e.upstream, origin)
 		m, err := mount.New(db, dir, options)
 		if err != nil {
 			return err
@@ -86,4 +94,20 @@ func untilUnmounted(ctx context.Context, wait, unmount func() error) error {
 	case <-ctx.Done():
 		return unmount()
 	}
+}
+
+// localPaths returns the paths of those stores that are directories of this machine.
+func localPaths(stores ...string) (paths []string) {
+	for _, store := range stores {
+		if store == "" {
+			continue
+		}
+		text, _ := place{text: store}.lasting() // opening it has said what is wrong
+		if filepath.IsAbs(text) {
+			paths = append(paths, text)
+		} else if u, err := url.Parse(text); err == nil && u.Scheme == "file" {
+			paths = append(paths, u.Path)
+		}
+	}
+	return paths
 }

@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -37,7 +39,11 @@ func startMount(t *testing.T, dir string) *process {
 // A signal ends a mount, also one that is in use, with everything committed.
 func TestAMountEndsCleanlyOnASignal(t *testing.T) {
 	need.Ask(t, need.FUSE)
-	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
+	signals := []syscall.Signal{syscall.SIGINT, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // or the program would inherit that
+		signals = append(signals, syscall.SIGHUP)
+	}
+	for _, signal := range signals {
 		t.Run(signal.String(), func(t *testing.T) {
 			dir := t.TempDir()
 			p := startMount(t, dir)
@@ -94,6 +100,9 @@ func TestAKilledMountLeavesNobodyHanging(t *testing.T) {
 	_, _ = p.end(t)
 	if out, err := scriptOutput(t, dir, "cat m/a"); err == nil {
 		t.Errorf("got %q of a mount without a process", out)
+	}
+	if _, _, stderr := stardustCommand(t, dir, "mount", "db", "m"); !strings.Contains(stderr, "fusermount3 -u m") {
+		t.Errorf("mounting again says %q", stderr)
 	}
 	if out, err := scriptOutput(t, dir, "fusermount3 -u m"); err != nil {
 		t.Fatal(err, out)

@@ -16,11 +16,19 @@ const (
 	exitInterrupted = 130
 )
 
-// run runs one command line and returns its exit code. The first SIGINT or
+// run runs one command line and returns its exit code. The first SIGINT, SIGHUP or
 // SIGTERM asks the command to stop, which leaves every file whole; a second one
 // ends the process as usual.
 func run(ctx context.Context, e *env, args []string) int {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		signals = append(signals, syscall.SIGHUP)
+		// A terminal that closes sends two, and the second means no hurry.
+		again := make(chan os.Signal, 1)
+		signal.Notify(again, syscall.SIGHUP)
+		defer signal.Stop(again)
+	}
+	ctx, stop := signal.NotifyContext(ctx, signals...)
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
 

@@ -4,6 +4,7 @@ package mount
 
 import (
 	"context"
+	"errors"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fs"
@@ -54,7 +55,8 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	}
 	f.setWriter(threadOf(ctx))
 	m := f.stat()
-	return d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out), newHandle(f, flags), 0, 0
+	node := d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out)
+	return node, newHandle(f, node, flags), 0, 0
 }
 
 // createFile makes an empty file and opens it. The kernel serializes creates within a
@@ -166,7 +168,7 @@ func (d *directory) remove(name string, isDirectory bool) syscall.Errno {
 	case kind && len(d.view.allWaiting(record.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
-	d.view.describe(record.Entity)
+	defer d.view.removing(record.Entity)()
 	err = d.view.tree.Remove(record.Entity, 0)
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
 		// The file's own draft may be what fills the disk.
@@ -189,11 +191,16 @@ func (v *view) gone(record *stardust.Record) {
 	v.forget(record.Entity)
 }
 
-// describe reads the mode and time of an open file before the database forgets them.
-func (v *view) describe(entity int64) {
-	if f := v.openFile(entity); f != nil {
-		f.stat()
+// removing prepares an open file for losing its name: its mode and time are read before the
+// database forgets them, and until done is called a commit that misses it is no conflict.
+func (v *view) removing(entity int64) (done func()) {
+	f := v.openFile(entity)
+	if f == nil {
+		return func() {}
 	}
+	f.stat()
+	f.removals.Add(1)
+	return func() { f.removals.Add(-1) }
 }
 
 // discard drops the uncommittable changes of a file that nobody has open, and reports
@@ -236,7 +243,9 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {
 		// Commit it under its original name first, then rename it.
-		if err := f.commit(); err != nil {
+		if err := f.commit(); errors.Is(err, errConflict) {
+			return syscall.EEXIST // after ESTALE the kernel would rename the other writer's file
+		} else if err != nil {
 			return errnoOf(err)
 		}
 	}
@@ -259,7 +268,7 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 		return syscall.ENOTEMPTY
 	}
 	if err == nil {
-		d.view.describe(replaced.Entity)
+		defer d.view.removing(replaced.Entity)()
 	}
 	if _, err := d.view.tree.Move(record.Entity, to.entity, newName, 0, flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		return errnoOf(err)

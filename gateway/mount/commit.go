@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"errors"
 	"io"
 	"syscall"
 
@@ -23,16 +24,19 @@ func (f *file) flush(thread uint32) error {
 	return f.commit()
 }
 
-// commit writes all pending changes to the database in one commit. After an error they
-// remain pending.
+// commit writes all pending changes to the database in one commit. After an error other
+// than errConflict they remain pending.
 func (f *file) commit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.unsaved() {
 		return nil
 	}
-	f.failed = f.save()
-	return f.failed
+	err := f.save()
+	if f.failed = nil; f.unsaved() {
+		f.failed = err
+	}
+	return err
 }
 
 // save is commit for a caller who holds mu.
@@ -44,17 +48,15 @@ func (f *file) save() error {
 	if f.who.entity.Load() == 0 {
 		err = f.bear(digest)
 	} else {
-		next := f.pending
-		next.digest = digest
-		err = f.view.apply(f.who.entity.Load(), &next)
+		err = f.update(digest)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errConflict) {
 		if base != nil {
 			_ = base.Close() // it was not read
 		}
 		return err
 	}
-	f.pending, f.edited = change{}, false
+	f.pending, f.edited, f.emptied = change{}, false, false
 	if digest != nil {
 		f.meta.digest = *digest
 	}
@@ -62,7 +64,7 @@ func (f *file) save() error {
 		f.written = false
 		f.settle(base)
 	}
-	return nil
+	return err
 }
 
 // publish stores the content, unless the database has it, and returns its digest
@@ -131,7 +133,7 @@ func (f *file) release() {
 		err = f.commit()
 	}
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, errConflict):
 	case errnoOf(err) == syscall.ENOSPC:
 		f.giveUp()
 		f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.what(), "error", err)
@@ -158,10 +160,7 @@ func (f *file) end() {
 	f.view.mu.Lock()
 	done := f.opens == 0 && !f.unsaved()
 	if done && f.view.live {
-		delete(f.view.files, f.who.number)
-		if entity := f.who.entity.Load(); f.view.files[entity] == f {
-			delete(f.view.files, entity)
-		}
+		f.view.unlist(f)
 	}
 	f.view.mu.Unlock()
 	if done {

@@ -45,7 +45,7 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 		return nil, errnoOf(err)
 	}
 	var m meta
-	if f := d.view.openFile(record.Entity); f != nil {
+	if f := d.view.current(record.Entity); f != nil {
 		m = f.stat()
 	} else if m, err = d.view.metaOf(&record); err != nil {
 		return nil, errnoOf(err)

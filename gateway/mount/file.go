@@ -11,7 +11,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hanwen/go-fuse/v2/fs"
+
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
@@ -20,18 +23,24 @@ import (
 type file struct {
 	view *view
 	who  *identity
-	// parent and name are where an unborn file will be created.
+	// parent and name are where it was when it was opened, or will be created.
 	parent int64
 	name   string
+	loaded int64 // its revision when it was opened
 
 	opens   int // guarded by shared.mu
 	writers atomic.Int32
+	// removals counts the calls of this mount that are taking its name away.
+	removals atomic.Int32
+	// node is the kernel's, once a program has opened it for writing.
+	node atomic.Pointer[fs.Inode]
 
 	mu      sync.RWMutex // reads share it
 	meta    meta         // with what is not committed yet
 	base    *stardust.Reader
 	draft   *draft // nil until something is written
 	written bool   // the content is not committed
+	emptied bool   // since the last commit, so that the draft builds on nothing
 	// described says that meta has the mode and the time that are kept.
 	described bool
 	pending   change // other uncommitted changes: mode and mtime
@@ -46,8 +55,12 @@ func (v *view) open(who *identity) (*file, error) {
 		f := &file{view: v, who: who, opens: 1}
 		return f, f.load()
 	}
+	v.current(who.entity.Load())
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if now := v.made[who.entity.Load()]; who.stale || now != nil && now.number != who.number {
+		return nil, syscall.ESTALE // the kernel looks the name up again
+	}
 	if f := v.stateOf(who); f != nil {
 		f.opens++
 		return f, nil
@@ -69,16 +82,30 @@ func (v *view) stateOf(who *identity) *file {
 	return v.files[who.number]
 }
 
+// unlist forgets the state of a file. The caller holds shared.mu.
+func (v *view) unlist(f *file) {
+	delete(v.detached, f)
+	for _, key := range []int64{f.who.number, f.who.entity.Load()} {
+		if v.files[key] == f {
+			delete(v.files, key)
+		}
+	}
+}
+
 func (f *file) load() error {
 	entity := f.who.entity.Load()
 	if entity == 0 {
 		return syscall.ESTALE // it was made, removed and closed
 	}
 	record, err := f.view.tree.Get(entity)
+	if errnoOf(err) == syscall.ENOENT {
+		return syscall.ESTALE // its name may be another file's by now
+	}
 	if err != nil {
 		return err
 	}
-	f.meta = f.view.metaWith(&record, new(stardust.FileAttributes))
+	f.parent, f.name, f.loaded = record.Parent, record.Name, record.Revision
+	f.meta = f.view.metaWith(&record, &stardust.FileAttributes{ModTime: f.view.started}) // until describe
 	if f.meta.size > 0 {
 		f.base, err = f.view.tree.Open(f.meta.digest)
 	}
@@ -146,8 +173,8 @@ func (f *file) describe() {
 	if kept.HasMode && f.pending.mode == nil {
 		f.meta.mode = attributes.ModeBits(kept.Mode)
 	}
-	if !kept.ModTime.IsZero() && f.pending.mtime == nil {
-		f.meta.mtime = kept.ModTime
+	if f.pending.mtime == nil {
+		f.meta.mtime = f.view.modTime(&kept, f.loaded)
 	}
 }
 
@@ -166,14 +193,14 @@ func (f *file) readAt(p []byte, offset int64) (n int, err error) {
 	return n, err
 }
 
-// writeAt writes to the draft; at its end with a negative offset.
+// writeAt writes to the draft; at its end with fusemount.Append.
 func (f *file) writeAt(p []byte, offset int64, thread uint32) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.edit(); err != nil {
 		return 0, err
 	}
-	if offset < 0 {
+	if offset == fusemount.Append {
 		offset = f.meta.size
 	}
 	if offset > maxSize-int64(len(p)) {
@@ -195,6 +222,7 @@ func (f *file) truncate(size int64) error {
 	if size > maxSize {
 		return syscall.EFBIG
 	}
+	f.emptied = f.emptied || size == 0
 	if size == f.meta.size && f.draft == nil {
 		f.touch(f.view.now())
 		return nil

@@ -8,10 +8,14 @@ import "sync/atomic"
 // is in the database only once it is committed, and keeps the number that it had
 // before: programs would take a new number to mean a different file.
 type identity struct {
-	// number is the entity, or less than zero for a file that this mount made.
+	// number is the entity, or less than zero for a file that this mount made or numbered again.
 	number int64
 	// entity is zero until the file is in the database.
 	entity atomic.Int64
+	// stale says that another node has taken the file's place. shared.mu guards it.
+	stale bool
+	// lasting says that the entity's own number is that of such a stale node.
+	lasting bool
 }
 
 func newIdentity(entity int64) *identity {
@@ -47,7 +51,7 @@ func (v *view) numberOf(entity int64) int64 {
 
 // forgotten notes that the kernel no longer knows a file.
 func (v *view) forgotten(who *identity) {
-	if who.number >= 0 {
+	if who.number >= 0 || who.lasting {
 		return
 	}
 	v.mu.Lock()

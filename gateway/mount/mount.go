@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 )
 
@@ -32,6 +34,9 @@ type Options struct {
 	// write between two commits of a file. The files have no names and end with the
 	// process. Empty means the database's own directory.
 	Drafts string
+	// Uses are other local paths that the database needs, such as a file store that is
+	// its bucket. New refuses a directory that would hide one.
+	Uses []string
 	// Log receives errors that cannot be returned to a program. Nil discards them.
 	Log *slog.Logger
 	// Now is the clock for the times of new and written files; nil means time.Now.
@@ -48,7 +53,8 @@ type Mount struct {
 // database must stay open until Unmount or Wait returns.
 //
 // It returns an error when the directory can't be mounted on: it is missing or not a
-// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
+// directory, it has files that the mount itself uses, /dev/fuse or the program fusermount3
+// is missing, or the system refuses.
 func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if options == nil {
 		options = new(Options)
@@ -68,7 +74,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 		flags = append(flags, "ro")
 	}
 	second := time.Second
-	m, err := fusemount.New(dir, &directory{view: top}, &fs.Options{
+	m, err := fusemount.New(dir, append([]string{s.path, s.drafts}, options.Uses...), &directory{view: top}, &fs.Options{
 		MountOptions: fuse.MountOptions{
 			AllowOther: options.AllowOther, Options: flags, FsName: info.Path, Name: "stardust",
 			MaxWrite: 1 << 20, MaxReadAhead: 1 << 20, DisableXAttrs: true,
@@ -95,6 +101,11 @@ func (m *Mount) Wait() error {
 // Unmount commits what programs wrote, and unmounts. Programs that still have
 // files open there get an error from then on. It returns what Wait does.
 func (m *Mount) Unmount() error {
+	for f := range m.shared.allFiles() {
+		if node := f.node.Load(); node != nil {
+			_ = node.NotifyContent(0, 0) // the kernel writes what programs changed in mapped pages
+		}
+	}
 	first := m.shared.commitAll()
 	if err := m.mount.Unmount(); err != nil {
 		return errors.Join(first, err)
@@ -113,10 +124,12 @@ type shared struct {
 	started  time.Time // used for unknown timestamps
 	log      *slog.Logger
 
+	times   committed.Times
 	changes atomic.Int64 // commits of this mount
 
 	mu       sync.Mutex
 	files    map[int64]*file // open or not committed, by entity and by number, of the latest state
+	detached map[*file]bool  // open, while their names lead to other versions
 	unborn   unborn
 	made     map[int64]*identity // of the files that this mount made and the kernel knows, by entity
 	lastMade int64               // the number of the last one
@@ -128,7 +141,7 @@ func newShared(db *stardust.DB, path string, options *Options) *shared {
 	s := &shared{
 		db: db, path: path, drafts: options.Drafts, log: options.Log, now: options.Now,
 		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()), files: make(map[int64]*file),
-		unborn: make(unborn), made: make(map[int64]*identity), moved: make(map[int64]time.Time),
+		detached: make(map[*file]bool), unborn: make(unborn), made: make(map[int64]*identity), moved: make(map[int64]time.Time),
 	}
 	if s.now == nil {
 		s.now = time.Now //nolint:forbidigo // the default clock
@@ -143,16 +156,21 @@ func newShared(db *stardust.DB, path string, options *Options) *shared {
 	return s
 }
 
-// commitAll commits the files that programs have open.
-func (s *shared) commitAll() error {
+// allFiles returns the files that are open or not committed.
+func (s *shared) allFiles() map[*file]bool {
 	s.mu.Lock()
-	all := make(map[*file]bool)
+	defer s.mu.Unlock()
+	all := maps.Clone(s.detached)
 	for _, f := range s.files {
 		all[f] = true
 	}
-	s.mu.Unlock()
+	return all
+}
+
+// commitAll commits the files that programs have open.
+func (s *shared) commitAll() error {
 	var failed []error
-	for f := range all {
+	for f := range s.allFiles() {
 		if err := f.commit(); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", f.what(), err))
 		}

@@ -5,6 +5,7 @@ package mount
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -189,5 +190,22 @@ func TestAChangeInALargeFileCostsItsChunks(t *testing.T) {
 	}
 	if got := f.content("big")[15_000_000:15_000_007]; got != "changed" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestAMountDoesNotHideWhatItNeeds(t *testing.T) {
+	db, file := newDatabase(t)
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := errors.Join(os.Mkdir(dir+"/drafts", 0o700), os.Symlink(dir+"/drafts", link)); err != nil {
+		t.Fatal(err)
+	}
+	for options, on := range map[*Options]string{nil: filepath.Dir(file), {Drafts: link}: dir, {Uses: []string{dir + "/bucket"}}: dir} {
+		m, err := New(db, on, options)
+		if err == nil {
+			err = m.Unmount()
+		}
+		if err == nil || !strings.Contains(err.Error(), "would hide") {
+			t.Errorf("%+v: %v", options, err)
+		}
 	}
 }

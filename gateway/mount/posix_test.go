@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // What changes a file's time, mode and size, and what doesn't, as POSIX says.
@@ -94,4 +96,20 @@ func appended(path string) error {
 		return err
 	}
 	return file.Close()
+}
+
+func TestMappedPagesAreWrittenInPlaceAndBeforeTheMountEnds(t *testing.T) {
+	need.Ask(t, need.Python)
+	f := mounted(t, nil)
+	f.put("file", "0123456789")
+	finish := f.hold("python3", `
+import mmap, sys
+f = open("file", "a+b")
+pages = mmap.mmap(f.fileno(), 0)
+pages[:2] = b"XX"; pages.flush()
+pages[8:] = b"YY"; print(flush=True); sys.stdin.read()`)
+	defer finish()
+	if f.stop(); f.content("file") != "XX234567YY" {
+		t.Errorf("got %q", f.content("file"))
+	}
 }

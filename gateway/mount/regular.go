@@ -4,6 +4,7 @@ package mount
 
 import (
 	"context"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,19 +17,21 @@ type regular struct {
 	fs.Inode
 	view *view
 	who  *identity
+	// revision is the oldest of the file that the kernel may have a size of.
+	revision atomic.Int64
 }
 
 // handle is a file that a program opened.
 type handle struct {
 	file   *file
 	writes bool // a reader's close commits nothing and so can't fail
-	append bool
 }
 
-func newHandle(f *file, flags uint32) *handle {
-	h := &handle{f, flags&syscall.O_ACCMODE != syscall.O_RDONLY, flags&syscall.O_APPEND != 0}
+func newHandle(f *file, node *fs.Inode, flags uint32) *handle {
+	h := &handle{f, flags&syscall.O_ACCMODE != syscall.O_RDONLY}
 	if h.writes {
 		f.writers.Add(1)
+		f.node.Store(node)
 	}
 	return h
 }
@@ -66,6 +69,10 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 			return nil, 0, errnoOf(err)
 		}
 	}
+	if r.revision.Swap(f.loaded) != f.loaded {
+		// The kernel would cut the content at the old size. It may not know the node yet.
+		_ = r.NotifyContent(-1, 0)
+	}
 	var how uint32
 	if !r.view.live {
 		how = fuse.FOPEN_KEEP_CACHE
@@ -73,7 +80,7 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 	if reads {
 		how |= fuse.FOPEN_NOFLUSH // there is nothing to commit
 	}
-	return newHandle(f, flags), how, 0
+	return newHandle(f, r.EmbeddedInode(), flags), how, 0
 }
 
 // Read implements fs.NodeReader.
@@ -87,11 +94,7 @@ func (r *regular) Read(_ context.Context, h fs.FileHandle, p []byte, offset int6
 
 // Write implements fs.NodeWriter.
 func (r *regular) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
-	opened := h.(*handle)
-	if opened.append {
-		offset = -1
-	}
-	n, err := opened.file.writeAt(p, offset, threadOf(ctx))
+	n, err := h.(*handle).file.writeAt(p, offset, threadOf(ctx))
 	if n > 0 {
 		return uint32(n), 0
 	}

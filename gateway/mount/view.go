@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -39,6 +40,7 @@ type meta struct {
 	mode      uint32 // permissions
 	mtime     time.Time
 	digest    stardust.Digest
+	revision  int64
 	removed   bool
 }
 
@@ -50,21 +52,28 @@ func (v *view) metaOf(record *stardust.Record) (meta, error) {
 
 // metaWith returns the metadata of a node whose attributes are known.
 func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) meta {
-	m := meta{directory: record.Kind == stardust.KindDirectory, size: record.Size, digest: record.Digest, mode: 0o644, mtime: v.started}
+	m := meta{directory: record.Kind == stardust.KindDirectory, size: record.Size, digest: record.Digest, revision: record.Revision, mode: 0o644, mtime: v.modTime(kept, record.Revision)}
 	if m.directory {
 		m.mode = 0o755
 	}
 	if kept.HasMode {
 		m.mode = attributes.ModeBits(kept.Mode)
 	}
-	if !kept.ModTime.IsZero() {
-		m.mtime = kept.ModTime
-	}
 	m.symlink = kept.Symlink && !m.directory
 	if m.directory {
 		m.mtime = v.movedAt(record.Entity, m.mtime)
 	}
 	return m
+}
+
+// modTime returns the time that is kept of a node, or else that of its revision, so that
+// programs that go by times notice a change.
+func (v *view) modTime(kept *stardust.FileAttributes, revision int64) time.Time {
+	if !kept.ModTime.IsZero() {
+		return kept.ModTime
+	}
+	at, _ := v.times.Of(v.db, revision) // a damaged log need not hide the node
+	return cmp.Or(at, v.started)
 }
 
 // kept returns the attributes to store for a node.
@@ -169,7 +178,9 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 	case m.symlink:
 		ops = &link{view: v, entity: who.number}
 	default:
-		ops = &regular{view: v, who: who}
+		r := &regular{view: v, who: who}
+		r.revision.Store(m.revision)
+		ops = r
 	}
 	if !v.live {
 		out.SetEntryTimeout(time.Hour)
@@ -183,6 +194,8 @@ type change struct {
 	digest *stardust.Digest
 	mode   *uint32
 	mtime  *time.Time
+	// expected is the revision that the node must have; zero allows any.
+	expected int64
 }
 
 // apply commits a change.
@@ -206,7 +219,7 @@ func (v *view) apply(entity int64, c *change) error {
 	if err != nil {
 		return err
 	}
-	_, err = v.db.Patch(entity, document, 0)
+	_, err = v.db.Patch(entity, document, c.expected)
 	v.changes.Add(1)
 	return err
 }

@@ -52,21 +52,17 @@ func (d *directory) child(ctx context.Context, e *entry, out *fuse.EntryOut) *fs
 	key := d.prefix + e.name
 	if e.directory {
 		d.bucket.fillDirectory(&out.Attr)
-		return d.known(ctx, e.name, &directory{bucket: d.bucket, prefix: key + "/"}, stableOf(key, syscall.S_IFDIR))
+		return d.NewInode(ctx, &directory{bucket: d.bucket, prefix: key + "/"}, stableOf(key, syscall.S_IFDIR))
 	}
 	d.bucket.fillObject(&e.object, &out.Attr)
-	stable := stableOf(key, syscall.S_IFREG)
-	node := d.known(ctx, e.name, &object{bucket: d.bucket, key: objectstore.Path(key)}, stable)
-	node.Operations().(*object).learn(&e.object, d.bucket.now())
-	return node
-}
-
-// known returns the node that the kernel knows already, or one of ops.
-func (d *directory) known(ctx context.Context, name string, ops fs.InodeEmbedder, stable fs.StableAttr) *fs.Inode {
-	if child := d.GetChild(name); child != nil && child.StableAttr() == stable {
-		return child
+	if known := d.GetChild(e.name); known != nil {
+		if o, ok := known.Operations().(*object); ok && o.learn(&e.object) {
+			return known
+		}
 	}
-	return d.NewInode(ctx, ops, stable)
+	stable := stableOf(key, syscall.S_IFREG)
+	stable.Gen += d.bucket.nodes.Add(1) // a node of another version may still be open
+	return d.NewInode(ctx, &object{bucket: d.bucket, key: objectstore.Path(key), meta: e.object, known: d.bucket.now()}, stable)
 }
 
 // stableOf is the identity of a node. Inode number and generation together hold enough

@@ -5,6 +5,7 @@ package storemount
 import (
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,6 +27,9 @@ type Options struct {
 	// AllowOther gives other users access, if /etc/fuse.conf says user_allow_other or
 	// the user is root.
 	AllowOther bool
+	// Uses are the local paths that the store needs, such as a mirror's directory. New
+	// refuses a directory that would hide one.
+	Uses []string
 	// Log receives problems that cannot be returned to a program, such as keys that are
 	// not valid paths. Nil discards them.
 	Log *slog.Logger
@@ -40,7 +44,8 @@ type Mount struct{ mount *fusemount.Mount }
 // The store must stay open until Unmount or Wait returns.
 //
 // It returns an error when the directory can't be mounted on: it is missing or not a
-// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
+// directory, it has files that the mount itself uses, /dev/fuse or the program fusermount3
+// is missing, or the system refuses.
 // New makes no request to the store.
 func New(store objectstore.Store, dir string, options *Options) (*Mount, error) {
 	if options == nil {
@@ -61,7 +66,7 @@ func New(store objectstore.Store, dir string, options *Options) (*Mount, error) 
 		b.log = slog.New(slog.DiscardHandler)
 	}
 	root := fs.StableAttr{Mode: syscall.S_IFDIR, Ino: 1}
-	m, err := fusemount.New(dir, &directory{bucket: b}, &fs.Options{
+	m, err := fusemount.New(dir, options.Uses, &directory{bucket: b}, &fs.Options{
 		MountOptions: fuse.MountOptions{
 			AllowOther: options.AllowOther, Options: []string{"default_permissions", "ro"}, FsName: store.String(), Name: "stardust",
 			MaxReadAhead: 1 << 20, DisableXAttrs: true,
@@ -91,7 +96,8 @@ type bucket struct {
 	refresh  time.Duration
 	log      *slog.Logger
 	now      func() time.Time
-	started  time.Time // stands for the times of directories
+	started  time.Time     // stands for the times of directories
+	nodes    atomic.Uint64 // of objects, made so far
 	uid, gid uint32
 }
 

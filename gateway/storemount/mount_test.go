@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"os"
 	"os/exec"
@@ -315,6 +316,31 @@ func TestWhatCannotBeMountedOnIsRefused(t *testing.T) {
 	for _, dir := range []string{plain, plain + "-missing"} {
 		if _, err := New(store, dir, nil); err == nil {
 			t.Errorf("%s was mounted on", dir)
+		}
+	}
+}
+
+func TestReadersOfTwoVersionsShareNoPages(t *testing.T) {
+	for _, refresh := range []time.Duration{time.Hour, time.Nanosecond} {
+		store := memory.New(nil)
+		path := filepath.Join(mounted(t, store, &Options{Refresh: refresh}), "x")
+		versions := [][]byte{bytes.Repeat([]byte("a"), 2<<20), bytes.Repeat([]byte("b"), 1<<20)}
+		var readers []*os.File
+		for _, version := range versions {
+			if _, err := store.Put(t.Context(), "x", objectstore.Bytes(version), nil); err != nil {
+				t.Fatal(err)
+			}
+			reader, err := os.Open(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = reader.Close() })
+			readers = append(readers, reader)
+		}
+		for i, reader := range readers {
+			if got, err := io.ReadAll(reader); err != nil || !bytes.Equal(got, versions[i]) {
+				t.Errorf("version %d: %d bytes, %d of them its own: %v", i, len(got), bytes.Count(got, versions[i][:1]), err)
+			}
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// object is the node of an object.
+// object is the node of an object. The kernel has one size and one set of pages for it, so
+// while it is open it stands for one version, and another version gets a node of its own.
 type object struct {
 	fs.Inode
 	bucket *bucket
@@ -24,6 +25,8 @@ type object struct {
 	meta  objectstore.ObjectMeta // the latest that is known
 	known time.Time              // when it was
 	pages objectstore.ObjectMeta // the version that the kernel may have pages of
+	opens int
+	stale bool // another node takes its place
 }
 
 var (
@@ -34,13 +37,19 @@ var (
 	_ fs.NodeStatfser  = (*object)(nil)
 )
 
-// learn notes a description of the object, and reports whether it is what was known.
-func (o *object) learn(meta *objectstore.ObjectMeta, now time.Time) bool {
+// learn notes a description of the object, and reports whether the node can stand for it.
+func (o *object) learn(meta *objectstore.ObjectMeta) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	before := o.meta
-	o.meta, o.known = *meta, now
-	return same(&before, meta)
+	return o.become(meta)
+}
+
+// become is learn for a caller who holds mu.
+func (o *object) become(meta *objectstore.ObjectMeta) bool {
+	if o.stale = o.stale || o.opens > 0 && !same(&o.pages, meta); !o.stale {
+		o.meta, o.known = *meta, o.bucket.now()
+	}
+	return !o.stale
 }
 
 // Getattr implements fs.NodeGetattrer.
@@ -57,7 +66,9 @@ func (o *object) Getattr(ctx context.Context, h fs.FileHandle, out *fuse.AttrOut
 		if meta, err = objectstore.Head(ctx, o.bucket.store, o.key); err != nil {
 			return o.bucket.fail("stat", string(o.key), err)
 		}
-		o.learn(&meta, o.bucket.now())
+		if !o.learn(&meta) {
+			return syscall.ESTALE
+		}
 	}
 	o.bucket.fillObject(&meta, &out.Attr)
 	return 0
@@ -78,18 +89,23 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 	if err != nil {
 		return nil, 0, o.bucket.fail("open", string(o.key), err)
 	}
-	if !o.learn(&r.meta, o.bucket.now()) {
-		// The kernel took another size from a list. It can't say that it never heard
-		// of the node, so its answer means nothing.
-		_ = o.NotifyContent(0, 0)
-	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	listed := o.meta
+	if !o.become(&r.meta) {
+		r.close()
+		return nil, 0, syscall.ESTALE // the kernel looks the name up again
+	}
+	if !same(&listed, &r.meta) || o.pages.Path != "" && !same(&o.pages, &r.meta) {
+		// The kernel has another version's size or pages, unless it never heard of the node.
+		_ = o.NotifyContent(0, 0)
+	}
 	var keep uint32
 	if same(&o.pages, &r.meta) {
 		keep = fuse.FOPEN_KEEP_CACHE
 	}
 	o.pages = r.meta
+	o.opens++
 	return r, keep, 0
 }
 
@@ -105,5 +121,8 @@ func (o *object) Read(ctx context.Context, h fs.FileHandle, p []byte, offset int
 // Release implements fs.NodeReleaser.
 func (o *object) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
 	h.(*reading).close()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.opens--
 	return 0
 }

@@ -11,6 +11,8 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fs"
@@ -26,12 +28,19 @@ type Mount struct {
 // New mounts root on a directory. It returns once programs can use it.
 //
 // It returns an error when the directory can't be mounted on: it is missing or not a
-// directory, /dev/fuse or the program fusermount3 is missing, or the system refuses.
-func New(dir string, root fs.InodeEmbedder, options *fs.Options) (*Mount, error) {
+// directory, it has files that the mount itself uses, /dev/fuse or the program fusermount3
+// is missing, or the system refuses.
+func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) (*Mount, error) {
+	if err := syscall.Statfs(dir, new(syscall.Statfs_t)); errors.Is(err, syscall.ENOTCONN) {
+		return nil, fmt.Errorf("mount %s: %w: the process of an earlier mount died; fusermount3 -u %[1]s frees the directory", dir, err)
+	}
 	if info, err := os.Stat(dir); err != nil {
 		return nil, err
 	} else if !info.IsDir() {
 		return nil, &os.PathError{Op: "mount", Path: dir, Err: syscall.ENOTDIR}
+	} else if i := slices.IndexFunc(uses, func(path string) bool { return within(path, info) }); i >= 0 {
+		// The process would wait for itself, and not even a kill would end it.
+		return nil, fmt.Errorf("mount %s: it would hide %s, which the mount needs; choose another directory", dir, uses[i])
 	}
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		return nil, fmt.Errorf("this system has no FUSE (load the module fuse, or give the container /dev/fuse): %w", err)
@@ -39,11 +48,44 @@ func New(dir string, root fs.InodeEmbedder, options *fs.Options) (*Mount, error)
 	if options.Logger == nil {
 		options.Logger = log.New(io.Discard, "", 0)
 	}
-	server, err := fs.Mount(dir, root, options)
+	server, err := fuse.NewServer(appending{fs.NewNodeFS(root, options)}, dir, &options.MountOptions)
+	if err == nil {
+		go server.Serve() // Wait waits for it
+		err = server.WaitMount()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("mount %s: %w", dir, err)
 	}
 	return &Mount{server, dir}, nil
+}
+
+// within reports whether a path leads through a directory, as it is written or by its links.
+func within(path string, dir os.FileInfo) bool {
+	written, _ := filepath.Abs(path)
+	resolved, _ := filepath.EvalSymlinks(written) // empty if it does not exist yet
+	for _, at := range []string{written, resolved} {
+		for below := ""; at != below; below, at = at, filepath.Dir(at) {
+			if info, err := os.Stat(at); err == nil && os.SameFile(info, dir) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Append is the offset that nodes get for a write to the end of the file, wherever that is: the
+// kernel's idea of its size may be out of date.
+const Append = -1
+
+// appending marks such writes. Only the request tells: a descriptor's flags can change, and
+// its mapped pages are written in place whatever they are.
+type appending struct{ fuse.RawFileSystem }
+
+func (a appending) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
+	if in.Flags&syscall.O_APPEND != 0 && in.WriteFlags&fuse.WRITE_CACHE == 0 {
+		in.Offset = 1<<64 + Append
+	}
+	return a.RawFileSystem.Writev(cancel, in, data)
 }
 
 // Wait returns when the directory is no longer mounted, be it by Unmount or by

@@ -1,0 +1,108 @@
+//go:build linux
+
+package mount
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Other processes and machines write the database, too. The kernel has one size and one set of
+// pages for a node, so a version that they commit while the file is open here gets a new node, as
+// if it had been renamed into place. Decision 0070 has the rules.
+
+// errConflict says that a file was committed, but not under its name.
+var errConflict = fmt.Errorf("another writer changed the file, so this version is kept under another name: %w", syscall.ESTALE)
+
+// current returns the state of an entity that is open, or nil. If another writer has replaced
+// its content, the state is detached first, unless it has writes of its own.
+func (v *view) current(entity int64) *file {
+	f := v.openFile(entity)
+	if f == nil {
+		return nil
+	}
+	f.mu.RLock() // no commit of its own is under way
+	defer f.mu.RUnlock()
+	if f.unsaved() {
+		return f
+	}
+	if record, err := v.tree.Get(entity); err != nil || record.Digest == f.meta.digest {
+		return f
+	}
+	f.detach()
+	return nil
+}
+
+// detach leaves a file to those who have it open: its name leads to another node from now on.
+// The caller holds f.mu.
+func (f *file) detach() {
+	v := f.view
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.stateOf(f.who) != f {
+		return // it is detached already, or has ended
+	}
+	v.unlist(f)
+	v.unborn.drop(f)
+	v.detached[f], f.who.stale = true, true
+	if entity := f.who.entity.Load(); entity != 0 {
+		v.lastMade--
+		next := &identity{number: v.lastMade, lasting: true}
+		next.entity.Store(entity)
+		v.made[entity] = next
+	}
+}
+
+// update commits the changes of a file that the database has; digest is nil if its content is
+// not among them. The caller holds f.mu.
+func (f *file) update(digest *stardust.Digest) error {
+	entity, next := f.who.entity.Load(), f.pending
+	next.digest = digest
+	for {
+		record, err := f.view.tree.Get(entity)
+		if err == nil {
+			if digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest {
+				return f.keepAside(digest, record.Parent, record.Name)
+			}
+			next.expected = record.Revision
+			err = f.view.apply(entity, &next)
+		}
+		if refused, ok := errors.AsType[*stardust.Error](err); ok && refused.Code == stardust.CodeStaleRevision {
+			continue
+		}
+		switch {
+		case !errors.Is(err, stardust.StatusNotFound):
+			return err
+		case digest == nil || f.removals.Load() > 0:
+			return nil // nothing is to be kept of a file that is gone
+		}
+		return f.keepAside(digest, f.parent, f.name)
+	}
+}
+
+// keepAside commits a file under a new name beside the one that it lost, or in the root if the
+// directory is gone, and returns errConflict. Its later writes go there. The caller holds f.mu.
+func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) error {
+	suffix := ".conflict-" + strings.ToLower(rand.Text()[:8])
+	name = strings.ToValidUTF8(name[:min(len(name), maxName-len(suffix))], "") + suffix
+	node := stardust.NewNode{Name: name, Parent: parent, Digest: digest, File: f.meta.kept()}
+	made, err := f.view.tree.Create(node)
+	if errors.Is(err, stardust.StatusNotFound) {
+		node.Parent = 0
+		node.File.Mode &= 0o700 // its directory may have been what kept it private
+		made, err = f.view.tree.Create(node)
+	}
+	f.view.changes.Add(1)
+	if err != nil {
+		return err
+	}
+	f.view.log.Error("another writer changed the file; this version is kept under another name", "name", name, "directory", node.Parent)
+	f.detach()
+	f.who.entity.Store(made[0].Entity)
+	return errConflict
+}

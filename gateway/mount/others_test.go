@@ -1,0 +1,134 @@
+//go:build linux
+
+package mount
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
+)
+
+// put is another writer's commit.
+func (f *fixture) put(path, content string) {
+	f.t.Helper()
+	if _, err := f.db.Tree().Put(path, strings.NewReader(content), &stardust.PutOptions{Parents: true}); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// remove is another writer's removal.
+func (f *fixture) remove(path string) {
+	f.t.Helper()
+	record, err := f.db.Tree().Resolve(path)
+	if err == nil {
+		err = f.db.Tree().Remove(record.Entity, 0)
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// hold runs a program in the mount until it prints a line. It then waits for its input to end,
+// which finish brings about, and returns what else it printed.
+func (f *fixture) hold(program, script string) (finish func() string) {
+	f.t.Helper()
+	cmd := exec.CommandContext(f.t.Context(), program, "-c", script)
+	cmd.Dir = f.dir
+	in, inErr := cmd.StdinPipe()
+	pipe, outErr := cmd.StdoutPipe()
+	cmd.Stderr = cmd.Stdout
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		f.t.Fatal(err)
+	}
+	out := bufio.NewReader(pipe)
+	if line, err := out.ReadString('\n'); line != "\n" {
+		f.t.Fatal(line, err)
+	}
+	return func() string {
+		_ = in.Close()
+		rest, _ := io.ReadAll(out)
+		_ = cmd.Wait()
+		return string(rest)
+	}
+}
+
+func TestAnOpenSeesTheLatestCommitWhileEarlierOnesKeepTheirVersion(t *testing.T) {
+	f := mounted(t, nil)
+	f.sh("printf one >log")
+	first := f.hold("sh", "exec 3<log; echo; read line; cat <&3")
+	f.put("log", "ONE two")
+	second := f.hold("sh", "exec 3<log; echo; read line; cat <&3")
+	f.put("log", "1 2")
+	got := []string{f.sh("cat log; printf ' 3' >>log"), first(), second(), f.sh("cat log"), f.content("log")}
+	if want := []string{"1 2", "one", "ONE two", "1 2 3", "1 2 3"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestWhatTheKernelRemembersOfAFileCutsNoNewVersion(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("file", "short")
+	for _, step := range []struct{ content, script, want string }{
+		{"much longer", "cat file", "much longer"},
+		{"and longer still", "printf ! >>file; cat file", "and longer still!"},
+	} {
+		f.sh("stat file")
+		f.put("file", step.content)
+		if got := f.sh(step.script); got != step.want {
+			t.Errorf("%s: %q", step.script, got)
+		}
+	}
+	f.remove("file")
+	f.put("file", "another")
+	if got := f.sh("cat file"); got != "another" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestAConflictWithAnotherWriterLosesNeitherVersion(t *testing.T) {
+	need.Ask(t, need.Python)
+	for name, c := range map[string]struct {
+		open       string
+		other      func(f *fixture)
+		says, look string
+		want       string
+	}{
+		"both append":       {`"d/old", "a"`, func(f *fixture) { f.put("d/old", "0theirs") }, "ESTALE", "cat d/old d/old.conflict-*", "0theirs0mine, more"},
+		"both create":       {`"d/new", "w"`, func(f *fixture) { f.put("d/new", "theirs") }, "ESTALE", "cat d/new d/new.conflict-*", "theirsmine, more"},
+		"file removed":      {`"d/old", "w"`, func(f *fixture) { f.remove("d/old") }, "ESTALE", "cat d/old.conflict-*", "mine, more"},
+		"directory removed": {`"d/new", "w"`, func(f *fixture) { f.remove("d/old"); f.remove("d") }, "ESTALE", "cat new.conflict-*; stat -c %a *", "mine, more600\n"},
+		"both overwrite":    {`"d/old", "w"`, func(f *fixture) { f.put("d/old", "theirs") }, "", "cat d/*", "mine, more"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := mounted(t, nil)
+			f.put("d/old", "0")
+			finish := f.hold("python3", `
+import errno, os, sys
+with open(`+c.open+`) as f:
+	f.write("mine"); f.flush(); print(flush=True); sys.stdin.read()
+	try: os.fsync(f)
+	except OSError as e: print(errno.errorcode[e.errno], end="")
+	f.write(", more")`)
+			c.other(f)
+			if says, got := finish(), f.sh(c.look); says != c.says || got != c.want {
+				t.Errorf("the writer says %q, and there is %q", says, got)
+			}
+		})
+	}
+}
+
+func TestAFileWithoutATimeHasThatOfItsCommit(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("file", "x")
+	want, err := f.db.RevisionTime(f.revision())
+	if got := f.sh("date -r file +%s%N"); err != nil || got != itoa(want.UnixNano())+"\n" {
+		t.Errorf("got %s, want %v, %v", got, want, err)
+	}
+}
