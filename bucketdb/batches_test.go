@@ -3,7 +3,6 @@ package bucketdb
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -22,16 +21,15 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 		mustPush(t, db, store)
 	}
 	second := make(chan struct{})
-	var gets atomic.Int64
 	var reading atomic.Bool
 	slow := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpHead || !strings.HasPrefix(path.String(), logPrefix) {
+		if op == objectstore.OpHead || !reading.Load() {
 			return storetest.Fault{}
 		}
-		if path == logPath(1) {
-			reading.Store(true)
+		switch path {
+		case logPath(1):
 			<-second // a reader that waits for this one waits for ever
-		} else if reading.Load() && gets.Add(1) == 1 {
+		case logPath(2):
 			close(second)
 		}
 		return storetest.Fault{}
@@ -40,6 +38,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	reading.Store(true)
 	next := int64(1)
 	for l, err := range b.batches(t.Context(), 1, pushes) {
 		if err != nil || l.Number != next {
