@@ -168,13 +168,14 @@ func (d *directory) remove(name string, isDirectory bool) syscall.Errno {
 	case kind && len(d.view.allWaiting(record.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
-	defer d.view.removing(record.Entity)()
+	undo := d.unlinking(&record)
 	err = d.view.tree.Remove(record.Entity, 0)
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
 		// The file's own draft may be what fills the disk.
 		err = d.view.tree.Remove(record.Entity, 0)
 	}
 	if err != nil {
+		undo()
 		return errnoOf(err)
 	}
 	d.view.gone(&record)
@@ -191,16 +192,20 @@ func (v *view) gone(record *stardust.Record) {
 	v.forget(record.Entity)
 }
 
-// removing prepares an open file for losing its name: its mode and time are read before the
-// database forgets them, and until done is called a commit that misses it is no conflict.
-func (v *view) removing(entity int64) (done func()) {
-	f := v.openFile(entity)
-	if f == nil {
-		return func() {}
+// unlinking prepares a node for losing its name: an open file's mode and time are read before the
+// database forgets them, and a commit that misses the file is no conflict. undo is for when it
+// keeps its name after all.
+func (d *directory) unlinking(record *stardust.Record) (undo func()) {
+	if f := d.view.openFile(record.Entity); f != nil {
+		f.stat()
 	}
-	f.stat()
-	f.removals.Add(1)
-	return func() { f.removals.Add(-1) }
+	if child := d.GetChild(record.Name); child != nil {
+		if r, ok := child.Operations().(*regular); ok && r.who.entity.Load() == record.Entity {
+			r.who.unlinked.Store(true)
+			return func() { r.who.unlinked.Store(false) }
+		}
+	}
+	return func() {}
 }
 
 // discard drops the uncommittable changes of a file that nobody has open, and reports
@@ -267,10 +272,12 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 	case err == nil && replaced.Kind == stardust.KindDirectory && len(d.view.allWaiting(replaced.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if err == nil {
-		defer d.view.removing(replaced.Entity)()
+	undo := func() {}
+	if err == nil && replaced.Entity != record.Entity {
+		undo = to.unlinking(&replaced)
 	}
 	if _, err := d.view.tree.Move(record.Entity, to.entity, newName, 0, flags&unix.RENAME_NOREPLACE == 0); err != nil {
+		undo()
 		return errnoOf(err)
 	}
 	d.view.touch(d.entity)

@@ -59,6 +59,7 @@ func (f *file) save() error {
 	f.pending, f.edited, f.emptied = change{}, false, false
 	if digest != nil {
 		f.meta.digest = *digest
+		f.who.content.Store(digest)
 	}
 	if f.written {
 		f.written = false

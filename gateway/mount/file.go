@@ -23,15 +23,14 @@ import (
 type file struct {
 	view *view
 	who  *identity
-	// parent and name are where it was when it was opened, or will be created.
+	// parent and name are where an unborn file will be created.
 	parent int64
 	name   string
-	loaded int64 // its revision when it was opened
 
 	opens   int // guarded by shared.mu
 	writers atomic.Int32
-	// removals counts the calls of this mount that are taking its name away.
-	removals atomic.Int32
+	// aside says that its commits go to another name, after a conflict.
+	aside atomic.Bool
 	// node is the kernel's, once a program has opened it for writing.
 	node atomic.Pointer[fs.Inode]
 
@@ -98,15 +97,12 @@ func (f *file) load() error {
 		return syscall.ESTALE // it was made, removed and closed
 	}
 	record, err := f.view.tree.Get(entity)
-	if errnoOf(err) == syscall.ENOENT {
-		return syscall.ESTALE // its name may be another file's by now
-	}
-	if err != nil {
-		return err
-	}
-	f.parent, f.name, f.loaded = record.Parent, record.Name, record.Revision
 	f.meta = f.view.metaWith(&record, &stardust.FileAttributes{ModTime: f.view.started}) // until describe
-	if f.meta.size > 0 {
+	if errnoOf(err) == syscall.ENOENT {
+		f.meta, err = f.view.statRemoved(f.who)
+		f.described = true
+	}
+	if err == nil && f.meta.size > 0 {
 		f.base, err = f.view.tree.Open(f.meta.digest)
 	}
 	return err
@@ -174,7 +170,7 @@ func (f *file) describe() {
 		f.meta.mode = attributes.ModeBits(kept.Mode)
 	}
 	if f.pending.mtime == nil {
-		f.meta.mtime = f.view.modTime(&kept, f.loaded)
+		f.meta.mtime = f.view.modTime(&kept, f.meta.revision)
 	}
 }
 

@@ -2,7 +2,11 @@
 
 package mount
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/stardustdb/stardust"
+)
 
 // identity is how the kernel and the database know a file. A file that a program makes
 // is in the database only once it is committed, and keeps the number that it had
@@ -12,6 +16,10 @@ type identity struct {
 	number int64
 	// entity is zero until the file is in the database.
 	entity atomic.Int64
+	// content is that of which the kernel was last given the size for certain.
+	content atomic.Pointer[stardust.Digest]
+	// unlinked says that a program here has asked to take its name away.
+	unlinked atomic.Bool
 	// stale says that another node has taken the file's place. shared.mu guards it.
 	stale bool
 	// lasting says that the entity's own number is that of such a stale node.

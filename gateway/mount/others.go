@@ -58,6 +58,23 @@ func (f *file) detach() {
 	}
 }
 
+// isNew reports whether another writer gave the file a content that the kernel has not opened yet.
+func (f *file) isNew() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	known := f.who.content.Swap(new(f.meta.digest))
+	return known != nil && *known != f.meta.digest
+}
+
+// outcome returns the result of a close or fsync. After a conflict none succeeds, since nothing
+// that was written is under the file's name.
+func (f *file) outcome(err error) syscall.Errno {
+	if err == nil && f.aside.Load() {
+		return syscall.ESTALE
+	}
+	return errnoOf(err)
+}
+
 // update commits the changes of a file that the database has; digest is nil if its content is
 // not among them. The caller holds f.mu.
 func (f *file) update(digest *stardust.Digest) error {
@@ -78,10 +95,11 @@ func (f *file) update(digest *stardust.Digest) error {
 		switch {
 		case !errors.Is(err, stardust.StatusNotFound):
 			return err
-		case digest == nil || f.removals.Load() > 0:
+		case digest == nil || f.who.unlinked.Load():
 			return nil // nothing is to be kept of a file that is gone
 		}
-		return f.keepAside(digest, f.parent, f.name)
+		last, _ := f.view.lastVersion(entity) // if that is forgotten, the root will do
+		return f.keepAside(digest, last.Record.Parent, last.Record.Name)
 	}
 }
 
@@ -103,6 +121,7 @@ func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) err
 	}
 	f.view.log.Error("another writer changed the file; this version is kept under another name", "name", name, "directory", node.Parent)
 	f.detach()
+	f.aside.Store(true)
 	f.who.entity.Store(made[0].Entity)
 	return errConflict
 }

@@ -73,10 +73,12 @@ func TestAnOpenSeesTheLatestCommitWhileEarlierOnesKeepTheirVersion(t *testing.T)
 }
 
 func TestWhatTheKernelRemembersOfAFileCutsNoNewVersion(t *testing.T) {
+	need.Ask(t, need.Python)
 	f := mounted(t, nil)
 	f.put("file", "short")
 	for _, step := range []struct{ content, script, want string }{
 		{"much longer", "cat file", "much longer"},
+		{"longer again", `python3 -c 'import os; os.sendfile(1, os.open("file", 0), 0, 99)'`, "longer again"},
 		{"and longer still", "printf ! >>file; cat file", "and longer still!"},
 	} {
 		f.sh("stat file")
@@ -100,10 +102,10 @@ func TestAConflictWithAnotherWriterLosesNeitherVersion(t *testing.T) {
 		says, look string
 		want       string
 	}{
-		"both append":       {`"d/old", "a"`, func(f *fixture) { f.put("d/old", "0theirs") }, "ESTALE", "cat d/old d/old.conflict-*", "0theirs0mine, more"},
-		"both create":       {`"d/new", "w"`, func(f *fixture) { f.put("d/new", "theirs") }, "ESTALE", "cat d/new d/new.conflict-*", "theirsmine, more"},
-		"file removed":      {`"d/old", "w"`, func(f *fixture) { f.remove("d/old") }, "ESTALE", "cat d/old.conflict-*", "mine, more"},
-		"directory removed": {`"d/new", "w"`, func(f *fixture) { f.remove("d/old"); f.remove("d") }, "ESTALE", "cat new.conflict-*; stat -c %a *", "mine, more600\n"},
+		"both append":       {`"d/old", "a"`, func(f *fixture) { f.put("d/old", "0theirs") }, "ESTALE ESTALE ", "cat d/old d/old.conflict-*", "0theirs0mine, more"},
+		"both create":       {`"d/new", "w"`, func(f *fixture) { f.put("d/new", "theirs") }, "ESTALE ESTALE ", "cat d/new d/new.conflict-*", "theirsmine, more"},
+		"file removed":      {`"d/old", "w"`, func(f *fixture) { f.remove("d/old") }, "ESTALE ESTALE ", "cat d/old.conflict-*", "mine, more"},
+		"directory removed": {`"d/new", "w"`, func(f *fixture) { f.remove("d/old"); f.remove("d") }, "ESTALE ESTALE ", "cat new.conflict-*; stat -c %a *", "mine, more600\n"},
 		"both overwrite":    {`"d/old", "w"`, func(f *fixture) { f.put("d/old", "theirs") }, "", "cat d/*", "mine, more"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -111,11 +113,11 @@ func TestAConflictWithAnotherWriterLosesNeitherVersion(t *testing.T) {
 			f.put("d/old", "0")
 			finish := f.hold("python3", `
 import errno, os, sys
-with open(`+c.open+`) as f:
-	f.write("mine"); f.flush(); print(flush=True); sys.stdin.read()
-	try: os.fsync(f)
-	except OSError as e: print(errno.errorcode[e.errno], end="")
-	f.write(", more")`)
+f = open(`+c.open+`)
+f.write("mine"); f.flush(); print(flush=True); sys.stdin.read()
+for step in lambda: os.fsync(f), lambda: f.write(", more"), f.close:
+	try: step()
+	except OSError as e: print(errno.errorcode[e.errno], end=" ")`)
 			c.other(f)
 			if says, got := finish(), f.sh(c.look); says != c.says || got != c.want {
 				t.Errorf("the writer says %q, and there is %q", says, got)

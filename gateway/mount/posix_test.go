@@ -113,3 +113,18 @@ pages[8:] = b"YY"; print(flush=True); sys.stdin.read()`)
 		t.Errorf("got %q", f.content("file"))
 	}
 }
+
+func TestAFileThatIsReplacedByRenamesIsAlwaysThere(t *testing.T) {
+	need.Ask(t, need.Python)
+	f := mounted(t, nil)
+	f.put("file", "whole")
+	finish := f.hold("python3", `
+import os, select, sys
+print(flush=True)
+while not select.select([sys.stdin], [], [], 0)[0]:
+	assert os.stat("file").st_size == 5 and open("file").read() == "whole"`)
+	f.sh("for i in $(seq 150); do printf whole >next; mv next file; done")
+	if says := finish(); says != "" {
+		t.Error(says)
+	}
+}

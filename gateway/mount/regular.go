@@ -4,7 +4,7 @@ package mount
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 	"syscall"
 	"time"
 
@@ -17,8 +17,8 @@ type regular struct {
 	fs.Inode
 	view *view
 	who  *identity
-	// revision is the oldest of the file that the kernel may have a size of.
-	revision atomic.Int64
+	// refused has the threads whose open is being repeated.
+	refused sync.Map
 }
 
 // handle is a file that a program opened.
@@ -59,6 +59,16 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 	if err != nil {
 		return nil, 0, errnoOf(err)
 	}
+	if _, again := r.refused.LoadAndDelete(threadOf(ctx)); f.isNew() && !empties {
+		// The kernel would cut the content at the old size. Reads heed a notice, but sendfile
+		// needs another lookup, which the kernel makes only once.
+		_ = r.NotifyContent(-1, 0)
+		if !again {
+			r.refused.Store(threadOf(ctx), true)
+			f.release()
+			return nil, 0, syscall.ESTALE
+		}
+	}
 	if empties {
 		err := f.truncate(0)
 		if f.setWriter(threadOf(ctx)); err == nil && reads && !f.awaitsClose() {
@@ -68,10 +78,6 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 			f.release()
 			return nil, 0, errnoOf(err)
 		}
-	}
-	if r.revision.Swap(f.loaded) != f.loaded {
-		// The kernel would cut the content at the old size. It may not know the node yet.
-		_ = r.NotifyContent(-1, 0)
 	}
 	var how uint32
 	if !r.view.live {
@@ -107,7 +113,7 @@ func (r *regular) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
 	if !opened.writes {
 		return 0
 	}
-	return errnoOf(opened.file.flush(threadOf(ctx)))
+	return opened.file.outcome(opened.file.flush(threadOf(ctx)))
 }
 
 // threadOf returns the number of the thread that made a request.
@@ -123,7 +129,8 @@ func (r *regular) OnForget() { r.view.forgotten(r.who) }
 
 // Fsync implements fs.NodeFsyncer.
 func (r *regular) Fsync(_ context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
-	return errnoOf(h.(*handle).file.commit())
+	f := h.(*handle).file
+	return f.outcome(f.commit())
 }
 
 // Release implements fs.NodeReleaser.

@@ -107,7 +107,39 @@ func (v *view) statFile(who *identity) (meta, error) {
 	if entity == 0 {
 		return meta{}, syscall.ESTALE // it was made, removed and closed
 	}
-	return v.stat(entity)
+	m, err := v.stat(entity)
+	if errnoOf(err) == syscall.ENOENT {
+		return v.statRemoved(who)
+	}
+	return m, err
+}
+
+// statRemoved returns the last metadata of a file that lost its name after the kernel looked it
+// up: to programs a rename over it must be atomic. If that was another writer's doing, the kernel
+// is to look again.
+func (v *view) statRemoved(who *identity) (meta, error) {
+	if !who.unlinked.Load() {
+		return meta{}, syscall.ESTALE
+	}
+	last, err := v.lastVersion(who.entity.Load())
+	if err != nil {
+		return meta{}, err
+	}
+	then, err := v.db.KeptBefore(last.Until)
+	if err != nil {
+		return meta{}, err
+	}
+	m, err := v.past(then).metaOf(&last.Record)
+	m.removed = true
+	return m, err
+}
+
+func (v *view) lastVersion(entity int64) (stardust.Version, error) {
+	versions, err := v.tree.History(entity)
+	if err != nil {
+		return stardust.Version{}, err
+	}
+	return versions[len(versions)-1], nil
 }
 
 // openFile returns the state of an entity that has one, or nil.
@@ -178,9 +210,8 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 	case m.symlink:
 		ops = &link{view: v, entity: who.number}
 	default:
-		r := &regular{view: v, who: who}
-		r.revision.Store(m.revision)
-		ops = r
+		who.content.CompareAndSwap(nil, new(m.digest))
+		ops = &regular{view: v, who: who}
 	}
 	if !v.live {
 		out.SetEntryTimeout(time.Hour)
