@@ -141,13 +141,27 @@ def wrapper(directory):
     refused("invalid_argument", db.info)  # there is no handle any more
 
 
+def in_child(work):
+    """Returns whether a forked process could do something."""
+    child = os.fork()
+    if child == 0:
+        try:
+            work()
+        except RuntimeError:
+            os._exit(1)
+        os._exit(0)
+    return os.waitpid(child, 0)[1] == 0
+
+
 def main(directory):
+    assert in_child(lambda: stardust.Database(os.path.join(directory, "child.stardust")).put(b"x"))
     for example in (get, lookup, children, path, files, manifest, create, update, move, remove, upload, open_):
         name = example.__name__.rstrip("_").capitalize()
         with stardust.Database(os.path.join(directory, name + ".stardust")) as db:
             print("== " + name)
             example(db)
     wrapper(directory)
+    assert not in_child(stardust.live_handles)  # an error, where it would hang
     assert stardust.live_handles() == 0, stardust.live_handles()
 
 

@@ -93,7 +93,25 @@ def _load():
     return library
 
 
-_c = _load()
+class _Library:
+    """Loads the library at the first call, so that a program may import this and then fork."""
+
+    forked = False
+
+    def __getattr__(self, name):
+        if self.forked:
+            raise RuntimeError("stardust was used before fork(), and its threads are gone: start workers by 'spawn'")
+        library = _load()
+        os.register_at_fork(after_in_child=self._forget)
+        vars(self).update(vars(library))
+        return getattr(library, name)
+
+    def _forget(self):
+        vars(self).clear()
+        self.forked = True
+
+
+_c = _Library()
 
 
 def abi_version():
@@ -176,7 +194,7 @@ class _Owner:
 
     def close(self):
         handle, self._handle = self._handle, 0
-        if handle:
+        if handle and not _c.forked:
             self._end(handle)
 
 
@@ -286,18 +304,18 @@ class _View(_Owner):
         """Runs an operation of the objects plugin."""
         returned = c_uint64()
         with _Request(request) as document:
-            _done(self._call(self._handle, b"objects", operation.encode(), document, byref(returned)))
+            _done(getattr(_c, self._call)(self._handle, b"objects", operation.encode(), document, byref(returned)))
         return json.loads(_text(returned, _JSON))
 
     def export(self, entity, to, options=None, progress=None, problem=None, cancel=None):
         with _Request(options) as document:
-            return _Watch(progress, problem, cancel).run(self._export, self._handle, entity, os.fsencode(to), document)
+            return _Watch(progress, problem, cancel).run(getattr(_c, self._export), self._handle, entity, os.fsencode(to), document)
 
 
 class Snapshot(_View):
     """The tree at a revision."""
 
-    _call, _export = _c.snapshot_call, _c.snapshot_export
+    _call, _export = "snapshot_call", "snapshot_export"
 
     def __init__(self, handle):
         self._handle = handle
@@ -322,7 +340,7 @@ class _Hold(_Owner):
 class Database(_View):
     """An open database. Any thread may use it."""
 
-    _call, _export = _c.db_call, _c.db_export
+    _call, _export = "db_call", "db_export"
 
     def __init__(self, path, options="plugins {objects {}}"):
         handle = c_uint64()

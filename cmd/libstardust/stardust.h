@@ -34,8 +34,8 @@
  * handles that other threads use or end at that moment: a call then does its
  * work or returns STARDUST_CLOSED. What callers must see to is the life of their
  * own buffers, and that text isn't read after another thread ended its handle.
- * The library runs threads of its own: do not fork() without exec() after the
- * first call, and do not unload the library.
+ * The library runs threads of its own from the moment it is loaded: the child of
+ * a fork() must not call it before exec(). Do not unload the library.
  */
 #ifndef STARDUST_H
 #define STARDUST_H
@@ -115,9 +115,10 @@ typedef struct stardust_progress {
 
 /*
  * Callbacks run on the thread that made the call, while it waits, one at a time.
- * They may call the library, but must not close the database that the call works
- * on (STARDUST_INVALID_ARGUMENT). To return anything but 0 stops the call, which
- * then returns STARDUST_CANCELED. They must return: no longjmp, no C++ exception.
+ * They may call the library, but must not close or check the database that the
+ * call works on (STARDUST_INVALID_ARGUMENT). To return anything but 0 stops the
+ * call, which then returns STARDUST_CANCELED unless it was done already.
+ * They must return: no longjmp, no C++ exception.
  */
 typedef int (*stardust_progress_fn)(void *context, const stardust_progress *progress);
 /*
@@ -213,7 +214,7 @@ stardust_result stardust_db_open(const char *path, stardust_document options, st
  * Closes a database: waits for short calls, ends long ones at their next step
  * with STARDUST_CLOSED, commits what is queued. The handle ends whatever is
  * returned. Streams, snapshots and holds of it return STARDUST_CLOSED from then
- * on, but are to be ended all the same.
+ * on, but still tell their size or revision, and are to be ended all the same.
  */
 stardust_result stardust_db_close(stardust_db db);
 

@@ -8,6 +8,7 @@ import "C"
 import (
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/stardustdb/stardust"
 )
@@ -16,6 +17,8 @@ import (
 type stream struct {
 	entry
 	*stardust.PluginStream
+	// position is held while a call moves it: one read in C may take several in Go.
+	position sync.Mutex
 }
 
 func (*stream) kind() kind { return kindStream }
@@ -76,6 +79,8 @@ func stardust_stream_finish(handle C.stardust_stream) C.stardust_result {
 //export libstardust_stream_read
 func libstardust_stream_read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *C.size_t) C.stardust_result {
 	return read(handle, buffer, length, count, func(s *stream, p []byte) (int, error) {
+		s.position.Lock()
+		defer s.position.Unlock()
 		return io.ReadFull(s, p)
 	})
 }
@@ -114,6 +119,8 @@ func stardust_stream_seek(handle C.stardust_stream, offset C.int64_t, whence C.s
 	if err != nil {
 		return fail(err)
 	}
+	s.position.Lock()
+	defer s.position.Unlock()
 	at, err := s.Seek(int64(offset), int(whence))
 	if err != nil {
 		return fail(err)
