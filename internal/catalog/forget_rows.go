@@ -13,6 +13,11 @@ import (
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
 	if f.gaps == nil { // every revision stays
+		if len(f.Payloads) > 0 {
+			if err := t.removeRow(kindUnnamed, 1); err != nil {
+				return err
+			}
+		}
 		return t.dropRows(f)
 	}
 	for _, entity := range slices.Sorted(maps.Keys(f.affected)) {

@@ -111,7 +111,7 @@ func (v *View) HasForgotten() (bool, error) {
 	if there, err := v.hasTable(`removed`); err != nil || !there {
 		return false, err
 	}
-	last, err := v.removedRow(kindPayload)
+	last, err := v.removedRow(kindUnnamed)
 	return last != 0, err
 }
 

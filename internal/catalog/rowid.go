@@ -9,6 +9,8 @@ type rowKind int64
 const (
 	kindChunk rowKind = iota + 1
 	kindPayload
+	// kindUnnamed is no table's: its row says that payloads were forgotten without any revision.
+	kindUnnamed
 )
 
 // nextRow returns an id that no row has or ever had, since caches and streams

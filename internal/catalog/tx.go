@@ -10,7 +10,7 @@ type Tx struct {
 	// last is the newest transaction, or an id after it; zero while that is not known.
 	last int64
 	// rows are the largest ids that rows of each kind ever had, zero while not looked up.
-	rows [kindPayload + 1]int64
+	rows [kindUnnamed + 1]int64
 	// published holds some of the payloads inserted by this Tx.
 	published map[digest.Digest]Payload
 }

@@ -142,7 +142,7 @@ func (p *place) tryDraft(t *testing.T, data []byte, watch func()) (*Draft, error
 // TestIdleWorkAheadStarvesNobody has as many large uploads under way as the budget
 // has working buffers for, although each may take four while there is room.
 func TestIdleWorkAheadStarvesNobody(t *testing.T) {
-	p := newPlace(t, 4*workingBuffer)
+	p := newPlace(t, 4*workingBuffer+mediumBuffer) // one that grows has both buffers for a moment
 	data := noise.Bytes(1, 12<<20)
 	for i := range 4 {
 		u, err := p.NewUpload(t.Context())
