@@ -167,6 +167,53 @@ func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
 	return changes, nil
 }
 
+// replacements converts the Attributes of a Put or a new node, which may be nil, to changes.
+func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Change, error) {
+	if given == nil {
+		return nil, nil
+	}
+	value, err := given.value()
+	if err != nil {
+		return nil, err
+	}
+	if value.Kind() != dust.Object {
+		return nil, invalid("Attributes: %v, want an object", value.Kind())
+	}
+	for _, m := range value.Members() {
+		switch {
+		case m.Name == catalog.AttributeDigest:
+			return nil, invalid("Attributes: %s is what the call itself writes", m.Name)
+		case m.Name == attributes.NameFile && file != nil:
+			return nil, invalid("Attributes: %s stands beside File; give one of them", m.Name)
+		}
+	}
+	changes, err := db.changes(value.Members())
+	if err != nil {
+		return nil, tree.Within("Attributes", err)
+	}
+	return changes, nil
+}
+
+// AttributesToCopy returns what a copy of a node needs as [PutOptions.Attributes] or
+// [NewNode.Attributes]: all that were written to the node, and null for those of
+// docs/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
+// as a node that is restored to its own place should. The root has none. The errors are those
+// of [Tree.Attributes].
+func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
+	var members []dust.Member
+	err := checkParent("entity", entity)
+	if err == nil && entity != catalog.Root {
+		err = v.read(func(view *catalog.View) (err error) {
+			members, err = tree.AttributesToCopy(view, entity, linked)
+			return err
+		})
+	}
+	if err != nil {
+		return nil, withOp("objects.attributes", err)
+	}
+	return newDocument(dust.NewObject(members...)), nil
+}
+
 // FileAttributes are the file system metadata of a file or directory, other than its
 // name and content. An import stores them in the attribute stardust/file; see
 // docs/attributes.md.

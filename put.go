@@ -4,10 +4,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/dust"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -131,26 +129,9 @@ func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	var changes []commit.Change
-	if options.Attributes != nil {
-		value, err := options.Attributes.value()
-		if err != nil {
-			return nil, err
-		}
-		if value.Kind() != dust.Object {
-			return nil, invalid("Attributes: %v, want an object", value.Kind())
-		}
-		for _, m := range value.Members() {
-			switch {
-			case m.Name == catalog.AttributeDigest:
-				return nil, invalid("Attributes: %s is what Put itself writes", m.Name)
-			case m.Name == attributes.NameFile && options.File != nil:
-				return nil, invalid("Attributes: %s stands beside File; give one of them", m.Name)
-			}
-		}
-		if changes, err = v.db.changes(value.Members()); err != nil {
-			return nil, tree.Within("Attributes", err)
-		}
+	changes, err := v.db.replacements(options.Attributes, options.File)
+	if err != nil {
+		return nil, err
 	}
 	return &commit.File{
 		Attributes: value, Speaks: speaks, Changes: changes,

@@ -17,6 +17,9 @@ type SalvageOptions struct {
 	Logger *slog.Logger
 	// Encryption has the keys of an encrypted file. The new one gets the same.
 	Encryption *Encryption
+	// NewEncryption, if not nil, gives the new file keys of its own instead. It is how a
+	// file that has forgotten revisions, and so cannot be cloned, is encrypted.
+	NewEncryption *Encryption
 }
 
 // SalvageProgress reports the progress of a salvage: first Read of Size bytes of the
@@ -95,8 +98,12 @@ func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*Sa
 	if err != nil {
 		return nil, withOp(op, err)
 	}
+	sealing, err := o.NewEncryption.NewSealing()
+	if err != nil {
+		return nil, withOp(op, err)
+	}
 	found, plan, err := engine.Salvage(ctx, from, to, engine.SalvageOptions{
-		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		Credentials: credentials, Sealing: sealing, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {

@@ -27,6 +27,8 @@ type NewNode struct {
 	Digest *Digest
 	// File, when not nil, is stored with the node in the same commit.
 	File *FileAttributes
+	// Attributes, when not nil, are stored likewise; see [PutOptions.Attributes].
+	Attributes *Document
 }
 
 // Create makes files and directories in one commit, in order, at most MaxNodes
@@ -41,7 +43,7 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 	if err := v.writable(); err != nil {
 		return nil, withOp(op, err)
 	}
-	checked, err := checkNodes(nodes)
+	checked, err := v.db.checkNodes(nodes)
 	if err != nil {
 		return nil, withOp(op, err)
 	}
@@ -107,7 +109,7 @@ func checkCount(nodes int) error {
 	return nil
 }
 
-func checkNodes(nodes []NewNode) ([]commit.NewNode, error) {
+func (db *DB) checkNodes(nodes []NewNode) ([]commit.NewNode, error) {
 	if err := checkCount(len(nodes)); err != nil {
 		return nil, err
 	}
@@ -121,7 +123,11 @@ func checkNodes(nodes []NewNode) ([]commit.NewNode, error) {
 		if err != nil {
 			return nil, invalid("nodes[%d].File: %v", i, err)
 		}
-		checked[i] = commit.NewNode{Name: n.Name, Parent: n.Parent, Under: n.Under, Attributes: attributes}
+		changes, err := db.replacements(n.Attributes, n.File)
+		if err != nil {
+			return nil, invalid("nodes[%d].%v", i, err)
+		}
+		checked[i] = commit.NewNode{Name: n.Name, Parent: n.Parent, Under: n.Under, Attributes: attributes, Changes: changes}
 		if n.Digest != nil {
 			checked[i].File, checked[i].Digest = true, *n.Digest
 		}

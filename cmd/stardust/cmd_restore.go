@@ -59,8 +59,8 @@ func (s *session) restore(ctx context.Context, e *env, path string, at *revision
 	if err != nil {
 		return err
 	}
-	g := newGraft(s, parent, name)
-	err = g.run(ctx, old, r.Entity)
+	g := &graft{s: s, old: old, to: to, parent: parent, name: name, inPlace: to == path}
+	err = g.run(ctx, r.Entity)
 	for _, problem := range g.problems {
 		e.notice("failed: %s", explain(problem))
 	}
@@ -68,7 +68,7 @@ func (s *session) restore(ctx context.Context, e *env, path string, at *revision
 		return err
 	}
 	e.printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
-		e.name(absolute(to)), at.number, g.created, g.changed.Load(), g.unchanged)
+		e.name(absolute(to)), at.number, g.created, g.changed.Load(), g.unchanged.Load())
 	if len(g.problems) > 0 {
 		return errors.New(plural(int64(len(g.problems)), "thing", "things") + " could not be restored; the others are")
 	}

@@ -39,7 +39,10 @@ func newSalvageCommand(e *env) *cobra.Command {
 		Short: "Recover a damaged database into a new file",
 		Long: `Create the database NEW from all names, versions and content that can still be
 verified in the damaged FILE, page by page and chunk by chunk. FILE is not modified.
-Any losses are listed, and the exit code is then 1. Orphaned items go to lost+found.`,
+Any losses are listed, and the exit code is then 1. Orphaned items go to lost+found.
+
+--encrypt gives NEW its own keys. Use it to encrypt or rekey a database that has
+forgotten revisions, which clone refuses.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
 		Args:    arguments(2, 2),
 		GroupID: groupCare,
@@ -48,6 +51,7 @@ Any losses are listed, and the exit code is then 1. Orphaned items go to lost+fo
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
+	e.keys.addNewFlags(cmd.Flags())
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
@@ -65,9 +69,13 @@ func (e *env) salvage(ctx context.Context, from, to string) (*stardust.SalvageRe
 	if err != nil {
 		return nil, err
 	}
+	newKeys, err := e.newEncryption()
+	if err != nil {
+		return nil, err
+	}
 	b := e.newBar("salvage", 0)
 	report, err := stardust.Salvage(ctx, from, to, &stardust.SalvageOptions{
-		Encryption: keys,
+		Encryption: keys, NewEncryption: newKeys,
 		Progress: func(p stardust.SalvageProgress) {
 			b.setTotal(p.Size + p.Total)
 			b.set(p.Read + p.Saved)

@@ -225,6 +225,7 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 		if !f.readOnly {
 			site.Uploads, site.Locks = file+uploadsSuffix, file+locksSuffix
 			if db.Encrypted() {
+				site.Locks = "" // the file would tell names
 				e.notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)
 			}
 		}

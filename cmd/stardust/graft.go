@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path"
 	"strings"
 	"sync/atomic"
 
@@ -12,19 +13,22 @@ import (
 )
 
 // graft lays an old part of the tree over the present one: it creates what is missing,
-// many nodes per commit, and points changed files to their old payloads.
+// many nodes per commit, and gives the others their old content and attributes.
 type graft struct {
-	s      *session
-	parent int64  // parent of the graft's top
-	name   string // empty when the top is the root
+	s       *session
+	old     stardust.Tree
+	inPlace bool   // the top goes where it was
+	to      string // its path
+	parent  int64  // parent of the graft's top
+	name    string // empty when the top is the root
 
-	group *errgroup.Group // updates of files
+	group *errgroup.Group // updates of nodes that are there
 	batch []stardust.NewNode
 	path  []*graftDirectory // the directories on the walk's current path
 
 	created   int64
 	changed   atomic.Int64
-	unchanged int64
+	unchanged atomic.Int64
 	problems  []error
 }
 
@@ -35,15 +39,11 @@ type graftDirectory struct {
 	position int // one-based, in the batch; zero when it exists
 }
 
-func newGraft(s *session, parent int64, name string) *graft {
-	return &graft{s: s, parent: parent, name: name}
-}
-
 // run lays the old tree of an entity over the present one.
-func (g *graft) run(ctx context.Context, old stardust.Tree, entity int64) error {
+func (g *graft) run(ctx context.Context, entity int64) error {
 	g.group = new(errgroup.Group)
 	g.group.SetLimit(parallelCommits)
-	err := g.walk(old, entity)
+	err := g.walk(entity)
 	if err == nil {
 		err = g.flush()
 	}
@@ -56,8 +56,8 @@ func (g *graft) run(ctx context.Context, old stardust.Tree, entity int64) error 
 	return err
 }
 
-func (g *graft) walk(old stardust.Tree, entity int64) error {
-	for entry, err := range old.Walk(entity) {
+func (g *graft) walk(entity int64) error {
+	for entry, err := range g.old.Walk(entity) {
 		if err != nil {
 			return err
 		}
@@ -95,33 +95,50 @@ func (g *graft) node(entry stardust.Entry) error {
 		g.path = append(g.path, nil)
 		return nil
 	}
+	attributes, err := g.old.AttributesToCopy(r.Entity, g.inPlace)
+	if err != nil {
+		return err
+	}
 	if parent.position > 0 {
-		g.add(r, stardust.NewNode{Name: r.Name, Under: parent.position})
+		g.add(r, stardust.NewNode{Name: r.Name, Under: parent.position, Attributes: attributes})
 		return nil
 	}
 	now, err := g.s.tree.Lookup(parent.entity, r.Name)
 	switch {
 	case isMissing(err):
-		g.add(r, stardust.NewNode{Name: r.Name, Parent: parent.entity})
+		g.add(r, stardust.NewNode{Name: r.Name, Parent: parent.entity, Attributes: attributes})
 	case err != nil:
 		return err
 	case now.Kind != r.Kind:
 		g.problems = append(g.problems, fmt.Errorf("%s is a %s now and was a %s", quote(join(g.name, entry.Path)), now.Kind, r.Kind))
 		g.path = append(g.path, nil)
-	case isDirectory(r):
-		g.path = append(g.path, &graftDirectory{entity: now.Entity})
-	case now.Digest == r.Digest:
-		g.unchanged++
 	default:
-		g.group.Go(func() error {
-			_, err := g.s.tree.Update(now.Entity, r.Digest, 0)
-			if err == nil {
-				g.changed.Add(1)
-			}
-			return err
-		})
+		if isDirectory(r) {
+			g.path = append(g.path, &graftDirectory{entity: now.Entity})
+		}
+		g.group.Go(func() error { return g.update(entry, now, attributes) })
 	}
 	return nil
+}
+
+// update makes a node that is there like an old one.
+func (g *graft) update(old stardust.Entry, now stardust.Record, attributes *stardust.Document) (err error) {
+	after := now
+	switch {
+	case old.Record == now:
+	case isDirectory(now):
+		_, err = g.s.db.Patch(now.Entity, attributes, 0)
+	default:
+		after, err = g.s.tree.PutPublished(path.Join(g.to, old.Path), old.Record.Digest, &stardust.PutOptions{Attributes: attributes})
+	}
+	switch {
+	case err != nil || isDirectory(now):
+	case after.Revision == now.Revision:
+		g.unchanged.Add(1)
+	default:
+		g.changed.Add(1)
+	}
+	return err
 }
 
 // add puts a node into the batch.

@@ -29,22 +29,23 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if err != nil {
 		return record, err
 	}
-	file, err := past.Tree().FileAttributes(from.Entity)
+	attributes, err := past.Tree().AttributesToCopy(from.Entity, in.From == in.To)
 	if err != nil {
 		return record, err
 	}
 	if in.Replace && from.Kind == stardust.KindFile {
 		// Replace whatever file exists by then, if any.
-		return tree.PutPublished(grant.From(ctx).Path(in.To), from.Digest, &stardust.PutOptions{File: &file})
+		return tree.PutPublished(grant.From(ctx).Path(in.To), from.Digest, &stardust.PutOptions{Attributes: attributes})
 	}
-	c := copier{past: past.Tree(), tree: tree, made: make(map[string]int64), positions: make(map[string]int)}
+	c := copier{past: past.Tree(), tree: tree, restores: in.From == in.To, made: make(map[string]int64), positions: make(map[string]int)}
 	return c.copy(ctx, from, parent.Entity, name)
 }
 
-// copier makes a copy of a node and what is beneath it, with their permissions and
-// times: in one commit, or in several when there are more nodes than one may make.
+// copier makes a copy of a node and what is beneath it, with their
+// attributes: in one commit, or in several when there are more nodes than one may make.
 type copier struct {
 	past, tree stardust.Tree
+	restores   bool            // the copy takes the place that the node had
 	top        stardust.Record // of the copy, once it is there
 	nodes      []stardust.NewNode
 	made       map[string]int64 // directories that are there, by path
@@ -68,7 +69,7 @@ func (c *copier) walk(from, parent int64, name string) error {
 		if err != nil {
 			return err
 		}
-		file, err := c.past.FileAttributes(entry.Record.Entity)
+		attributes, err := c.past.AttributesToCopy(entry.Record.Entity, c.restores)
 		if err != nil {
 			return err
 		}
@@ -77,7 +78,7 @@ func (c *copier) walk(from, parent int64, name string) error {
 				return err
 			}
 		}
-		node := stardust.NewNode{Name: entry.Record.Name, File: &file}
+		node := stardust.NewNode{Name: entry.Record.Name, Attributes: attributes}
 		if entry.Path == "" {
 			node.Name, node.Parent = name, parent
 		} else if dir := directoryOf(entry.Path); c.positions[dir] > 0 {

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -426,6 +428,42 @@ func TestADeleteLeavesDirectoriesThatSomebodyMade(t *testing.T) {
 	for path, stays := range map[string]bool{"data/home": true, "data/home/on": false} {
 		if _, err := db.Tree().Resolve(path); (err == nil) != stays {
 			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestContentFromAnotherProgramHasNoOldEncodingOrChecksum(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	tree, c := db.Tree(), serve(t, db, s3.Options{})
+	plain, err := tree.Put("plain", strings.NewReader("plain"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	patch, err := stardust.Parse(fmt.Appendf(nil, `{"stardust/object/digest": {"#sha256": "%v"}}`, plain.Digest), stardust.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, write := range map[string]func(entity int64) (any, error){
+		"put":    func(int64) (any, error) { return tree.PutPublished("data/put", plain.Digest, nil) },
+		"update": func(entity int64) (any, error) { return tree.Update(entity, plain.Digest, 0) },
+		"patch":  func(entity int64) (any, error) { return db.Patch(entity, patch, 0) },
+		"import": func(int64) (any, error) {
+			return tree.Import(t.Context(), fstest.MapFS{"data/import": {Data: []byte("plain")}}, 0, nil)
+		},
+	} {
+		_, put := c.PutObject(t.Context(), &awss3.PutObjectInput{
+			Bucket: new("data"), Key: &key, Body: strings.NewReader("packed"),
+			ContentEncoding: new("gzip"), ContentType: new("text/css"), ChecksumAlgorithm: "CRC32",
+		})
+		record, resolved := tree.Resolve("data/" + key)
+		_, written := write(record.Entity)
+		head, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: &key, ChecksumMode: "ENABLED"})
+		if err := errors.Join(put, resolved, written, err); err != nil {
+			t.Fatal(err)
+		}
+		if head.ContentEncoding != nil || head.ChecksumCRC32 != nil || *head.ContentType != "text/css" {
+			t.Errorf("%s: encoding %v, checksum %v, type %s", key, head.ContentEncoding, head.ChecksumCRC32, *head.ContentType)
 		}
 	}
 }

@@ -134,8 +134,7 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 	return n.record.Size, n.files.fail("write", n.name, err)
 }
 
-// copy gives the file the content of another, along with its stored permissions and
-// times.
+// copy gives the file the content of another, along with its attributes.
 func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 	if old, err := n.files.resolve(n.name); err == nil && old.Kind == stardust.KindDirectory && n.files.replaced == clean(n.name) {
 		if err := n.files.removeReplaced(); err != nil {
@@ -143,11 +142,11 @@ func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 		}
 	}
 	n.files.replaced = ""
-	kept, err := n.files.tree.FileAttributes(source.Entity)
+	kept, err := n.files.tree.AttributesToCopy(source.Entity, false)
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	return n.files.tree.PutPublished(n.files.grant.Path(clean(n.name)), source.Digest, &stardust.PutOptions{File: &kept, New: !n.files.overwrite})
+	return n.files.tree.PutPublished(n.files.grant.Path(clean(n.name)), source.Digest, &stardust.PutOptions{Attributes: kept, New: !n.files.overwrite})
 }
 
 // Write implements io.Writer; ReadFrom is what is used.

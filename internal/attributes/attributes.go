@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -28,14 +29,22 @@ const (
 	NameDAV = "stardust/dav"
 )
 
-// Shared reports whether an attribute of a reserved name may be patched.
-func Shared(name string) bool {
-	switch name {
-	case NameFile, NameHTTP, NameMetadata, NameTags, NameDAV:
-		return true
-	}
-	return false
+// Part is some members of an attribute.
+type Part struct {
+	Attribute string
+	Members   []string
 }
+
+// OfContent returns the members that hold for one content only.
+func OfContent() []Part {
+	return []Part{{NameHTTP, []string{"contentEncoding"}}, {NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts"}}}
+}
+
+// SharedNames returns the attributes of reserved names that may be patched.
+func SharedNames() []string { return []string{NameFile, NameHTTP, NameMetadata, NameTags, NameDAV} }
+
+// Shared reports whether an attribute of a reserved name may be patched.
+func Shared(name string) bool { return slices.Contains(SharedNames(), name) }
 
 // Symlink is the Type of a symbolic link, whose content is its target, of 1 to
 // MaxTarget bytes.

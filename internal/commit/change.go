@@ -10,6 +10,11 @@ import (
 // will be, except for the revision. Expected is the file's revision; zero
 // expects any.
 func (p *Plan) Update(entity int64, d digest.Digest, expected int64) (catalog.Node, error) {
+	return p.update(entity, d, expected, nil)
+}
+
+// update is Update within a write that also makes the given changes.
+func (p *Plan) update(entity int64, d digest.Digest, expected int64, given []Change) (catalog.Node, error) {
 	n, err := tree.Node(&p.tx.View, entity)
 	if err != nil {
 		return n, err
@@ -25,8 +30,7 @@ func (p *Plan) Update(entity int64, d digest.Digest, expected int64) (catalog.No
 		return n, err
 	}
 	n.Digest, n.Size = d, payload.Size
-	p.add(catalog.Digest(entity, catalog.AttributeDigest, d))
-	return n, nil
+	return n, p.setContent(entity, d, given)
 }
 
 // Move plans to rename or move a node and returns it as it will be, except for the

@@ -21,6 +21,8 @@ type NewNode struct {
 	// Attributes is the value of the attribute attributes.NameFile, as compact
 	// JSON; nil means none.
 	Attributes []byte
+	// Changes are its other attributes, as in File.
+	Changes []Change
 }
 
 // Create plans nodes in order and returns them without revisions.
@@ -79,7 +81,7 @@ func (p *Plan) create(n *NewNode, made []catalog.Node, first int64) (catalog.Nod
 	if n.Attributes != nil {
 		p.add(catalog.Raw(out.Entity, attributes.NameFile, n.Attributes))
 	}
-	return out, nil
+	return out, p.replace(out.Entity, nil, n.Changes)
 }
 
 // makeNode gives a node its entity and collects its facts.

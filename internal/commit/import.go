@@ -2,6 +2,7 @@ package commit
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -81,11 +82,13 @@ func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
 		at := slot{parent, item.Name}
 		switch {
 		case err != nil:
+		case slices.Contains(m.ended, parent):
+			err = tree.Refuse(tree.Invalid, "a file has taken the place of its directory")
 		case seen[at]:
 			err = tree.Refuse(tree.Taken, "its file system lists the name %s twice", tree.Quote(item.Name))
 		default:
 			seen[at], held[parent] = true, true
-			err = p.bring(item, parent, fresh, &m)
+			err = p.bring(item, parent, fresh, &m, held)
 		}
 		if err != nil && !tree.Refused(err) {
 			return err
@@ -128,8 +131,8 @@ func (p *Plan) into(item *Item, items []Item, parents map[int64]error) (parent i
 	return item.Parent, false, err
 }
 
-// bring plans one item.
-func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover) error {
+// bring plans one item. The directories in held have other items of this plan in them.
+func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover, held map[int64]bool) error {
 	if !fresh {
 		old, found, err := p.tx.Child(parent, item.Name)
 		switch {
@@ -137,11 +140,13 @@ func (p *Plan) bring(item *Item, parent int64, fresh bool, m *mover) error {
 			return err
 		case found && m.touched[old.Entity]:
 			return errChangedMeanwhile()
+		case found && item.File && held[old.Entity]:
+			return otherKind(&old)
 		case found && old.File != item.File:
 			if err := p.giveWay(item, &old); err != nil {
 				return err
 			}
-			m.ended = append(m.ended, old.Entity)
+			m.ended, m.touched[old.Entity] = append(m.ended, old.Entity), true
 		case found:
 			m.touched[old.Entity] = true
 			return p.keep(item, &old)
@@ -166,7 +171,10 @@ func (p *Plan) keep(item *Item, old *catalog.Node) error {
 	item.Entity, item.Revision = old.Entity, old.Revision
 	if item.File && old.Digest != item.Digest {
 		item.Outcome = Updated
-		p.add(catalog.Digest(old.Entity, catalog.AttributeDigest, item.Digest))
+		item.Speaks |= attributes.MemberLink // its hard links were those of the old content
+		if err := p.setContent(old.Entity, item.Digest, nil); err != nil {
+			return err
+		}
 	}
 	return p.describe(item)
 }

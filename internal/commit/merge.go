@@ -31,6 +31,13 @@ func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.No
 	if err != nil {
 		return n, nil, err
 	}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Name == catalog.AttributeDigest && c.Digest != n.Digest }) {
+		outdated, err := p.outdated(entity, changes) // here, so that the result shows it
+		if err != nil {
+			return n, nil, err
+		}
+		changes = slices.Concat(changes, outdated)
+	}
 	now := make(map[string]dust.Value, len(old)+len(changes))
 	for _, m := range old {
 		now[m.Name] = m.Value
@@ -38,7 +45,7 @@ func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.No
 	for i := range changes {
 		c := &changes[i]
 		if c.Name == catalog.AttributeDigest {
-			if n, err = p.Update(entity, c.Digest, 0); err != nil {
+			if n, err = p.update(entity, c.Digest, 0, changes); err != nil {
 				return n, nil, err
 			}
 			continue

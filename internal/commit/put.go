@@ -1,7 +1,7 @@
 package commit
 
 import (
-	"slices"
+	"cmp"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -75,8 +75,7 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 	if at.Depth == len(f.Names) {
 		if n.Digest != f.Digest {
 			n.Digest, n.Size = f.Digest, f.Size
-			p.add(catalog.Digest(n.Entity, catalog.AttributeDigest, f.Digest))
-			if err := p.outdate(n.Entity, f); err != nil {
+			if err := cmp.Or(p.setContent(n.Entity, f.Digest, f.Changes), p.undescribe(n.Entity, f)); err != nil {
 				return n, err
 			}
 		}
@@ -101,10 +100,10 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 	return n, p.replace(n.Entity, nil, f.Changes)
 }
 
-// outdate removes what described a file's old content, unless the writer describes the new one:
+// undescribe removes what described a file's old content, unless the writer describes the new one:
 // it is no link's target, and an old time would hide the change from programs that go by times.
-func (p *Plan) outdate(entity int64, f *File) error {
-	if f.Attributes != nil || slices.ContainsFunc(f.Changes, func(c Change) bool { return c.Name == attributes.NameFile }) {
+func (p *Plan) undescribe(entity int64, f *File) error {
+	if f.Attributes != nil || changed(f.Changes, attributes.NameFile) {
 		return nil
 	}
 	if old, err := p.tx.Attribute(entity, attributes.NameFile); err != nil || old == nil {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,7 +14,8 @@ import (
 
 // SalvageOptions are the options of [Salvage].
 type SalvageOptions struct {
-	Credentials *seal.Credentials // of an encrypted file
+	Credentials *seal.Credentials  // of an encrypted file
+	Sealing     *container.Sealing // of the new one; nil means the old one's
 	Logger      *slog.Logger
 	Progress    func(SalvageProgress) // may be nil
 }
@@ -52,6 +54,6 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	for _, p := range b.plan.Payloads {
 		b.progress.Total += p.Size
 	}
-	err = writeDraft(to, o.Logger, wreck.Sealing(), func(target *File) error { return b.fill(ctx, target) })
+	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error { return b.fill(ctx, target) })
 	return b.found, b.plan, err
 }

@@ -19,8 +19,8 @@ var (
 	// ErrMismatch: a chunk's bytes are not those that its digest names.
 	ErrMismatch = errors.New("bytes do not match their digest")
 	// ErrForgotten: a part of the database's history was forgotten.
-	ErrForgotten = errors.New("a part of the file's history was forgotten, and a bucket has the whole history of its files; " +
-		"clone the bucket to a new file, or import what this file has into a new one and push that elsewhere")
+	ErrForgotten = errors.New("a part of the file's history was forgotten, and buckets and clones have the whole history; " +
+		"copy it by a backup, or with new keys by a salvage; for a bucket, import what it has into a new file and push that")
 )
 
 // Draft is rows on their way into a database: first Add the bytes of their

@@ -58,7 +58,10 @@ const tarBlock = 512
 
 // checkCompressed says what to do about an archive that is compressed.
 func (a *archive) checkCompressed() error {
-	begin, _ := a.from.Peek(6) // any error surfaces on the next read
+	begin, _ := a.from.Peek(tarBlock) // any error surfaces on the next read
+	if len(begin) == tarBlock && bytes.HasPrefix(begin[257:], []byte("ustar")) {
+		return nil // whatever its first name looks like
+	}
 	for _, kind := range []struct{ magic, program string }{
 		{"\x1f\x8b", "gzip"}, {"BZh", "bzip2"}, {"\xfd7zXZ\x00", "xz"}, {"\x28\xb5\x2f\xfd", "zstd"},
 	} {

@@ -123,6 +123,10 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	case tar.TypeReg, tar.TypeGNUSparse:
 		from = io.TeeReader(content, &t.collector)
 	case tar.TypeSymlink:
+		if h.Linkname == "" || len(h.Linkname) > attributes.MaxTarget {
+			t.fail(name, fmt.Errorf("is a link whose target has %d bytes, not 1 to %d", len(h.Linkname), attributes.MaxTarget))
+			return nil
+		}
 		from = strings.NewReader(h.Linkname)
 	case tar.TypeLink:
 		return t.link(ctx, item, h.Linkname)
@@ -185,7 +189,7 @@ func (t *tarImport) directory(ctx context.Context, item *Item) error {
 // link imports a hard link to an earlier file.
 func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	target = path.Clean("/" + target)[1:]
-	if t.named[target] {
+	if t.named[target] || t.named[parentOf(target)] {
 		if err := t.flush(ctx); err != nil { // so that the tree has it
 			return err
 		}

@@ -2,6 +2,7 @@ package tree
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -52,4 +53,28 @@ func Attributes(v *catalog.View, entity int64) ([]dust.Member, error) {
 		err = bad
 	}
 	return members, err
+}
+
+// AttributesToCopy returns a node's Attributes, and null for the shared ones that it lacks.
+// Unless linked, the member that ties it to its hard links is left out.
+func AttributesToCopy(v *catalog.View, entity int64, linked bool) ([]dust.Member, error) {
+	if _, err := Node(v, entity); err != nil {
+		return nil, err
+	}
+	members, err := Attributes(v, entity)
+	if err != nil {
+		return nil, err
+	}
+	named := func(name string) func(dust.Member) bool {
+		return func(m dust.Member) bool { return m.Name == name }
+	}
+	for _, name := range attributes.SharedNames() {
+		switch i := slices.IndexFunc(members, named(name)); {
+		case i < 0:
+			members = append(members, dust.Member{Name: name})
+		case name == attributes.NameFile && !linked:
+			members[i].Value = dust.NewObject(slices.DeleteFunc(slices.Clone(members[i].Value.Members()), named("link"))...)
+		}
+	}
+	return members, nil
 }

@@ -1,0 +1,85 @@
+package stardust_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stardustdb/stardust"
+)
+
+// archiveOf returns a tar archive of entries without content.
+func archiveOf(t *testing.T, entries ...tar.Header) io.Reader {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for i := range entries {
+		if err := w.WriteHeader(&entries[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return &b
+}
+
+// Archives give the same few names to files, directories and links in any order.
+func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
+	db := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects())
+	tree := db.Tree()
+	secret, err := tree.Put("a", strings.NewReader("secret"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	names := []string{"a", "a", "a/a", "a/a/a", "BZh"} // the last begins as bzip2 does
+	kinds := []byte{tar.TypeDir, tar.TypeDir, tar.TypeReg, tar.TypeReg, tar.TypeLink, tar.TypeSymlink}
+	for i := range 300 {
+		entries := make([]tar.Header, 2+random.IntN(4))
+		for j := range entries {
+			entries[j] = tar.Header{Typeflag: kinds[random.IntN(len(kinds))], Name: names[random.IntN(len(names))], Linkname: names[random.IntN(len(names))]}
+		}
+		into, _, err := tree.MakeDirectories(strconv.Itoa(i / 2)) // the second finds what the first left
+		if err == nil {
+			_, err = tree.ImportTar(t.Context(), archiveOf(t, entries...), into.Entity, &stardust.ImportOptions{Preserve: stardust.Preserve{HardLinks: true}})
+		}
+		if err != nil {
+			t.Fatalf("archive %d: %v", i, err)
+		}
+	}
+	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged > 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	for entry, err := range tree.Walk(0) {
+		if err != nil || entry.Record.Digest == secret.Digest && entry.Path != "a" {
+			t.Fatalf("%s has the secret: %v", entry.Path, err)
+		}
+	}
+}
+
+func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
+	tree, links := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree(), stardust.Preserve{HardLinks: true}
+	var apart, out bytes.Buffer
+	w := tar.NewWriter(&apart)
+	err := errors.Join(w.AddFS(fstest.MapFS{"a": {Data: []byte("new")}, "b": {Data: []byte("new")}}), w.Close())
+	for _, archive := range []io.Reader{archiveOf(t, tar.Header{Name: "a"}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "a"}), &apart} {
+		if err == nil {
+			_, err = tree.ImportTar(t.Context(), archive, 0, &stardust.ImportOptions{Preserve: links})
+		}
+	}
+	if err := cmp.Or(err, tree.ExportTar(t.Context(), 0, &out, &links)); err != nil {
+		t.Fatal(err)
+	}
+	if n := bytes.Count(out.Bytes(), []byte("new")); n != 2 {
+		t.Errorf("the archive has the content %d times", n)
+	}
+}
