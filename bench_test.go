@@ -3,6 +3,7 @@ package stardust_test
 import (
 	"io"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -141,5 +142,19 @@ func BenchmarkReadAt(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// BenchmarkResolve finds a file by a path of three names, as every request to a server does.
+func BenchmarkResolve(b *testing.B) {
+	const path = "photos/2026/first.jpg"
+	tree := openAt(b, filepath.Join(b.TempDir(), "db"), withObjects()).Tree()
+	if _, err := tree.Put(path, strings.NewReader("x"), &stardust.PutOptions{Parents: true}); err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		if _, err := tree.Resolve(path); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

@@ -36,8 +36,10 @@ type target struct {
 var errBusy = errors.New("busy")
 
 // content returns bytes like no others: no chunk is stored already.
-func content(base []byte, n uint64) []byte {
-	body := bytes.Clone(base)
+func content(base []byte, n uint64) []byte { return stamp(bytes.Clone(base), n) }
+
+// stamp writes a number all over a body.
+func stamp(body []byte, n uint64) []byte {
 	for i := 0; i < len(body); i += 16 << 10 {
 		binary.LittleEndian.PutUint64(body[i:], n)
 	}
@@ -113,13 +115,18 @@ func manyConnections(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
+// buffers are for the bodies of answers: the clients' own garbage would be measured, too.
+var buffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}
+
 func do(c *http.Client, r *http.Request) (int64, error) {
 	resp, err := c.Do(r)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	n, err := io.Copy(struct{ io.Writer }{io.Discard}, resp.Body)
+	buffer := buffers.Get().(*[128 << 10]byte)
+	defer buffers.Put(buffer)
+	n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, resp.Body, buffer[:])
 	if resp.StatusCode == http.StatusServiceUnavailable || resp.StatusCode == http.StatusTooManyRequests {
 		return 0, errBusy
 	}

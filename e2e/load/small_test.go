@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -30,7 +31,7 @@ func (b *endless) Read(p []byte) (int, error) {
 	}
 	if len(b.rest) == 0 {
 		b.n++
-		b.rest = content(b.base, b.n)
+		b.rest = stamp(b.base, b.n)
 	}
 	n := copy(p, b.rest)
 	b.rest = b.rest[n:]
@@ -77,7 +78,7 @@ func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
 	for range rounds {
 		without, _ := slowest(t, d/2, to, names)
 		ctx, stop := context.WithCancel(t.Context())
-		body, done := &endless{ctx: ctx, base: base}, make(chan struct{})
+		body, done := &endless{ctx: ctx, base: bytes.Clone(base)}, make(chan struct{})
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, s.base+"v1/files/large", io.NopCloser(body))
 		if err != nil {
 			t.Fatal(err)

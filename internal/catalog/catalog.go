@@ -131,6 +131,11 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if err := sq.BusyTimeout(busyTimeout); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
+	// Otherwise the planner looks at bound values, and compiles a statement again whenever one is
+	// 0 or 1: at every look-up in the root.
+	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
+		return nil, errors.Join(translate(err), sq.Close())
+	}
 	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage}
 	pragmas := c.options.Pragmas
 	if readOnly {
