@@ -2,6 +2,8 @@ module github.com/stardustdb/stardust
 
 go 1.26.0
 
+ignore node_modules
+
 require (
 	filippo.io/age v1.3.2
 	github.com/Azure/azure-sdk-for-go/sdk/azcore v1.21.0

@@ -129,7 +129,7 @@ func (b *bench) print() error {
 		if r.bar != 0 {
 			bar = fmt.Sprintf("≥ %.3g", r.bar)
 			if r.atMost {
-				bar = fmt.Sprintf("≤ %.3g", r.bar)
+				bar = fmt.Sprintf("≤ %.4g", r.bar)
 			}
 		}
 		fmt.Fprintf(w, "%s\t%.2f\t%s\t%s\t%s\n", r.what, r.ratio, bar, r.met(), r.details)

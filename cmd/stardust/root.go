@@ -53,10 +53,10 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 	flags.BoolVarP(&e.verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
 		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
-		&cobra.Group{ID: groupLook, Title: "Look:"},
+		&cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupChange, Title: "Change:"},
-		&cobra.Group{ID: groupPast, Title: "The past:"},
-		&cobra.Group{ID: groupCare, Title: "Take care:"},
+		&cobra.Group{ID: groupPast, Title: "History:"},
+		&cobra.Group{ID: groupCare, Title: "Maintenance:"},
 		&cobra.Group{ID: groupRemote, Title: "Buckets:"},
 	)
 	for _, newCommand := range append(commands(), manCommands()...) {

@@ -145,11 +145,12 @@ func TestCutsDoNotDependOnTheSizesOfWrites(t *testing.T) {
 func split(t *testing.T, data []byte, size, buffer int) (chunks [][]byte) {
 	t.Helper()
 	window := make([]byte, 0, buffer)
+	searched := 0 // of the window, in vain; again for each byte would take a minute
 	for len(data) > 0 || len(window) > 0 {
 		n := min(size, len(data), buffer-len(window))
 		window, data = append(window, data[:n]...), data[n:]
 		final := len(data) == 0
-		if !final && len(window) < min(buffer, chunk.Worthwhile) {
+		if !final && len(window) < min(buffer, max(chunk.Worthwhile, searched+101)) {
 			continue
 		}
 		rest := window
@@ -164,7 +165,7 @@ func split(t *testing.T, data []byte, size, buffer int) (chunks [][]byte) {
 		if len(rest) == buffer {
 			t.Fatalf("no cut in %d bytes", buffer)
 		}
-		window = append(window[:0], rest...)
+		window, searched = append(window[:0], rest...), len(rest)
 	}
 	return chunks
 }
