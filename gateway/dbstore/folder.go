@@ -55,7 +55,8 @@ func (s *Store) removeEmptyParents(tree stardust.Tree, in string) {
 		if err != nil {
 			return
 		}
-		if hasChildren(tree, record) || !s.madeOnTheWay(tree, record) || tree.Remove(record.Entity, 0) != nil {
+		has, _ := hasChildren(tree, record) // Remove checks it again
+		if has || !s.madeOnTheWay(tree, record) || tree.Remove(record.Entity, 0) != nil {
 			return
 		}
 	}
@@ -73,12 +74,17 @@ func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool
 		return false
 	}
 	first, err := s.db.KeptFrom(directory.Revision)
-	return err == nil && hasChildren(first.Tree(), directory)
+	if err != nil {
+		return false
+	}
+	had, _ := hasChildren(first.Tree(), directory) // in doubt it stays
+	return had
 }
 
-func hasChildren(tree stardust.Tree, directory stardust.Record) bool {
+// hasChildren reports whether anything is in a directory; false with an error.
+func hasChildren(tree stardust.Tree, directory stardust.Record) (bool, error) {
 	for _, err := range tree.Children(directory.Entity) {
-		return err == nil
+		return err == nil, err
 	}
-	return false
+	return false, nil
 }

@@ -99,15 +99,11 @@ func (l *lister) run() error {
 // directory yields a directory's contents, or the directory itself if it is empty.
 func (l *lister) directory(record stardust.Record, base string) error {
 	if l.wantsObject(base) {
-		empty := true
-		for _, err := range l.tree.Children(record.Entity) {
-			if err != nil {
-				return err
-			}
-			empty = false
-			break
+		has, err := hasChildren(l.tree, record)
+		if err != nil {
+			return err
 		}
-		if empty {
+		if !has {
 			return l.emit(base, record)
 		}
 	}

@@ -57,11 +57,9 @@ func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record
 	case record.Kind != stardust.KindDirectory:
 		return record, objectstore.ErrNotFound
 	}
-	for _, err := range tree.Children(record.Entity) {
-		if err == nil {
-			err = objectstore.ErrNotFound
-		}
-		return record, err
+	has, err := hasChildren(tree, record)
+	if has {
+		return record, objectstore.ErrNotFound
 	}
-	return record, nil
+	return record, err
 }
