@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestArchitectureNamesEveryPackage compares the table of docs/architecture.md with
-// the packages that there are: each is named by its path or its last part, but for
-// those that are a part of one package alone.
+// TestArchitectureNamesEveryPackage checks that the table in docs/architecture.md names
+// every package by its path or last element, except those that are only part of one
+// other package.
 func TestArchitectureNamesEveryPackage(t *testing.T) {
 	const module = "github.com/stardustdb/stardust"
 	page, err := os.ReadFile("docs/architecture.md")

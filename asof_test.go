@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestTransactionsPageWithoutGapsOrRepeats has commits of very different sizes.
+// TestTransactionsPageWithoutGapsOrRepeats uses commits of very different sizes.
 func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
 	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
 	var want []int64
@@ -44,8 +44,7 @@ func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
 	}
 }
 
-// TestAnEntityIsNoRevisionButShowsTheStateBefore reads as of an id that a node
-// took.
+// TestAnEntityIsNoRevisionButShowsTheStateBefore reads as of an id that belongs to a node.
 func TestAnEntityIsNoRevisionButShowsTheStateBefore(t *testing.T) {
 	db := open(t)
 	create(t, db, `[{name a}]`)          // entity 1, revision 2

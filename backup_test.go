@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestBackupsNeverTouchWhatIsThere takes backups to paths that are occupied, by
-// files and by other backups, and cancels some.
+// TestBackupsNeverTouchWhatIsThere backs up to paths occupied by files and by other
+// backups, and cancels some backups.
 func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 	dir := stardust.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
@@ -118,8 +118,8 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 	}
 }
 
-// TestABackupUnderLoadIsWhole copies while others write, and compares the copy
-// with the state that it must show.
+// TestABackupUnderLoadIsWhole backs up during concurrent writes and compares the copy
+// with the expected state.
 func TestABackupUnderLoadIsWhole(t *testing.T) {
 	dir := stardust.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())

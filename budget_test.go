@@ -18,8 +18,8 @@ import (
 // taken returns the bytes of the file that are in use.
 func (db *DB) taken() int64 { return db.engine.Container.Tail() - db.engine.Heap.FreeBytes() }
 
-// TestMemoryComesBack uses the memory budget in every way that there is, also
-// in those that fail, and finds none of it in use when all streams are closed.
+// TestMemoryComesBack uses the memory budget in every possible way, including ways that
+// fail, and checks that none is in use once all streams are closed.
 func TestMemoryComesBack(t *testing.T) {
 	var fails atomic.Bool // the hook runs on the goroutines that write, too
 	options := Options{
@@ -143,8 +143,8 @@ func TestMemoryComesBack(t *testing.T) {
 	check("a backup")
 }
 
-// TestACanceledImportLeavesNoSpaceTaken cancels an import in the middle of a file
-// and finds its chunks' space free, without opening the file again.
+// TestACanceledImportLeavesNoSpaceTaken cancels an import in the middle of a file and
+// checks that its chunks are freed without reopening the database.
 func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {
@@ -177,8 +177,7 @@ func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 	}
 }
 
-// TestNoGoroutineOutlivesClose closes a database with readers and uploads in the
-// middle of things.
+// TestNoGoroutineOutlivesClose closes a database with reads and uploads in progress.
 func TestNoGoroutineOutlivesClose(t *testing.T) {
 	before := runtime.NumGoroutine()
 	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
@@ -208,7 +207,7 @@ func TestNoGoroutineOutlivesClose(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	// A goroutine that has told of its end may need a moment to be gone.
+	// A goroutine that has signaled completion may need a moment to exit.
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for end := time.After(2 * time.Minute); runtime.NumGoroutine() > before; {

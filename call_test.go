@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestCallRunsEveryOperationByName makes each operation by its name, with its
-// parameters in lowerCamelCase, and compares with the typed method.
+// TestCallRunsEveryOperationByName calls each operation by name, with its parameters in
+// lowerCamelCase, and compares the result with the typed method's.
 func TestCallRunsEveryOperationByName(t *testing.T) {
 	f := newFixture(t)
 	d, other := f.digest.String(), f.other.String()
@@ -49,7 +49,7 @@ func TestCallRunsEveryOperationByName(t *testing.T) {
 	}
 }
 
-// quoteIfNumber quotes a digest that DUST might take for a number.
+// quoteIfNumber quotes a digest that DUST might mistake for a number.
 func quoteIfNumber(s string) string { return `"` + s + `"` }
 
 func TestStreamOpensStreamsByName(t *testing.T) {
@@ -181,10 +181,9 @@ func TestParseOptionsTakesTheOptionsOfTheSpec(t *testing.T) {
 	}
 }
 
-// TestUnavailableAndClosedComeFirst makes every operation with arguments that
-// make no sense, in each of its forms: a database without the plugin, one that
-// is closed, and, for writes, one that is read-only say so before they say
-// anything of the arguments.
+// TestUnavailableAndClosedComeFirst calls every form of every operation with invalid
+// arguments. A database that lacks the plugin, is closed, or (for writes) is read-only
+// must report that before any error in the arguments.
 func TestUnavailableAndClosedComeFirst(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	openAt(t, path, withObjects()).Close()

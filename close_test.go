@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestSnapshotsEndWithTheirDatabase reads through what was taken before Close.
+// TestSnapshotsEndWithTheirDatabase reads through snapshots taken before Close.
 func TestSnapshotsEndWithTheirDatabase(t *testing.T) {
 	db := open(t)
 	create(t, db, `[{name a}]`)
@@ -42,8 +42,8 @@ func TestSnapshotsEndWithTheirDatabase(t *testing.T) {
 	}
 }
 
-// TestAReadAtAfterCloseIsClosed holds ReadAt, which runs beside other calls, to
-// the same end as they have.
+// TestAReadAtAfterCloseIsClosed checks that ReadAt, which runs concurrently with other
+// calls, fails after Close as they do.
 func TestAReadAtAfterCloseIsClosed(t *testing.T) {
 	db := open(t)
 	digest := upload(t, db, []byte("payload"))
@@ -104,8 +104,8 @@ type endless struct{ fs.File }
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-// TestAnImportIntoADirectoryThatGoesAway removes the target before anything is
-// in it: nothing may hang on a directory that does not exist.
+// TestAnImportIntoADirectoryThatGoesAway removes the target while it is still empty: no
+// node may have a nonexistent parent.
 func TestAnImportIntoADirectoryThatGoesAway(t *testing.T) {
 	db := open(t)
 	target := create(t, db, `[{name target}]`)[0]
@@ -169,8 +169,8 @@ func TestCloseEndsLongCalls(t *testing.T) {
 	}
 }
 
-// TestCloseDuringHeavyUse closes a database that many goroutines use: it comes
-// back, whatever they do gets an answer, and the file is whole.
+// TestCloseDuringHeavyUse closes a database that many goroutines are using: Close
+// returns, so do all their calls, and the file is intact.
 func TestCloseDuringHeavyUse(t *testing.T) {
 	for round := range 2 {
 		path := filepath.Join(stardust.FastDir(t), "db")

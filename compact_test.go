@@ -13,9 +13,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestCompactGivesSpaceBackWhileOthersRead forgets most of a database, then gives the
-// space back while readers of this handle and of another one read what stays, and a
-// writer goes on.
+// TestCompactGivesSpaceBackWhileOthersRead forgets most of a database, then compacts it
+// while readers on this handle and another read the rest and a writer keeps writing.
 func TestCompactGivesSpaceBackWhileOthersRead(t *testing.T) {
 	db, options, path := aging(t)
 	kept := make(map[stardust.Digest][]byte)
@@ -29,7 +28,7 @@ func TestCompactGivesSpaceBackWhileOthersRead(t *testing.T) {
 			kept[r.Digest] = data
 		}
 	}
-	var many []stardust.NewNode // names, which go
+	var many []stardust.NewNode // names to be removed
 	for i := range 4000 {
 		many = append(many, stardust.NewNode{Name: fmt.Sprintf("%0200d", i)})
 	}
@@ -165,8 +164,8 @@ func TestCompactRefusesWhatItCannotDo(t *testing.T) {
 	}
 }
 
-// TestCompactShortensTablesOfEarlierSoftware: they are read and written as they are until
-// then, and say the same after.
+// TestCompactShortensTablesOfEarlierSoftware checks that old tables keep their format
+// for reads and writes until compaction, and hold the same data afterward.
 func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
 	path, _ := earlier(t, "tables3")
 	for _, compact := range []bool{false, true, false} {

@@ -28,8 +28,8 @@ func storedOf(t *testing.T, db *DB) Info {
 	return info
 }
 
-// TestCompressionIsAnOptionOfTheFile: it holds until it is changed, for what is
-// stored from then on.
+// TestCompressionIsAnOptionOfTheFile checks that the setting persists until changed and
+// applies to content stored from then on.
 func TestCompressionIsAnOptionOfTheFile(t *testing.T) {
 	path := filepath.Join(FastDir(t), "db")
 	var all [][]byte
@@ -75,7 +75,7 @@ func TestCompressionIsAnOptionOfTheFile(t *testing.T) {
 	}
 }
 
-// TestASettingOfANewerVersionStoresContentAsItIs, and reads what is there.
+// TestASettingOfANewerVersionStoresContentAsItIs also checks that existing content is readable.
 func TestASettingOfANewerVersionStoresContentAsItIs(t *testing.T) {
 	path := filepath.Join(FastDir(t), "db")
 	db := openCompressed(t, path, "")

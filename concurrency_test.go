@@ -58,8 +58,8 @@ func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 	}
 }
 
-// TestRacingMovesNeverMakeALoop moves a chain of directories into each other
-// from all sides: whatever wins, every node hangs on the root afterwards.
+// TestRacingMovesNeverMakeALoop concurrently moves a chain of directories into each
+// other: whichever moves win, every node remains reachable from the root.
 func TestRacingMovesNeverMakeALoop(t *testing.T) {
 	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
 	const nodes = 6
@@ -111,8 +111,8 @@ func TestEverythingAtOnce(t *testing.T) {
 	data := noise.Bytes(1, 1200<<10)
 	digest := upload(t, db, data)
 
-	// Every worker does its thing until the database is closed; the main
-	// goroutine closes it once each has done it a few times.
+	// Each worker repeats its task until the database is closed; the main goroutine
+	// closes it once each has run a few times.
 	var work sync.WaitGroup
 	var steps [8]atomic.Int32
 	enough := make(chan struct{}, len(steps))
@@ -274,7 +274,7 @@ func TestCallsOnOneStreamAreSerialized(t *testing.T) {
 		}
 	}
 
-	// Reads of one stream divide the payload among those who call.
+	// Concurrent reads of one stream divide the payload among the callers.
 	reader, err := db.Tree().Open(published.Digest)
 	if err != nil {
 		t.Fatal(err)
@@ -329,8 +329,8 @@ func TestReadAtsRunSideBySideOnOneStream(t *testing.T) {
 	}
 }
 
-// otherProcess names the variable that makes a test binary another process that
-// opens the file.
+// otherProcess names the variable that makes the test binary act as a second process
+// opening the file.
 const otherProcess = "STARDUST_TEST_OTHER_PROCESS"
 
 // TestOtherProcess is the other process: it tries to write, reads, and says

@@ -17,8 +17,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// copySlowly copies a file in pieces, as a tool does that knows nothing of
-// databases, with pauses in which a writer goes on.
+// copySlowly copies a file in pieces, like a program unaware of databases, pausing to
+// let a writer make progress.
 func copySlowly(from, to string, random *rand.Rand) error {
 	in, err := os.Open(from)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,7 +38,7 @@ func copySlowly(from, to string, random *rand.Rand) error {
 		return err
 	}
 	piece := make([]byte, 4096<<random.IntN(6))
-	until := io.LimitReader(in, info.Size()) // a file may grow for ever
+	until := io.LimitReader(in, info.Size()) // a file may grow forever
 	for {
 		n, err := until.Read(piece)
 		if n > 0 {
@@ -58,9 +58,9 @@ func copySlowly(from, to string, random *rand.Rand) error {
 	}
 }
 
-// TestCopiesMadeWhileAWriterWorksAreRefusedOrRight copies a database that is
-// written, with its log, without it, and in both orders. A copy opens with
-// everything that was acknowledged before it began, or it does not open.
+// TestCopiesMadeWhileAWriterWorksAreRefusedOrRight copies a database while it is being
+// written: with its log, without it, and in both orders. A copy either fails to open or
+// has everything acknowledged before copying began.
 func TestCopiesMadeWhileAWriterWorksAreRefusedOrRight(t *testing.T) {
 	trials := 20
 	if stardust.LongTests() {
@@ -136,8 +136,8 @@ func writeOne(t *testing.T, db *stardust.DB, n int64) error {
 	return err
 }
 
-// forgetSome gives the first names new content, forgets the old one, and gives its
-// space back, now or later.
+// forgetSome overwrites the first few files, forgets their old content, and reclaims
+// its space, now or later.
 func forgetSome(t *testing.T, db *stardust.DB, random *rand.Rand) error {
 	for range 3 {
 		data := append([]byte("content of "), noise.Bytes(random.Uint64(), 20_000)...)
@@ -198,7 +198,7 @@ func copyWhileWritten(t *testing.T, seed uint64, trials int, outcomes map[string
 	}
 }
 
-// keep leaves a copy for those who look into a failure.
+// keep saves a copy for debugging a failure.
 func keep(t *testing.T, path string) {
 	to := os.Getenv("STARDUST_KEEP")
 	if to == "" {
@@ -213,7 +213,7 @@ func keep(t *testing.T, path string) {
 	}
 }
 
-// wholeCopy reads all of a copy. The number is negative when it did not open.
+// wholeCopy reads all of a copy. The number is negative if the copy failed to open.
 func wholeCopy(t *testing.T, path string) (int64, error) {
 	db, err := stardust.Open(path, readOnly())
 	if err != nil {
@@ -237,9 +237,9 @@ func wholeCopy(t *testing.T, path string) (int64, error) {
 	return n, err
 }
 
-// TestACopyOverWholeSessionsIsRefusedOrRight puts files together from the state
-// before and after sessions of a writer, cut at every page, as a slow copy does
-// that reads the beginning before and the end after.
+// TestACopyOverWholeSessionsIsRefusedOrRight splices the file's states before and after
+// writer sessions at every page boundary, simulating a slow copy that reads the start
+// before the sessions and the end after them.
 func TestACopyOverWholeSessionsIsRefusedOrRight(t *testing.T) {
 	dir := stardust.FastDir(t)
 	path := filepath.Join(dir, "db")

@@ -13,12 +13,12 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// sourceFunc is a reader made of a function.
+// sourceFunc adapts a function to io.Reader.
 type sourceFunc func(p []byte) (int, error)
 
 func (f sourceFunc) Read(p []byte) (int, error) { return f(p) }
 
-// targetFunc is a writer made of a function.
+// targetFunc adapts a function to io.Writer.
 type targetFunc func(p []byte) (int, error)
 
 func (f targetFunc) Write(p []byte) (int, error) { return f(p) }
@@ -82,9 +82,8 @@ func TestAHoldDuringFinishLosesNothing(t *testing.T) {
 	}
 }
 
-// TestContextsEndCopies cancels a stream's context in the middle of io.Copy from a
-// source that never ends, and to a target from chunks that are in the cache: the
-// copy asks neither for more.
+// TestContextsEndCopies cancels a stream's context during io.Copy, both from an endless
+// source and from cached chunks to a target: neither source nor target is called again.
 func TestContextsEndCopies(t *testing.T) {
 	db := openForCopies(t, nil)
 	published, err := store(db, noise.Bytes(1, 20<<20))
@@ -107,7 +106,7 @@ func TestContextsEndCopies(t *testing.T) {
 	calls := 0
 	_, err = io.Copy(targetFunc(func(p []byte) (int, error) {
 		if calls++; calls == 1 {
-			// The copy into the upload comes to its end within this one.
+			// The copy into the upload runs to completion inside the outer copy.
 			_, err := io.Copy(upload, sourceFunc(func(p []byte) (int, error) {
 				if calls++; calls == 4 {
 					cancel()
@@ -131,8 +130,8 @@ func TestContextsEndCopies(t *testing.T) {
 	}
 }
 
-// TestCloseWaitsForNoSourceOrTarget closes uploads and readers, and then the
-// database, while the callers' own readers and writers are blocked for ever.
+// TestCloseWaitsForNoSourceOrTarget closes uploads and readers, and then the database,
+// while the callers' own readers and writers are blocked forever.
 func TestCloseWaitsForNoSourceOrTarget(t *testing.T) {
 	db := openForCopies(t, nil)
 	published, err := store(db, noise.Bytes(1, 20<<20))

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// exhibit is a small database at rest, and everything that it says.
+// exhibit is a small database at rest, along with its expected contents.
 type exhibit struct {
 	file         []byte
 	payloads     map[Digest][]byte
@@ -67,8 +67,8 @@ func (s step) mustRun(t *testing.T, on *session) {
 	}
 }
 
-// read reads all there is of a database into x. Each kind of thing is read
-// whole or, when failed is given, ends with an error that failed judges.
+// read reads an entire database into x. Each kind of data is read in full or ends in an
+// error, which is passed to failed if that is not nil.
 func (x *exhibit) read(db *DB, failed func(what string, err error) error) error {
 	if failed == nil {
 		failed = func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
@@ -118,8 +118,8 @@ func describeTransaction(t *Transaction) string {
 	return text
 }
 
-// compare finds what another reading shows that is wrong. What it does not show
-// it has reported as damaged.
+// compare checks another reading for wrong data. Anything missing from it has been
+// reported as damaged.
 func (x *exhibit) compare(got *exhibit) error {
 	if got.entries != nil {
 		if len(got.entries) != len(x.entries) {
@@ -160,7 +160,7 @@ func (x *exhibit) compare(got *exhibit) error {
 	return nil
 }
 
-// spoil damages a copy of the file and says how.
+// spoil damages a copy of the file and describes the damage.
 func (x *exhibit) spoil(random *rand.Rand) (file []byte, how string) {
 	file = bytes.Clone(x.file)
 	at := random.IntN(len(file))
@@ -188,7 +188,7 @@ func (x *exhibit) spoil(random *rand.Rand) (file []byte, how string) {
 	return file[:at], fmt.Sprintf("cut to %d bytes", at)
 }
 
-// judge accepts an error that says that stored bytes are damaged.
+// judge accepts an error that reports damage to stored bytes.
 func judge(what string, err error) error {
 	if errors.Is(err, StatusEvaluationFailed) {
 		return nil
@@ -196,10 +196,10 @@ func judge(what string, err error) error {
 	return fmt.Errorf("%s: %w, want evaluation_failed", what, err)
 }
 
-// TestDamageIsReportedAndNeverShown damages the file at rest anywhere, many
-// times: whatever is read afterwards is right, or an error of
-// evaluation_failed. Nothing panics or hangs, no byte is wrong, and no listing is
-// shorter without an error. A file that is refused stays as it is.
+// TestDamageIsReportedAndNeverShown repeatedly damages the file at rest at random
+// places: every later read is correct or fails with evaluation_failed. Nothing panics
+// or hangs, no byte is wrong, and no listing is silently truncated. A rejected file is
+// left unchanged.
 func TestDamageIsReportedAndNeverShown(t *testing.T) {
 	x := newExhibit(t)
 	trials := 100
@@ -312,7 +312,7 @@ func (x *exhibit) inspect(db *DB) (harmed bool, err error) {
 	return harmed, errors.Join(errs...)
 }
 
-// upload uploads what is there and may be damaged, and something new.
+// upload uploads existing, possibly damaged content and some new content.
 func (x *exhibit) upload(db *DB) error {
 	var errs []error
 	for _, data := range [][]byte{[]byte("hello"), noise.Bytes(1, 700<<10), noise.Bytes(99, 5000)} {

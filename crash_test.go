@@ -27,8 +27,8 @@ type diskOp struct {
 	data   []byte
 }
 
-// recorder notes every operation on the file and its log. It lets one happen at
-// a time, so that their order is the disk's.
+// recorder records every operation on the file and its log. It serializes them so that
+// the recorded order matches the disk's.
 type recorder struct {
 	mu  sync.Mutex
 	ops []diskOp
@@ -64,8 +64,8 @@ type recording struct {
 	payloads   map[Digest][]byte
 }
 
-// recordCrashScript runs a script that does a little of everything, and makes
-// room for SQLite's pages more than once.
+// recordCrashScript runs a script that does a little of everything and grows the space
+// for SQLite's pages more than once.
 func recordCrashScript(t *testing.T) *recording {
 	t.Helper()
 	small, large, other := []byte("hello"), noise.Bytes(1, 2800<<10), halves(2, 300<<10)
@@ -97,7 +97,7 @@ func recordCrashScript(t *testing.T) *recording {
 		stepOpen(),
 		stepUpload(nil),
 		stepUpdate(2, digestOf(nil)),
-		stepForget(1), // large's chunks go
+		stepForget(1), // frees large's chunks
 		stepUpload(halves(6, 300<<10)),
 		stepClose(),
 		stepOpen(),
@@ -195,18 +195,17 @@ func (im image) write(path string) error {
 	return os.WriteFile(path+"-wal", im.wal, 0o666)
 }
 
-// crashFile is one file as a power cut may leave it: what syncs made durable,
-// and later operations, any of which may have reached the disk or not.
+// crashFile models a file during a power cut: the synced contents, plus later
+// operations that may or may not have reached the disk.
 type crashFile struct {
 	durable []byte
 	pending []diskOp
 }
 
-// sectorSize is what a disk writes whole or not at all.
+// sectorSize is the unit that a disk writes atomically.
 const sectorSize = 512
 
-// apply changes a file's bytes as an operation does, for each sector that keep
-// wants.
+// apply applies the operation to the sectors of a file that keep selects.
 func (op *diskOp) apply(file []byte, keep func() bool) []byte {
 	if op.kind == container.OpTruncate {
 		if !keep() {
@@ -244,8 +243,8 @@ func (f *crashFile) sync() {
 	f.pending = nil
 }
 
-// content returns the file with the pending operations that keep wants. A file
-// that was never written is nil.
+// content returns the file with the pending operations that keep selects, or nil if it
+// was never written.
 func (f *crashFile) content(keep func() bool) []byte {
 	if f == nil || f.durable == nil && f.pending == nil {
 		return nil
@@ -257,10 +256,10 @@ func (f *crashFile) content(keep func() bool) []byte {
 	return file
 }
 
-// crashDisk follows the operations and tells what a power cut may leave.
+// crashDisk tracks operations to compute what a power cut may leave.
 type crashDisk struct {
 	main           crashFile
-	created, named bool // the file has its name; for good
+	created, named bool // the file has its name; the name is durable
 	wal            *crashFile
 	removed        *crashFile // an earlier log whose removal is not durable yet
 }
@@ -293,8 +292,8 @@ func (d *crashDisk) run(op diskOp) {
 	}
 }
 
-// cut returns what is on the disk when of all that is not durable keep chooses
-// what reached it.
+// cut returns the disk's contents after a power cut; keep selects which unsynced
+// changes survive.
 func (d *crashDisk) cut(keep func() bool) image {
 	named := d.named || d.created && keep()
 	if !named {
@@ -309,7 +308,7 @@ func (d *crashDisk) cut(keep func() bool) image {
 	return im
 }
 
-// crashKinds are the ways in which unsynced operations may end.
+// crashKinds are the possible outcomes of unsynced operations.
 func crashKinds(random *rand.Rand) map[string]func() bool {
 	return map[string]func() bool{
 		"all applied":      always,
@@ -318,11 +317,10 @@ func crashKinds(random *rand.Rand) map[string]func() bool {
 	}
 }
 
-// TestEveryCrashImageHoldsWhatWasAcknowledged cuts the power after every
-// operation of a script (after some of them unless STARDUST_LONG is set), with
-// what was not synced applied, dropped, or torn: each image opens, is found
-// clean, and holds exactly the commits up to the last acknowledged one, or up to
-// the one that was under way.
+// TestEveryCrashImageHoldsWhatWasAcknowledged cuts the power after every operation of a
+// script (a sample unless STARDUST_LONG is set), with unsynced writes applied, dropped,
+// or torn. Each image must open, check clean, and hold exactly the commits up to the
+// last acknowledged one or the one in progress.
 func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 	r := recordCrashScript(t)
 	const sample = 20 // images of each kind

@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestDamageOfAPageIsNamed flips a bit of each page in turn: who comes across it
-// learns which page of which file it is, and where.
+// TestDamageOfAPageIsNamed flips a bit in each page in turn: the error names the page,
+// the file, and the location.
 func TestDamageOfAPageIsNamed(t *testing.T) {
 	db, _, path := aging(t)
 	var nodes []stardust.NewNode

@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestHugeDirectoriesListInBoundedMemory lists a directory of a million nodes
-// when STARDUST_LONG is set, otherwise of some thousands.
+// TestHugeDirectoriesListInBoundedMemory lists a directory of a few thousand nodes, or
+// a million if STARDUST_LONG is set.
 func TestHugeDirectoriesListInBoundedMemory(t *testing.T) {
 	batches := 4
 	if stardust.LongTests() {
@@ -46,7 +46,7 @@ func TestHugeDirectoriesListInBoundedMemory(t *testing.T) {
 	}
 }
 
-// A listing shows one revision, whatever is written while it goes on.
+// A listing shows one revision, regardless of concurrent writes.
 func TestAListingShowsOneRevision(t *testing.T) {
 	db := openFast(t, withObjects())
 	var text strings.Builder

@@ -24,8 +24,8 @@ func fileDocument(entity int64, name, digest string) *Document {
 	))
 }
 
-// BenchmarkRecordDocument is what a look-up pays for the document it returns,
-// beyond the look-up.
+// BenchmarkRecordDocument measures the cost of the document a lookup returns, excluding
+// the lookup itself.
 func BenchmarkRecordDocument(b *testing.B) {
 	const digest = "95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb"
 	b.ReportAllocs()

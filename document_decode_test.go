@@ -36,7 +36,7 @@ func TestDocumentDecodesIntoStructs(t *testing.T) {
 	}
 }
 
-// No integer is changed on its way through a float64.
+// No integer loses precision by passing through a float64.
 func TestDecodeKeepsIntegersExact(t *testing.T) {
 	const text = `[9223372036854775807 -9223372036854775808 9007199254740993]`
 	d := mustParse(t, text, stardust.DUST)
@@ -50,7 +50,7 @@ func TestDecodeKeepsIntegersExact(t *testing.T) {
 	}
 }
 
-// In an interface every number is a json.Number with its digits.
+// A number decoded into an interface is a json.Number with the original digits.
 func TestDecodeIntoAnyKeepsDigits(t *testing.T) {
 	var got any
 	d := mustParse(t, `{i 9007199254740993 x 1.50 big 1e400 list [true null word {}]}`, stardust.DUST)
@@ -66,7 +66,7 @@ func TestDecodeIntoAnyKeepsDigits(t *testing.T) {
 	}
 }
 
-// What the Go value cannot hold is invalid_argument and names the field.
+// A value that does not fit the Go type yields an invalid_argument error naming the field.
 func TestDecodeNamesWhatDoesNotFit(t *testing.T) {
 	d := mustParse(t, `{entity 1.5 name [] size -1}`, stardust.DUST)
 	var (

@@ -34,7 +34,7 @@ func mustParse(t testing.TB, text string, format stardust.Format) *stardust.Docu
 	return d
 }
 
-// A document converts to both formats, in the order it came in.
+// A document converts to both formats, preserving its order.
 func TestDocumentConvertsToBothFormats(t *testing.T) {
 	d := mustParse(t, fileRecord, stardust.JSON)
 	const asDUST = `{entity 1 parent 0 revision 2 name hello.txt kind file size 14 digest ` +
@@ -76,7 +76,7 @@ func TestDocumentConvertsToBothFormats(t *testing.T) {
 	}
 }
 
-// What one caller does to the bytes it got, another does not see.
+// One caller's changes to the returned bytes are not visible to another.
 func TestPrintedBytesAreTheCallersOwn(t *testing.T) {
 	d := mustParse(t, `[a b]`, stardust.DUST)
 	first, err := d.JSON()
@@ -136,7 +136,7 @@ func TestDocumentReportsClosedAfterClose(t *testing.T) {
 	}
 }
 
-// The zero Document is null, and closes as any other.
+// The zero Document is null and closes like any other.
 func closedZero(t *testing.T) *stardust.Document {
 	var d stardust.Document
 	if text, err := d.JSON(); err != nil || string(text) != "null" {
@@ -179,7 +179,7 @@ func TestEncodeRefusesAnUnknownFormat(t *testing.T) {
 	}
 }
 
-// A program can walk a document, and the values stay when it closes.
+// A program can walk a document, and the values remain valid after Close.
 func TestDocumentCanBeWalked(t *testing.T) {
 	d := mustParse(t, `{n null b true i -5 x 1.50 big 1e400 s word list [1 two {}]}`, stardust.DUST)
 	root, err := d.Root()
@@ -250,7 +250,7 @@ func TestDocumentCanBeWalked(t *testing.T) {
 	}
 }
 
-// Asking a value for what it is not says so and never panics.
+// Accessing a value as the wrong kind fails and never panics.
 func TestValuesRefuseWhatTheyAreNot(t *testing.T) {
 	for _, text := range []string{`null`, `true`, `1`, `1.5`, `word`, `[]`, `{}`} {
 		v, err := mustParse(t, text, stardust.DUST).Root()

@@ -13,16 +13,16 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// processorTime returns what the process has taken of the processors.
+// processorTime returns the CPU time used by the process.
 func processorTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkEncryption uploads and reads 64 MiB that do not get smaller, to a plain file
-// and to an encrypted one by turns, and compares the processor time: the speed of the
-// encrypted one, of the plain one's.
+// BenchmarkEncryption uploads and reads 64 MiB of incompressible data, alternating
+// between a plain and an encrypted file, and reports encrypted speed relative to plain
+// in CPU time.
 func BenchmarkEncryption(b *testing.B) {
 	data := noise.Bytes(1, 64<<20)
 	var upload, read []float64
@@ -44,7 +44,7 @@ func BenchmarkEncryption(b *testing.B) {
 				b.Fatal(err)
 			}
 			spent[form][0] = processorTime() - begin
-			for range 2 { // the second time everything is warm but the cache of chunks, which is too small
+			for range 2 { // on the second pass all is warm but the undersized chunk cache
 				begin = processorTime()
 				stream, err := db.Tree().Open(published.Digest)
 				if err != nil {

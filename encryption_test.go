@@ -50,8 +50,8 @@ func codeOfError(err error) string {
 	return fmt.Sprint(err)
 }
 
-// TestKeysComeAndGo adds and removes keys: each opens the database as long as it is there,
-// and one always is.
+// TestKeysComeAndGo adds and removes keys: each opens the database until it is removed,
+// and at least one always remains.
 func TestKeysComeAndGo(t *testing.T) {
 	s := encryptedSession(t)
 	stepUpload([]byte("hello")).mustRun(t, s)
@@ -120,7 +120,7 @@ func TestKeysComeAndGo(t *testing.T) {
 	}
 }
 
-// TestAPlainFileIsNotTakenForAnEncryptedOne: somebody may have put it there.
+// TestAPlainFileIsNotTakenForAnEncryptedOne guards against someone substituting a plain file.
 func TestAPlainFileIsNotTakenForAnEncryptedOne(t *testing.T) {
 	s := newSession(filepath.Join(t.TempDir(), "db"))
 	if err := errors.Join(s.open(), s.close()); err != nil {
@@ -132,7 +132,7 @@ func TestAPlainFileIsNotTakenForAnEncryptedOne(t *testing.T) {
 	if err := opensWith(s.path, &Encryption{Passphrase: "x", Optional: true}); err != nil {
 		t.Errorf("as either: %v", err)
 	}
-	// So an encrypted clone does not go on in what a plain one left.
+	// This keeps an encrypted clone from resuming in a file left by a plain one.
 	encrypted, err := Open(s.path+".other", &Options{Encryption: &Encryption{Passphrase: "x"}, cheapKeys: true})
 	if err != nil {
 		t.Fatal(err)
@@ -150,8 +150,8 @@ func TestAPlainFileIsNotTakenForAnEncryptedOne(t *testing.T) {
 	}
 }
 
-// TestNoNonceComesTwice encrypts what a script does that writes, forgets, compacts and
-// writes over again, and compares all nonces.
+// TestNoNonceComesTwice runs a script that writes, forgets, compacts and overwrites on
+// an encrypted database, and compares all nonces.
 func TestNoNonceComesTwice(t *testing.T) {
 	s := encryptedSession(t)
 	var mu sync.Mutex
@@ -177,8 +177,8 @@ func TestNoNonceComesTwice(t *testing.T) {
 	}
 }
 
-// TestCopiesOfAnEncryptedDatabaseAreEncrypted: the same keys open backups and what a
-// salvage makes, and neither can be read without.
+// TestCopiesOfAnEncryptedDatabaseAreEncrypted checks that backups and salvaged files
+// open with the same keys and cannot be read without them.
 func TestCopiesOfAnEncryptedDatabaseAreEncrypted(t *testing.T) {
 	s := encryptedSession(t)
 	secret := bytes.Repeat([]byte("a secret that compresses; "), 5000)
@@ -231,7 +231,7 @@ func TestCopiesOfAnEncryptedDatabaseAreEncrypted(t *testing.T) {
 	}
 }
 
-// TestOptionsOfADocumentEncrypt is what programs in other languages do.
+// TestOptionsOfADocumentEncrypt enables encryption the way programs in other languages do.
 func TestOptionsOfADocumentEncrypt(t *testing.T) {
 	read := func(text string) (*Options, error) {
 		document, err := Parse([]byte(text), DUST)

@@ -44,7 +44,7 @@ func (f *fixture) create(nodes string) error {
 	return err
 }
 
-// unknown is the digest of no payload.
+// unknown is a digest that matches no payload.
 const unknown = "00000000000000000000000000000000000000000000000000000000000000ff"
 
 func document(_ *stardust.Document, err error) error   { return err }
@@ -190,7 +190,7 @@ func TestRefusedCallsReportTheirStatusAndChangeNothing(t *testing.T) {
 	}
 }
 
-// everyCall makes every operation once.
+// everyCall calls every operation once.
 func everyCall(f *fixture) map[string]func() error {
 	o, d := f.objects, f.digest.String()
 	nodes := parse(f.t, `[{name new}]`)

@@ -14,12 +14,12 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// faultyDisk fails the nth operation on the file or its log. A full disk goes on
-// to fail until there is room again; an error of the device happens once.
+// faultyDisk fails the nth operation on the file or its log. A full disk keeps failing
+// until there is room again; a device error happens once.
 type faultyDisk struct {
 	err   syscall.Errno
 	n     int
-	lying bool // the failed operation took place all the same
+	lying bool // the failed operation took effect anyway
 
 	mu      sync.Mutex
 	count   int
@@ -31,7 +31,7 @@ type faultyDisk struct {
 func (d *faultyDisk) hook(op container.Op, do func() error) error {
 	if d.fails(op) {
 		if d.lying {
-			_ = do() // whatever becomes of it, the disk says it failed
+			_ = do() // the disk reports failure regardless
 		}
 		return &fs.PathError{Op: op.Kind.String(), Path: "db", Err: d.err}
 	}
@@ -50,7 +50,7 @@ func (d *faultyDisk) fails(op container.Op) bool {
 	return d.failing && op.Kind == container.OpWrite
 }
 
-// full reports whether a disk that fails so goes on doing it.
+// full reports whether this kind of disk failure persists.
 func full(err error) bool { return err == syscall.ENOSPC || err == syscall.EDQUOT }
 
 // repair makes the disk work again and reports whether it had failed.
@@ -82,9 +82,9 @@ func faultScript() []step {
 	}
 }
 
-// runFaulty runs the script on a disk that fails once, and checks after every
-// failure that the database goes on without the failed call. It reports whether
-// the disk came to fail.
+// runFaulty runs the script on a disk that fails once, and checks after every failure
+// that the database carries on without the failed call. It reports whether the fault
+// was triggered.
 func runFaulty(t *testing.T, steps []step, states []string, disk *faultyDisk) bool {
 	t.Helper()
 	dir := FastDir(t)
@@ -162,10 +162,9 @@ func crashNow(dir string, s *session, before, after string) error {
 	return err
 }
 
-// TestAfterAFailedOperationTheDatabaseGoesOn fails the nth operation on the
-// disk, for all n (for some unless STARDUST_LONG is set): the call reports
-// io_error and did nothing, the next ones work, and what was acknowledged is
-// there after another open.
+// TestAfterAFailedOperationTheDatabaseGoesOn fails the nth disk operation, for all n (a
+// sample unless STARDUST_LONG is set): the call reports io_error and has no effect,
+// later calls work, and acknowledged writes survive reopening.
 func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
 	steps := faultScript()
 	states, operations := faultlessStates(t, steps)
@@ -190,7 +189,7 @@ func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
 			for n := 1 + offset; n <= operations+stride; n += stride {
 				err := fault.err
 				if full(err) && failed%2 == 1 {
-					err = syscall.EDQUOT // a quota that is used up is a full disk
+					err = syscall.EDQUOT // an exhausted quota counts as a full disk
 				}
 				if runFaulty(t, steps, states, &faultyDisk{err: err, lying: fault.lying, n: n}) {
 					failed++

@@ -14,7 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// aging opens a new database whose clock goes on by an hour for each reading.
+// aging opens a new database whose clock advances an hour each time it is read.
 func aging(t *testing.T) (db *stardust.DB, options *stardust.Options, path string) {
 	t.Helper()
 	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -61,9 +61,9 @@ func digestOfRecord(t *testing.T, db *stardust.DB, digest stardust.Digest, want 
 	}
 }
 
-// TestForgottenRevisionsSaySo keeps a tagged revision and the latest. All else
-// answers reads of the past with an error, what only it had is gone, and its
-// space is used again; what was uploaded and never named stays.
+// TestForgottenRevisionsSaySo keeps a tagged revision and the latest. Reading any other
+// revision fails, content unique to those revisions is gone, and its space is reused;
+// content uploaded but never named remains.
 func TestForgottenRevisionsSaySo(t *testing.T) {
 	db, options, path := aging(t)
 	const size = 1 << 20
@@ -225,7 +225,8 @@ func TestReadersOfForgottenContentGoOn(t *testing.T) {
 	clean(t, db)
 }
 
-// TestAnEmptyTreeCountsAsARevision also when nothing is left of what emptied it.
+// TestAnEmptyTreeCountsAsARevision checks that this holds even when nothing remains of
+// the change that emptied the tree.
 func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
 	db, _, _ := aging(t)
 	if err := db.Tree().Remove(put(t, db, "a", []byte("a")).Entity, 0); err != nil {
@@ -240,7 +241,7 @@ func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
 	}
 }
 
-// TestTagsAreNotCountedAsRevisions: a tag pushes no state out.
+// TestTagsAreNotCountedAsRevisions checks that a tag does not displace a kept state.
 func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 	db, _, _ := aging(t)
 	var records []stardust.Record
@@ -271,7 +272,7 @@ func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 	}
 }
 
-// TestForgetRefusesWhatItCannotDo and changes nothing.
+// TestForgetRefusesWhatItCannotDo also checks that a refused call changes nothing.
 func TestForgetRefusesWhatItCannotDo(t *testing.T) {
 	db, options, path := aging(t)
 	first := put(t, db, "file", []byte("1"))

@@ -21,7 +21,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// The tests of this file read an encrypted database by docs/formats.md alone.
+// The tests in this file read an encrypted database using only docs/formats.md.
 
 // xaes decrypts a message with XAES-256-GCM as c2sp.org/XAES-256-GCM describes it.
 func xaes(key, nonce, sealed, context []byte) ([]byte, error) {
@@ -58,10 +58,10 @@ func xaes(key, nonce, sealed, context []byte) ([]byte, error) {
 	return gcm.Open(nil, nonce[12:], sealed, context)
 }
 
-// encryptedFile is an encrypted database at rest, being read by the documents.
+// encryptedFile is an encrypted database at rest, read according to the documentation.
 type encryptedFile struct {
 	formatsFile
-	key []byte // the file's
+	key []byte // the file's key
 }
 
 func derive(t *testing.T, secret, salt []byte, info string) []byte {
@@ -84,7 +84,7 @@ func (f *encryptedFile) open(what, purpose string, salt []byte, number uint32, s
 	return message
 }
 
-// unlock finds the file's key in the first slot, which is one of age.
+// unlock recovers the file's key from the first slot, which is an age slot.
 func (f *encryptedFile) unlock(identity age.Identity) {
 	f.t.Helper()
 	slot := f.data[2008:2212]
@@ -140,7 +140,7 @@ func (f *encryptedFile) tables() *sqlite3.Conn {
 	return c
 }
 
-// record decrypts a record to one of a plain file.
+// record decrypts a record into the form it has in a plain file.
 func (f *encryptedFile) record(at, size, stored uint64) []byte {
 	f.t.Helper()
 	raw := f.data[at:]
@@ -175,8 +175,8 @@ func (f *encryptedFile) record(at, size, stored uint64) []byte {
 	return plain
 }
 
-// TestTheEncryptedFormatIsAsDocumented writes an encrypted database and reads it by the
-// documents.
+// TestTheEncryptedFormatIsAsDocumented writes an encrypted database and reads it
+// according to the documentation.
 func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {

@@ -18,13 +18,13 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// The tests of this file read a database by docs/formats.md and
-// docs/formats-catalog.md alone and use none of the program's decoders, so that the
-// documents stay true.
+// The tests in this file read a database using only docs/formats.md and
+// docs/formats-catalog.md, and none of the program's decoders, to keep the
+// documentation accurate.
 
 func castagnoli(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
-// formatsFile is a database at rest, being read by the documents.
+// formatsFile is a database at rest, read according to the documentation.
 type formatsFile struct {
 	t        *testing.T
 	data     []byte
@@ -79,7 +79,7 @@ func (f *formatsFile) copied(at uint64, extents string) {
 	}
 }
 
-// note reads a note at rest and returns the mark of the log before.
+// note reads a note at rest and returns the previous log's mark.
 func (f *formatsFile) note(at uint64) []byte {
 	note := f.data[at : at+512]
 	if f.u32(at) != castagnoli(note[4:]) {
@@ -209,7 +209,7 @@ func (f *formatsFile) chunk(at, size uint64, digest []byte) {
 	}
 }
 
-// transactionText reads a transaction record and returns what it says.
+// transactionText decodes a transaction record as text.
 func transactionText(b []byte) string {
 	unsigned := func() uint64 {
 		v, n := binary.Uvarint(b)
@@ -251,8 +251,8 @@ func transactionText(b []byte) string {
 	return text + fmt.Sprintf(" %d bytes left", len(b))
 }
 
-// TestTheFormatIsAsDocumented writes a database with something in every table and
-// reads it by the documents.
+// TestTheFormatIsAsDocumented writes a database with rows in every table and reads it
+// according to the documentation.
 func TestTheFormatIsAsDocumented(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	options := withObjects()

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestOddPathsOfTheFS opens what io/fs calls invalid and what does not exist.
+// TestOddPathsOfTheFS opens paths that are invalid for io/fs or do not exist.
 func TestOddPathsOfTheFS(t *testing.T) {
 	db := open(t)
 	digest := upload(t, db, []byte("f"))
@@ -39,8 +39,8 @@ func TestOddPathsOfTheFS(t *testing.T) {
 	}
 }
 
-// TestExportReportsNamesThatTheTargetRefuses exports names that are fine in the
-// tree and too long for most file systems, beside others.
+// TestExportReportsNamesThatTheTargetRefuses exports ordinary names along with ones
+// that are valid in the tree but too long for most file systems.
 func TestExportReportsNamesThatTheTargetRefuses(t *testing.T) {
 	db := open(t)
 	digest := upload(t, db, []byte("f"))

@@ -21,7 +21,7 @@ func TestFSPassesTheStandardSuite(t *testing.T) {
 	from := fstest.MapFS{
 		"a.txt":            {Data: []byte("hello")},
 		"empty":            {Data: nil},
-		"dir/b.bin":        {Data: noise.Bytes(1, 9<<10)}, // the suite reads every byte alone
+		"dir/b.bin":        {Data: noise.Bytes(1, 9<<10)}, // the suite reads byte by byte
 		"dir/deeper/c.txt": {Data: []byte("see")},
 		"dir/ü ñ":          {Data: []byte("unicode")},
 	}
@@ -180,7 +180,7 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 	}
 	report, err := db.Tree().Export(context.Background(), 0, dir, nil)
 	safe(report, err, 3, 0, 0)
-	// The links go, and what they lead to stays.
+	// The links are removed; their targets remain.
 	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true})
 	safe(report, err, 0, 1, 1)
 }

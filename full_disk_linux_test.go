@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// TestAFullDiskCanBeRead opens a database at rest where not a byte can be written. To
-// write is refused, with the reason, and works again once there is room.
+// TestAFullDiskCanBeRead opens a database at rest on a completely full disk. Writes
+// fail with the reason, and work again once there is room.
 func TestAFullDiskCanBeRead(t *testing.T) {
 	need.Ask(t, need.Mount)
 	disk := t.TempDir()

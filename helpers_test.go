@@ -17,7 +17,7 @@ func withObjects() *stardust.Options {
 	return &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, Encryption: stardust.EncryptionOfTests()}
 }
 
-// open returns a new database with the objects plugin, closed with the test.
+// open returns a new database with the objects plugin, closed when the test ends.
 func open(t testing.TB) *stardust.DB {
 	t.Helper()
 	return openAt(t, filepath.Join(t.TempDir(), "test.stardust"), withObjects())

@@ -51,12 +51,12 @@ func (r *filesThenDirectoriesRoot) ReadDir(int) ([]fs.DirEntry, error) {
 	return tree.ReadDir(".")
 }
 
-// TestAnImportWhoseWorkersFailEndsOrderly has no memory for the workers while the
-// walk is still busy.
+// TestAnImportWhoseWorkersFailEndsOrderly starves the workers of memory while the walk
+// is still running.
 func TestAnImportWhoseWorkersFailEndsOrderly(t *testing.T) {
 	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{
 		Plugins:      Plugins{Objects: &ObjectsPlugin{}},
-		MemoryBudget: 8 * chunk.Max, // of two uploads
+		MemoryBudget: 8 * chunk.Max, // enough for two uploads
 		Compression:  CompressionNone,
 	})
 	if err != nil {
@@ -103,8 +103,8 @@ func (r *stutterRoot) ReadDir(int) ([]fs.DirEntry, error) {
 	return r.entries.ReadDir(".")
 }
 
-// TestAnImportFromAFileSystemThatListsNamesTwice reports the second of each and
-// goes on.
+// TestAnImportFromAFileSystemThatListsNamesTwice checks that the import reports each
+// duplicate and continues.
 func TestAnImportFromAFileSystemThatListsNamesTwice(t *testing.T) {
 	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {

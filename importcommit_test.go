@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestASmallMirrorIsOneCommit makes, changes, moves and removes files, with a
-// directory that moves and one that ends, and imports it all.
+// TestASmallMirrorIsOneCommit creates, changes, moves and removes files, moves one
+// directory, removes another, and imports it all.
 func TestASmallMirrorIsOneCommit(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"a": "a", "d/b": "bb", "d/c": "cc", "e/f/g": "gg", "h": "file", "i/j": "jj"})

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// opening is a directory that notes which files are opened.
+// opening is a directory that records which files are opened.
 type opening struct {
 	fs.ReadLinkFS
 	opened *[]string
@@ -33,7 +33,7 @@ func (o opening) Open(name string) (fs.File, error) {
 	return f, err
 }
 
-// later is a clock that runs an hour fast, so that no file changed just now.
+// later is a clock that runs an hour fast, so that no file looks recently changed.
 func later() time.Time { return time.Now().Add(time.Hour) }
 
 // indexed is a directory that is imported with an index.
@@ -143,8 +143,8 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	}
 }
 
-// TestAFileThatChangedJustNowIsReadAgain has a clock by which the files changed
-// less than the coarsest time of a file system ago.
+// TestAFileThatChangedJustNowIsReadAgain sets the clock so that the files' age is below
+// the coarsest file system timestamp resolution.
 func TestAFileThatChangedJustNowIsReadAgain(t *testing.T) {
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"a": "aaaa"})
@@ -165,9 +165,8 @@ func TestAFileThatChangedJustNowIsReadAgain(t *testing.T) {
 	}
 }
 
-// TestAnIndexOfAnotherStateIsIgnored gives an import the index of another
-// database, of a database that was put back to an older state and went on from
-// there, and one that is damaged.
+// TestAnIndexOfAnotherStateIsIgnored gives an import another database's index, the
+// index of a database that was rolled back and then written to, and a damaged index.
 func TestAnIndexOfAnotherStateIsIgnored(t *testing.T) {
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"a": "aaaa", "b": "bbbb"})
@@ -275,9 +274,9 @@ func directoryText(t *testing.T, dir string) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestATreeMirrorsADirectory changes a directory, and sometimes the tree, at
-// random, and imports it with Delete: the tree is as the directory is, with and
-// without an index, and a dry run before said what would be done.
+// TestATreeMirrorsADirectory randomly changes a directory, and sometimes the tree, and
+// imports it with Delete. The tree must match the directory, with and without an index,
+// and a prior dry run must predict the changes.
 func TestATreeMirrorsADirectory(t *testing.T) {
 	for seed := range uint64(12) {
 		x := newIndexed(t)
@@ -326,7 +325,7 @@ func randomPath(random *rand.Rand) string {
 	return path
 }
 
-// randomEdit changes a directory. What can't be done is not.
+// randomEdit changes a directory, skipping edits that are impossible.
 func randomEdit(t *testing.T, random *rand.Rand, dir string) {
 	path := filepath.Join(dir, randomPath(random))
 	switch random.IntN(6) {
@@ -357,8 +356,8 @@ func randomTreeEdit(t *testing.T, random *rand.Rand, db *stardust.DB) {
 	}
 }
 
-// TestARenamedFileIsMoved keeps its entity and history, and what is not gone or
-// not mirrored is not moved.
+// TestARenamedFileIsMoved checks that a renamed file keeps its entity and history, and
+// that files that still exist or are not mirrored are not moved.
 func TestARenamedFileIsMoved(t *testing.T) {
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"d/old": "renamed", "copied": "twice", "empty": "", "stays": "stays"})
@@ -394,7 +393,7 @@ func TestARenamedFileIsMoved(t *testing.T) {
 	}
 }
 
-// refusing is a directory of which some names cannot be opened.
+// refusing is a directory in which some names cannot be opened.
 type refusing struct {
 	fs.ReadLinkFS
 	names []string
@@ -407,8 +406,8 @@ func (r refusing) Open(name string) (fs.File, error) {
 	return r.ReadLinkFS.Open(name)
 }
 
-// TestWhatCannotBeReadIsNotTakenForGone mirrors a directory of which a file and a
-// directory cannot be read.
+// TestWhatCannotBeReadIsNotTakenForGone mirrors a directory containing an unreadable
+// file and an unreadable directory.
 func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"a": "a", "b": "b", "d/c": "c"})
@@ -426,7 +425,7 @@ func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 	if got, want := treeLines(t, db), "./\na a\nd/\nd/c c"; got != want {
 		t.Errorf("the tree is\n%s", got)
 	}
-	// Once they can be read, what is gone by then goes.
+	// Once they are readable, anything deleted in the meantime is removed.
 	if err := os.Remove(filepath.Join(x.dir, "d/c")); err != nil {
 		t.Fatal(err)
 	}
@@ -436,7 +435,7 @@ func TestWhatCannotBeReadIsNotTakenForGone(t *testing.T) {
 	}
 }
 
-// interrupting is a directory that ends a context when its last file is opened.
+// interrupting is a directory that cancels a context when its last file is opened.
 type interrupting struct {
 	fs.ReadLinkFS
 	cancel context.CancelFunc

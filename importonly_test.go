@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestOnlySomePathsAreImported changes much and names some of it.
+// TestOnlySomePathsAreImported changes many paths and imports only some of them.
 func TestOnlySomePathsAreImported(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"a": "a", "b": "b", "d/c": "c", "d/e/f": "f", "g/h": "h"})

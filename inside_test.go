@@ -19,8 +19,8 @@ import (
 // every crash image, thousands of trials, and uploads of many gigabytes.
 func LongTests() bool { return os.Getenv("STARDUST_LONG") != "" }
 
-// FastDir returns a directory of the test's own, in memory where the system has
-// such a thing. It is for tests that sync often and prove nothing about the disk.
+// FastDir returns a private directory for the test, in memory if possible. It is for
+// tests that sync often and prove nothing about the disk.
 func FastDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // faster than the default directory
@@ -31,7 +31,7 @@ func FastDir(t testing.TB) string {
 	return dir
 }
 
-// halves is noise that gets about half as large when it is compressed.
+// halves returns noise that compresses to about half its size.
 func halves(seed uint64, n int) []byte {
 	data := noise.Bytes(seed, n)
 	for at := 0; at+2048 <= n; at += 2048 {
@@ -70,7 +70,7 @@ type session struct {
 	path    string
 	options Options
 	db      *DB
-	// payloads are all that were uploaded or may have been.
+	// payloads holds every payload that was or may have been uploaded.
 	payloads map[Digest][]byte
 }
 
@@ -98,8 +98,7 @@ func (s *session) close() error {
 	return db.Close()
 }
 
-// step is one call of a script. Run again after a failure it does what it did
-// not do.
+// step is one call in a script. When rerun after a failure, it does the remaining work.
 type step struct {
 	name string
 	run  func(s *session) error
@@ -265,7 +264,7 @@ func checkClean(db *DB) error {
 	return err
 }
 
-// copyFile copies a file that may be in use, or returns that there is none.
+// copyFile copies a file that may be in use, or reports that it does not exist.
 func copyFile(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
@@ -280,7 +279,7 @@ func copyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// alone checks that nothing lies beside a file that was closed.
+// alone checks that no other files remain next to a closed file.
 func alone(path string) error {
 	beside, err := filepath.Glob(filepath.Join(filepath.Dir(path), filepath.Base(path)+"?*"))
 	if err == nil && len(beside) > 0 {

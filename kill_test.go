@@ -23,14 +23,14 @@ func killedPayload(name string) []byte {
 	size := []int{0, 1, 100, 5000, 300 << 10, 1500 << 10}[int(sum[0])%6]
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8(sum).Read(data) // it never fails
-	if sum[1]%2 == 0 {                     // every other one gets smaller when it is compressed
+	if sum[1]%2 == 0 {                     // half of them are compressible
 		copy(data[size/2:], data)
 	}
 	return data
 }
 
-// TestKilledProcess is the process that gets killed: it uploads and commits for
-// as long as it lives, and says what was acknowledged.
+// TestKilledProcess is the process that gets killed: it uploads and commits until then,
+// printing what was acknowledged.
 func TestKilledProcess(t *testing.T) {
 	path := os.Getenv(killedFile)
 	if path == "" {
@@ -72,9 +72,9 @@ func putFile(db *DB, name string, data []byte) error {
 	return err
 }
 
-// TestKilledProcessLosesNothingAcknowledged kills a process in the middle of
-// uploads and commits, again and again on one file: after each time the file
-// opens, is found clean, and has everything that the process acknowledged.
+// TestKilledProcessLosesNothingAcknowledged repeatedly kills a process during uploads
+// and commits to one file. Each time the file must open, check clean, and hold
+// everything the process acknowledged.
 func TestKilledProcessLosesNothingAcknowledged(t *testing.T) {
 	rounds := 6
 	if LongTests() {
@@ -150,7 +150,7 @@ func verifyKilled(path string, acknowledged []string) error {
 			return fmt.Errorf("file %s was acknowledged and is gone", name)
 		}
 	}
-	for name, digest := range found { // those that were not acknowledged, too, are whole
+	for name, digest := range found { // unacknowledged files must be intact too
 		if strings.Count(name, "-") != 2 || digest != digestOf(killedPayload(name)) {
 			return fmt.Errorf("file %s: another payload", strconv.Quote(name))
 		}

@@ -47,7 +47,7 @@ func copyTo(t testing.TB, from, to string) {
 	}
 }
 
-// fill makes files that are called after a letter, each with a payload.
+// fill creates files named after a letter, each with a payload.
 func fill(t testing.TB, db *stardust.DB, letter string, n int) {
 	t.Helper()
 	for i := range n {
@@ -89,8 +89,8 @@ func readOnly() *stardust.Options {
 	return o
 }
 
-// killedAt leaves a database in a directory as a process does that is killed: 5
-// files "a" at rest, 60 files "b" in the log.
+// killedAt leaves a database in a directory as a killed process would: 5 "a" files at
+// rest and 60 "b" files in the log.
 func killedAt(t testing.TB, path string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -110,7 +110,7 @@ func killedAt(t testing.TB, path string) {
 	}
 }
 
-// made makes a database at rest with files of a letter.
+// made creates a database at rest with files named after a letter.
 func made(t testing.TB, path, letter string, n int) {
 	t.Helper()
 	db := openAt(t, path, withObjects())
@@ -252,7 +252,7 @@ func TestAFileWithoutItsLogIsRefused(t *testing.T) {
 	}
 }
 
-// lastFrame returns where the last frame ends that a log's file has.
+// lastFrame returns the end offset of the last frame in a log file.
 func lastFrame(log []byte) int64 {
 	const frame = 24 + 4096
 	salts := log[16:24]
@@ -263,8 +263,8 @@ func lastFrame(log []byte) int64 {
 	return end
 }
 
-// TestDamageInTheLogIsNoticed spoils the log of a killed process: nothing that
-// was acknowledged goes without a word.
+// TestDamageInTheLogIsNoticed corrupts the log of a killed process: no acknowledged
+// write is lost silently.
 func TestDamageInTheLogIsNoticed(t *testing.T) {
 	killed := filepath.Join(t.TempDir(), "db")
 	killedAt(t, killed)
@@ -321,8 +321,8 @@ func TestDamageInTheLogIsNoticed(t *testing.T) {
 	t.Logf("%d trials, %d refused", trials, refused)
 }
 
-// TestFilesOfOthersKeepTheirNames opens a database beside files that are called
-// like its log and its shared memory.
+// TestFilesOfOthersKeepTheirNames opens a database next to unrelated files that have
+// the names of its log and shared memory.
 func TestFilesOfOthersKeepTheirNames(t *testing.T) {
 	dir := stardust.FastDir(t)
 	made(t, filepath.Join(dir, "photos-wal"), "w", 3)

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// modelNode is a node of the model: what the database must say of it.
+// modelNode is a node of the model: what the database must report for it.
 type modelNode struct {
 	parent, revision int64
 	name             string
@@ -25,11 +25,12 @@ type modelNode struct {
 	digest           stardust.Digest
 }
 
-// model is the objects spec as a Go map, beside the database that must agree.
+// model implements the objects spec as a Go map, alongside the database that must agree
+// with it.
 type model struct {
 	path     string
 	db       *stardust.DB
-	next     int64 // of the one sequence of entities and transactions
+	next     int64 // in the sequence shared by entities and transactions
 	nodes    map[int64]modelNode
 	payloads map[stardust.Digest][]byte
 	// past holds the tree as every commit left it.
@@ -41,8 +42,9 @@ func TestDatabaseAgreesWithTheModel(t *testing.T) {
 	dir := stardust.FastDir(t)
 	runs := 0
 	if !stardust.LongTests() {
-		// A few short runs, always the same, so that a change is why one fails.
-		// STARDUST_LONG=1 makes rapid's own number of long ones, others each time.
+		// Default to a few short, deterministic runs, so that only a code change causes
+		// a failure. STARDUST_LONG=1 uses rapid's default number of long runs,
+		// different each time.
 		for name, value := range map[string]string{"rapid.checks": "20", "rapid.steps": "25", "rapid.seed": "1"} {
 			if flag.Lookup(name).Value.String() == flag.Lookup(name).DefValue {
 				if err := flag.Set(name, value); err != nil {
@@ -86,7 +88,7 @@ func (m *model) reopen(r *rapid.T) {
 	m.open(r)
 }
 
-// commit takes a transaction's id and gives it to the nodes it touched.
+// commit allocates a transaction id and assigns it to the touched nodes.
 func (m *model) commit(touched ...int64) {
 	for _, entity := range touched {
 		n := m.nodes[entity]
@@ -121,7 +123,7 @@ func (m *model) children(parent int64) (entities []int64) {
 	return entities
 }
 
-// entity draws an id that mostly exists.
+// entity draws an id that usually exists.
 func (m *model) entity(r *rapid.T, label string) int64 {
 	return rapid.Int64Range(-1, m.next).Draw(r, label)
 }
@@ -289,8 +291,7 @@ func (m *model) remove(r *rapid.T) {
 	}
 }
 
-// compareNow compares after every step the tree, and after every fourth the
-// payloads, too.
+// compareNow compares the tree after every step, and the payloads after every fourth.
 func (m *model) compareNow(r *rapid.T) {
 	if m.steps++; m.steps%4 == 0 {
 		m.compare(r)

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// What is written to a file that was moved, removed or replaced would be lost, so
-// that it is refused until the file is back.
+// Writes to a file that was moved, removed or replaced would be lost, so they are
+// refused until the file is back.
 func TestAFileThatIsNotAtItsPathTakesNoWrites(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows keeps open files where they are")

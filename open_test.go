@@ -29,7 +29,7 @@ func atRest(t *testing.T, path string) string {
 	return path
 }
 
-// wantFile checks that a database at path has the file of atRest.
+// wantFile checks that the database at path has the file created by atRest.
 func wantFile(t *testing.T, path string, options *stardust.Options) {
 	t.Helper()
 	db, err := stardust.Open(path, options)
@@ -134,7 +134,7 @@ func TestASecondWriterIsToldWhoHasTheFile(t *testing.T) {
 			t.Errorf("%v does not name the holder", err)
 		}
 	}
-	// One that waits long enough gets it.
+	// A caller that waits long enough succeeds.
 	options := withObjects()
 	options.LockTimeout = time.Minute
 	opened := make(chan error)
@@ -175,8 +175,8 @@ func TestAFileThatMustExistIsNotMade(t *testing.T) {
 	}
 }
 
-// TestReadOnlyPlacesOpenReadOnly runs as somebody who may not write, which root
-// always may.
+// TestReadOnlyPlacesOpenReadOnly runs as a user without write permission, since root
+// can always write.
 func TestReadOnlyPlacesOpenReadOnly(t *testing.T) {
 	need.Ask(t, need.Ordinary)
 	readOnly := withObjects()
@@ -239,7 +239,6 @@ func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
 	}
 }
 
-// TestNothingDependsOnTheClock sets the clock back by years between commits.
 // TestTimesThatARecordCannotHoldStayNear uses clocks that are far off.
 func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
@@ -262,6 +261,7 @@ func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
 	}
 }
 
+// TestNothingDependsOnTheClock sets the clock back by years between commits.
 func TestNothingDependsOnTheClock(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -347,8 +347,7 @@ func TestOddPathsAndLinks(t *testing.T) {
 	wantStatus(t, "a link to nothing", err, stardust.StatusNotFound, "")
 }
 
-// TestOpenErrorsNameThePathOnce: a person reads which file it is, and not three
-// times.
+// TestOpenErrorsNameThePathOnce checks that an error names the file once, not three times.
 func TestOpenErrorsNameThePathOnce(t *testing.T) {
 	dir := stardust.FastDir(t)
 	file := filepath.Join(dir, "file")

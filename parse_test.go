@@ -37,7 +37,7 @@ func TestParseNamesLineAndColumn(t *testing.T) {
 	}
 }
 
-// The requests of the objects spec, as printed there, are what they look like.
+// The requests printed in the objects spec parse as expected.
 func TestParseReadsTheRequestsOfTheSpec(t *testing.T) {
 	const digest = "95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb"
 	for text, want := range map[string]string{

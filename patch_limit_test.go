@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestAttributesHaveALimit fills an entity's attributes to the byte.
+// TestAttributesHaveALimit fills an entity's attributes exactly to the limit.
 func TestAttributesHaveALimit(t *testing.T) {
 	db := open(t)
 	create(t, db, `[{name d}]`)

@@ -7,9 +7,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestPatchIsRFC7396 runs the test cases of the RFC's appendix A, each as the
-// value of one attribute. Those whose patch is no object replace or remove the
-// attribute itself.
+// TestPatchIsRFC7396 runs the test cases in appendix A of the RFC, each as the value of
+// one attribute. A patch that is not an object replaces or removes the attribute
+// itself.
 func TestPatchIsRFC7396(t *testing.T) {
 	for _, c := range []struct{ original, patch, result string }{
 		{`{"a":"b"}`, `{"a":"c"}`, `{"a":"c"}`},
@@ -24,7 +24,7 @@ func TestPatchIsRFC7396(t *testing.T) {
 		{`{"a":"b"}`, `["c"]`, `["c"]`},
 		{`{"a":"foo"}`, `null`, ``},
 		{`{"a":"foo"}`, `"bar"`, `"bar"`},
-		{`{"e":null}`, `{"a":1}`, `{"a":1}`}, // an object as patch never stores a null
+		{`{"e":null}`, `{"a":1}`, `{"a":1}`}, // an object patch never stores a null
 		{`[1,2]`, `{"a":"b","c":null}`, `{"a":"b"}`},
 		{`{}`, `{"a":{"bb":{"ccc":null}}}`, `{"a":{"bb":{}}}`},
 	} {

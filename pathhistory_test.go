@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// historiesBeneath adds the versions of every path that there has been beneath one.
+// historiesBeneath adds the versions of every path that ever existed under the given one.
 func historiesBeneath(t *testing.T, h stardust.PathHistory, base string, into map[string][]stardust.PathVersion) {
 	t.Helper()
 	last := ""
@@ -29,7 +29,7 @@ func historiesBeneath(t *testing.T, h stardust.PathHistory, base string, into ma
 	}
 }
 
-// comparePathHistories holds the histories of all paths against the tree at each revision.
+// comparePathHistories checks the histories of all paths against the tree at each revision.
 func comparePathHistories(t *testing.T, db *stardust.DB) {
 	t.Helper()
 	top, err := db.Tree().PathHistory(0, "")

@@ -54,16 +54,16 @@ func flip(t *testing.T, path string, c catalog.Chunk) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The record's header is before its bytes, so this is one of the latter.
+	// The record's header precedes its data, so this is a data byte.
 	at := payload.Place(&c).End() - 1
 	if _, err := f.WriteAt([]byte{data[at] ^ 1}, at); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestADamagedChunkIsReportedAndHealedByUploadingItAgain damages a stored chunk:
-// every way to read it reports evaluation_failed, also on a stream that verified
-// it before, and an upload of the same bytes heals it for streams that are open.
+// TestADamagedChunkIsReportedAndHealedByUploadingItAgain damages a stored chunk: every
+// kind of read reports evaluation_failed, even on a stream that verified it earlier,
+// and uploading the same bytes heals it for open streams.
 func TestADamagedChunkIsReportedAndHealedByUploadingItAgain(t *testing.T) {
 	s := openSession(t)
 	data := noise.Bytes(1, 200<<10)
@@ -131,8 +131,8 @@ func publishManifest(t *testing.T, db *DB, digest Digest, size int64, entries ..
 	}
 }
 
-// TestAManifestThatPromisesMoreThanItsChunksHave never hangs, panics or returns
-// bytes that are not there.
+// TestAManifestThatPromisesMoreThanItsChunksHave checks that reads never hang, panic or
+// return nonexistent bytes.
 func TestAManifestThatPromisesMoreThanItsChunksHave(t *testing.T) {
 	s := openSession(t)
 	data := noise.Bytes(1, 1000)
@@ -185,8 +185,8 @@ func TestAManifestThatPromisesMoreThanItsChunksHave(t *testing.T) {
 	}
 }
 
-// TestOffsetsBeyond32Bits reads around 2^31 and 2^32 of a payload that is made of
-// one chunk many times.
+// TestOffsetsBeyond32Bits reads around offsets 2^31 and 2^32 in a payload made of one
+// repeated chunk.
 func TestOffsetsBeyond32Bits(t *testing.T) {
 	s := openSession(t)
 	data := noise.Bytes(1, 1<<20-3)

@@ -21,7 +21,7 @@ func openFast(t testing.TB, options *stardust.Options) *stardust.DB {
 	return openAt(t, filepath.Join(stardust.FastDir(t), "db"), options)
 }
 
-// The sizes of chunks, as the objects spec has them.
+// Chunk sizes from the objects spec.
 const (
 	minChunk = 256 << 10
 	maxChunk = 4 << 20
@@ -37,7 +37,7 @@ func TestChunksDoNotDependOnTheSizesOfWrites(t *testing.T) {
 	} {
 		data := noise.Bytes(uint64(40+i), size)
 		if i%3 == 2 {
-			data = make([]byte, size) // zeros are cut nowhere but at the maximum
+			data = make([]byte, size) // zeros are cut only at the maximum size
 		}
 		digest := upload(t, whole, data)
 		piece := 7777
@@ -169,10 +169,10 @@ func TestEqualBytesPublishOnePayload(t *testing.T) {
 func TestAbandonedUploadsLeaveNothing(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	options := withObjects()
-	options.MemoryBudget = maxChunk // one buffer: what Write returned for is in the file
+	options.MemoryBudget = maxChunk // one buffer: data is in the file once Write returns
 	db := openAt(t, path, options)
 	upload(t, db, []byte("kept"))
-	// reopen closes and opens the file, and returns its size at rest between.
+	// reopen closes and reopens the file, and returns its size while closed.
 	reopen := func() int64 {
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
@@ -228,8 +228,7 @@ func TestAbandonedUploadsLeaveNothing(t *testing.T) {
 	}
 }
 
-// TestAnyByteRangeIsRight compares seeks, reads and reads at offsets with those
-// of a bytes.Reader, over many chunks and with a cache that holds few.
+// TestUploadsAndReadsKeepToTheMemoryBudget uses a payload larger than the budget.
 func TestUploadsAndReadsKeepToTheMemoryBudget(t *testing.T) {
 	options := withObjects()
 	options.MemoryBudget = maxChunk
@@ -312,8 +311,8 @@ func (z *zeros) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestZerosTakeConstantMemoryAndAFewChunks uploads zeros: 64 GiB when
-// STARDUST_LONG is set, past the limits of 32 bits.
+// TestZerosTakeConstantMemoryAndAFewChunks uploads zeros: 64 GiB, beyond 32-bit limits,
+// if STARDUST_LONG is set.
 func TestZerosTakeConstantMemoryAndAFewChunks(t *testing.T) {
 	size := int64(100<<20 + 5)
 	if stardust.LongTests() {

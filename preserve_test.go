@@ -19,7 +19,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// preservedSource is a directory with a file of two names and extended attributes.
+// preservedSource is a directory with a file that has two names and extended attributes.
 func preservedSource(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -61,8 +61,8 @@ func sys(t *testing.T, path string) *syscall.Stat_t {
 	return st
 }
 
-// TestWhatIsPreservedComesBack takes owner, extended attributes and hard links
-// into a database, and out of it as files and as an archive.
+// TestWhatIsPreservedComesBack imports owners, extended attributes and hard links, and
+// exports them as files and as an archive.
 func TestWhatIsPreservedComesBack(t *testing.T) {
 	dir := preservedSource(t)
 	root := os.Geteuid() == 0
@@ -107,7 +107,7 @@ func TestWhatIsPreservedComesBack(t *testing.T) {
 	}
 }
 
-// strange puts a file with everything that a stranger may say of it.
+// strange stores a file with all the metadata an untrusted source could set.
 func strange(t *testing.T, db *stardust.DB, name, content string) {
 	t.Helper()
 	file := &stardust.FileAttributes{
@@ -179,8 +179,8 @@ func TestNothingOfAStrangersIsAppliedUnasked(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeRestoredIsReported has an extended attribute of a kind that no
-// system knows: the file is there, and the export goes on.
+// TestWhatCannotBeRestoredIsReported uses a kind of extended attribute that no system
+// supports: the file is written and the export continues.
 func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 	db := open(t)
 	known := &stardust.FileAttributes{
@@ -209,8 +209,8 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 	}
 }
 
-// TestLinksAreMadeOnlyToTheRightContent has a local file in the way of the first
-// name, which the export leaves alone.
+// TestLinksAreMadeOnlyToTheRightContent puts a local file in the way of the first name;
+// the export leaves it alone.
 func TestLinksAreMadeOnlyToTheRightContent(t *testing.T) {
 	db := open(t)
 	for _, name := range []string{"a", "b", "c"} {
@@ -236,7 +236,7 @@ func TestLinksAreMadeOnlyToTheRightContent(t *testing.T) {
 	}
 }
 
-// readCounter is a directory that counts bytes read by the files' names.
+// readCounter is a directory that counts the bytes read per file name.
 type readCounter struct {
 	fs.FS
 	read map[string]int
@@ -262,7 +262,7 @@ func (c countedRead) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestNamesOfOneFileAreReadOnce imports a large file of three names.
+// TestNamesOfOneFileAreReadOnce imports a large file with three names.
 func TestNamesOfOneFileAreReadOnce(t *testing.T) {
 	dir := preservedSource(t)
 	const size = 3 << 20
@@ -288,7 +288,7 @@ func TestNamesOfOneFileAreReadOnce(t *testing.T) {
 	}
 }
 
-// TestAnArchiveOfTooMuchIsReported has more extended attributes than are kept.
+// TestAnArchiveOfTooMuchIsReported uses more extended attributes than can be kept.
 func TestAnArchiveOfTooMuchIsReported(t *testing.T) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)

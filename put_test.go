@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestPutStoresAndNamesAFileInOneCommit makes a file with the directories that
-// lead to it, gives it new content, and gives it the same content again.
+// TestPutStoresAndNamesAFileInOneCommit creates a file and its parent directories,
+// gives it new content, and then the same content again.
 func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
 	db := openFast(t, withObjects())
 	tree := db.Tree()
@@ -40,8 +40,8 @@ func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
 	}
 }
 
-// TestARefusedPutLeavesNothing checks that nothing is named, published or given
-// an id by a Put that fails, and that a name from a user is only a name.
+// TestARefusedPutLeavesNothing checks that a failed Put names nothing, publishes
+// nothing and allocates no id, and that a user-supplied name is treated only as a name.
 func TestARefusedPutLeavesNothing(t *testing.T) {
 	db := openFast(t, withObjects())
 	tree := db.Tree()
@@ -76,7 +76,7 @@ func TestARefusedPutLeavesNothing(t *testing.T) {
 		"a negative revision":  {odd, nil, stardust.PutOptions{ExpectedRevision: -1}, stardust.StatusInvalidArgument},
 		"a broken reader":      {"new", io.MultiReader(strings.NewReader("half"), iotest.ErrReader(broken)), stardust.PutOptions{}, broken},
 	} {
-		// A reader that is not nil is the only one that may be read.
+		// Only a non-nil reader may be read.
 		if _, err := tree.Put(c.path, c.from, &c.options); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", what, err, c.want)
 		}
@@ -148,8 +148,8 @@ func TestBothFormsOfAnOperationAgree(t *testing.T) {
 	}
 }
 
-// TestMakeDirectoriesMakesWhatIsMissing in one commit, for callers who race too, and
-// refuses a path through a file.
+// TestMakeDirectoriesMakesWhatIsMissing checks that missing directories are created in
+// one commit, even with racing callers, and that a path through a file is refused.
 func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 	db := openFast(t, withObjects())
 	tree := db.Tree()

@@ -42,8 +42,8 @@ func readme(source io.Reader) error {
 	return err
 }
 
-// TestTheProgramOfTheREADMERuns runs what README.md shows first, and checks that
-// it shows just that.
+// TestTheProgramOfTheREADMERuns runs the first program in README.md and checks that the
+// README matches it.
 func TestTheProgramOfTheREADMERuns(t *testing.T) {
 	page, err := os.ReadFile("README.md")
 	if err != nil {

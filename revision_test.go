@@ -145,8 +145,8 @@ func quoteJSON(t *testing.T, s string) string {
 	return `"` + strings.ReplaceAll(s, "\n", `\n`) + `"`
 }
 
-// TestThePastStaysAsItWas notes the whole tree after every write, and compares
-// it with what AsOf shows at the end, after another open.
+// TestThePastStaysAsItWas records the whole tree after every write, then reopens the
+// database and compares each state with what AsOf shows.
 func TestThePastStaysAsItWas(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	f := newFixture(t)
@@ -168,7 +168,7 @@ func TestThePastStaysAsItWas(t *testing.T) {
 		func() error { return f.update(f.file, f.other.String()) },
 		func() error { return document(f.objects.Move(f.inner, f.empty, "in", 0, false)) },
 		func() error { return f.objects.Remove(f.dir, 0) },
-		func() error { return f.create(`[{name dir}]`) }, // the name again, another node
+		func() error { return f.create(`[{name dir}]`) }, // same name, different node
 		func() error { return document(f.objects.Move(f.file, f.empty, "in", 0, true)) },
 		func() error { return document(f.db.Patch(f.empty, parse(t, `{a {b 1}}`), 0)) },
 		func() error { return f.objects.Remove(f.file, 0) },
@@ -286,8 +286,8 @@ func TestTransactionsTellWhatEachCommitWrote(t *testing.T) {
 	}
 }
 
-// TestWithoutThePluginPayloadsAndFilesStayAndReturn also checks what can be done
-// meanwhile, by the code that a refused write has.
+// TestWithoutThePluginPayloadsAndFilesStayAndReturn also checks what is allowed without
+// the plugin, using the error codes of refused writes.
 func TestWithoutThePluginPayloadsAndFilesStayAndReturn(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	db := openAt(t, path, withObjects())

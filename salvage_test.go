@@ -19,7 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
-// archive is a database at rest with many files, and where their bytes lie.
+// archive is a database at rest with many files, and the locations of their bytes.
 type archive struct {
 	file     []byte
 	files    map[string]Digest
@@ -28,8 +28,8 @@ type archive struct {
 	pages    [][2]int64 // ranges of the catalog's pages
 }
 
-// newArchive makes one with a history: content is replaced, files are moved and
-// removed, attributes set.
+// newArchive creates an archive with a history: content is replaced, files are moved
+// and removed, and attributes are set.
 func newArchive(t *testing.T, count int) *archive {
 	t.Helper()
 	path := filepath.Join(FastDir(t), "db")
@@ -137,11 +137,11 @@ func treeOf(t *testing.T, db *DB) map[string]Digest {
 	return files
 }
 
-// harm damages a file in one of the ways that media do, at a random place, and
-// returns which bytes it changed.
+// harm simulates a media failure at a random place in a file and returns which bytes it
+// changed.
 func (a *archive) harm(p []byte, random *rand.Rand) (begin, end int64) {
 	at := random.Int64N(int64(len(p)))
-	if random.IntN(2) == 0 { // the catalog is small beside the chunks, and matters more
+	if random.IntN(2) == 0 { // the catalog is far smaller than the chunks but matters more
 		e := a.pages[random.IntN(len(a.pages))]
 		at = min(int64(len(p))-1, e[0]+random.Int64N(e[1]-e[0]))
 	}
@@ -177,9 +177,9 @@ func (a *archive) hit(d Digest, begin, end int64) bool {
 	return false
 }
 
-// TestSalvageBringsBackWhatIsNotHit damages a database in every way, and salvages
-// it. What is not hit comes back, and nothing comes back wrong: no file has other
-// content than it had last.
+// TestSalvageBringsBackWhatIsNotHit damages a database in every way and salvages it.
+// Undamaged data is recovered, and nothing is recovered incorrectly: no file has
+// anything but its latest content.
 func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
 	count, trials := 400, 40
 	if LongTests() {
@@ -236,7 +236,7 @@ func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
 	}
 }
 
-// compare looks for what is wrong in a salvaged file.
+// compare checks a salvaged file for errors.
 func (a *archive) compare(t *testing.T, path string, trial int, report *SalvageReport) map[string]Digest {
 	t.Helper()
 	db, err := Open(path, &Options{ReadOnly: true, Plugins: Plugins{Objects: &ObjectsPlugin{}}})
@@ -330,7 +330,7 @@ func TestSalvageOfWhatIsLeft(t *testing.T) {
 	}
 }
 
-// TestSalvageRefusals leaves no new file behind.
+// TestSalvageRefusals checks that a refused salvage leaves no new file behind.
 func TestSalvageRefusals(t *testing.T) {
 	dir := FastDir(t)
 	path := func(name string, data []byte) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// A directory goes with everything in it in one commit, or not at all.
+// A directory and its contents are removed in one commit or not at all.
 func TestRemoveAllIsOneCommit(t *testing.T) {
 	db := open(t)
 	tree := db.Tree()
@@ -29,7 +29,7 @@ func TestRemoveAllIsOneCommit(t *testing.T) {
 	if _, err := tree.Get(made[1].Entity); err != nil {
 		t.Errorf("a refused removal removed: %v", err)
 	}
-	// What lies in another may be named, too, before it or after it.
+	// A node may be listed along with its ancestor, in either order.
 	if err := tree.RemoveAll(made[3].Entity, made[0].Entity, made[2].Entity); err != nil {
 		t.Fatal(err)
 	}

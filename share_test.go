@@ -42,8 +42,8 @@ func TestAReaderSeesEveryLaterCommit(t *testing.T) {
 	}
 }
 
-// TestLockTimeoutIsHowLongOpenWaits opens a file that another has open: neither
-// shorter nor much longer than it was told to.
+// TestLockTimeoutIsHowLongOpenWaits opens a file that is already open elsewhere: Open
+// waits for the timeout and not much longer.
 func TestLockTimeoutIsHowLongOpenWaits(t *testing.T) {
 	path := filepath.Join(stardust.FastDir(t), "db")
 	openAt(t, path, withObjects())

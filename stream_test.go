@@ -106,6 +106,8 @@ func TestReadersKeepTheRulesOfTheStandardLibrary(t *testing.T) {
 	}
 }
 
+// TestAnyByteRangeIsRight compares Seek, Read and ReadAt with those of a bytes.Reader,
+// over many chunks and with a cache that holds few.
 func TestAnyByteRangeIsRight(t *testing.T) {
 	options := withObjects()
 	options.MemoryBudget = 13 << 20

@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestTagsNameRevisions sets, moves and removes tags, which history, check and a
-// reopened database know.
+// TestTagsNameRevisions sets, moves and removes tags, and verifies them in the history,
+// in a check and after reopening.
 func TestTagsNameRevisions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db := openAt(t, path, withObjects())
@@ -69,7 +69,7 @@ func TestTagsNameRevisions(t *testing.T) {
 	}
 }
 
-// TestARevisionIsFoundByItsTime has a clock that goes back once.
+// TestARevisionIsFoundByItsTime uses a clock that jumps backward once.
 func TestARevisionIsFoundByItsTime(t *testing.T) {
 	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
 	now := day(1)
@@ -91,8 +91,8 @@ func TestARevisionIsFoundByItsTime(t *testing.T) {
 	}
 }
 
-// TestAnImportSaysItsMessage writes it when nothing changed, too, and the index
-// stays of use after it and a tag.
+// TestAnImportSaysItsMessage checks that the message is written even if nothing
+// changed, and that the index remains usable after a message and a tag.
 func TestAnImportSaysItsMessage(t *testing.T) {
 	x := newIndexed(t)
 	writeFiles(t, x.dir, map[string]string{"a": "a", "gone": "gone"})

@@ -41,7 +41,7 @@ func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	random := rand.New(rand.NewPCG(1, 1))
-	names := []string{"a", "a", "a/a", "a/a/a", "BZh"} // the last begins as bzip2 does
+	names := []string{"a", "a", "a/a", "a/a/a", "BZh"} // the last starts like bzip2
 	kinds := []byte{tar.TypeDir, tar.TypeDir, tar.TypeReg, tar.TypeReg, tar.TypeLink, tar.TypeSymlink}
 	for i := range 300 {
 		entries := make([]tar.Header, 2+random.IntN(4))

@@ -30,8 +30,8 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-// TestTheDatabaseNeverStoresItself imports a directory that holds the database,
-// its log and hard links to both, and uploads it by its file.
+// TestTheDatabaseNeverStoresItself imports a directory that holds the database, its log
+// and hard links to both, and uploads the database file directly.
 func TestTheDatabaseNeverStoresItself(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
@@ -91,8 +91,7 @@ func TestFailuresComeBeforeSkips(t *testing.T) {
 	}
 }
 
-// growing is a directory whose files grow by a line at the end of each read, so
-// many times.
+// growing is a directory whose files grow by a line after each read, a set number of times.
 type growing struct {
 	dir   string
 	times *int
@@ -135,8 +134,8 @@ func firstOf(a, b error) error {
 	return b
 }
 
-// TestAFileThatChangesWhileItIsReadIsReadAgain has one that stands still at the
-// second look, and one that never does.
+// TestAFileThatChangesWhileItIsReadIsReadAgain uses one file that is stable on the
+// second read and one that never is.
 func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 	for _, test := range []struct {
 		times  int
@@ -182,7 +181,7 @@ func cancelAfter(cancel func(), enough bool) {
 	}
 }
 
-// TestAListingBeginsAfterAName reads from the middle of a directory on.
+// TestAListingBeginsAfterAName starts listing in the middle of a directory.
 func TestAListingBeginsAfterAName(t *testing.T) {
 	db := open(t)
 	from := make(fstest.MapFS)
@@ -233,7 +232,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, info.Mode(), info.ModTime())
 		}
 	}
-	// Run again, nothing has changed and no revision is made.
+	// A second run finds no changes and creates no revision.
 	before, err := db.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -243,7 +242,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 	if err != nil || failed != nil || report.Unchanged != 2 || after.Revision() != before.Revision() {
 		t.Errorf("%+v, revision %d after %d, %v", report, after.Revision(), before.Revision(), err)
 	}
-	// Permissions that change are a change.
+	// Changed permissions count as a change.
 	if err := os.Chmod(filepath.Join(dir, "secret"), 0o400); err != nil {
 		t.Fatal(err)
 	}

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestWalksAndExportsGoOnPastDamage damages each page of the catalog, one at a
-// time. A walk shows every file as it is, or names it, or the directory that lacks
-// some, in an error; an export writes what the walk shows.
+// TestWalksAndExportsGoOnPastDamage damages each catalog page in turn. For every file,
+// a walk either shows it correctly or returns an error naming it or its incomplete
+// directory; an export writes what the walk shows.
 func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
 	a := newArchive(t, 1500)
 	dir := FastDir(t)
@@ -75,7 +75,7 @@ func stepOf(short, long int) int {
 	return short
 }
 
-// named reports whether an error names a file, or a directory that it is in.
+// named reports whether an error names a file or a directory containing it.
 func named(lost map[string]bool, name string) bool {
 	for {
 		if lost[name] {
@@ -89,7 +89,7 @@ func named(lost map[string]bool, name string) bool {
 	}
 }
 
-// exportDamaged exports a damaged database: what a walk shows is there.
+// exportDamaged exports a damaged database and checks that everything a walk shows is written.
 func (a *archive) exportDamaged(t *testing.T, db *DB, to string, files map[string]Digest) {
 	t.Helper()
 	defer os.RemoveAll(to)

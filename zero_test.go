@@ -11,8 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestZeroAndNilValuesReturnErrors calls everything on values that no database
-// stands behind.
+// TestZeroAndNilValuesReturnErrors calls every method on values not backed by a database.
 func TestZeroAndNilValuesReturnErrors(t *testing.T) {
 	var db *stardust.DB
 	var stream *stardust.PluginStream

@@ -18,11 +18,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// badBucket is a bucket that somebody did something to, and the files beside it.
+// badBucket is a bucket that has been tampered with, and its local files.
 type badBucket struct {
 	t      *testing.T
-	plain  objectstore.Store // as it is
-	store  objectstore.Store // as credentials show it
+	plain  objectstore.Store // unrestricted
+	store  objectstore.Store // as seen through the credentials
 	ahead  *stardust.DB      // has more than the bucket
 	behind *stardust.DB      // was cloned before the last pushes
 	packs  []objectstore.Path
@@ -47,7 +47,7 @@ func newBadBucket(t *testing.T) *badBucket {
 	return b
 }
 
-// fork returns the same in a store of its own.
+// fork returns a copy with its own store.
 func (b *badBucket) fork(t *testing.T) *badBucket {
 	f := *b
 	f.t, f.plain = t, newStore()
@@ -78,7 +78,7 @@ func (b *badBucket) remove(path objectstore.Path) {
 	}
 }
 
-// edit changes a batch, whose checksum is right again.
+// edit changes a batch and fixes up its checksum.
 func (b *badBucket) edit(n int64, change func(*batch.Batch)) {
 	l, err := batch.Decode(b.read(logPath(n)))
 	if err != nil {
@@ -94,8 +94,7 @@ func (b *badBucket) head() int64 {
 	return n
 }
 
-// denied refuses an operation on what begins with a prefix, as credentials do that
-// lack a right.
+// denied refuses an operation under a prefix, as if the credentials lacked permission.
 func (b *badBucket) denied(op, prefix string) {
 	b.store = storetest.Faulty(b.store, storetest.FaultyOptions{Script: func(o string, path objectstore.Path) storetest.Fault {
 		if o == op && strings.HasPrefix(path.String(), prefix) {
@@ -105,7 +104,7 @@ func (b *badBucket) denied(op, prefix string) {
 	}})
 }
 
-// operations are all that meet a bucket.
+// operations returns every operation that accesses a bucket.
 func (b *badBucket) operations() map[string]func(context.Context) error {
 	return map[string]func(context.Context) error{
 		"push": func(ctx context.Context) error { _, err := Push(ctx, b.ahead, b.store, small()); return err },
@@ -125,19 +124,19 @@ func (b *badBucket) operations() map[string]func(context.Context) error {
 	}
 }
 
-// TestBadInputIsNamed has somebody do everything to a bucket that the format, a store
-// and credentials allow. Each operation says which object it is and what to do, or
-// succeeds where it does not need it; none makes anything worse: afterwards the bucket
-// has the bytes that it had, but for what is new, and the files their rows.
+// TestBadInputIsNamed tampers with a bucket in every way that the format, the store and
+// credentials allow. Each operation either names the bad object and says what to do, or
+// succeeds if it does not need the object. None makes things worse: the bucket's existing
+// objects and the files' rows are unchanged.
 func TestBadInputIsNamed(t *testing.T) {
 	all := []string{"pull", "clone", "fsck", "gc", "push"}
 	base, other := newBadBucket(t), newBadBucket(t)
 	for name, test := range map[string]struct {
 		do   func(*badBucket) (object string) // what must be named
 		want error
-		// says is what to do about it.
+		// says is the advice expected in the error.
 		says string
-		fail []string // the operations that must fail; others may, or succeed
+		fail []string // operations that must fail; others may or may not
 	}{
 		"no database": {func(b *badBucket) string {
 			for _, p := range pathsUnder(b.t, b.plain, "") {

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// TestALongLogIsReadAheadAndAppliedInGroups clones a log of more batches than one
-// group has. The first GET of a batch is not answered before the next is asked for.
+// TestALongLogIsReadAheadAndAppliedInGroups clones a log with more batches than fit in one
+// group. The first GET of a batch blocks until the next batch is requested.
 func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -28,7 +28,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 		}
 		switch path {
 		case logPath(1):
-			<-second // a reader that waits for this one waits for ever
+			<-second // a reader that does not read ahead blocks forever
 		case logPath(2):
 			close(second)
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// BenchmarkCloneOfALongLog clones a log of 20,000 batches of one commit each from a
-// directory, with bundles and without, beside a store that takes 20 ms for a request.
+// BenchmarkCloneOfALongLog clones a log of 20,000 single-commit batches from a directory,
+// with and without bundles, and with and without a 20 ms delay per request.
 func BenchmarkCloneOfALongLog(b *testing.B) {
 	const batches = 20000
 	store, err := file.Open(fastDir(b), nil)
@@ -76,8 +76,8 @@ func BenchmarkCloneOfALongLog(b *testing.B) {
 	}
 }
 
-// BenchmarkEncryptedObjects writes and reads packs of 32 MiB, which a store in memory
-// copies once each.
+// BenchmarkEncryptedObjects writes and reads 32 MiB packs, each of which the in-memory
+// store copies once.
 func BenchmarkEncryptedObjects(b *testing.B) {
 	data := noise.Bytes(1, 32<<20)
 	plain := objectstore.Store(memory.New(nil))
@@ -110,9 +110,8 @@ func BenchmarkEncryptedObjects(b *testing.B) {
 	}
 }
 
-// BenchmarkLittleContent writes files of 1 kB one after the other to a bucket that is
-// 20 ms away, and clones 2,000 of such commits from there, with content in the log and
-// with packs apart.
+// BenchmarkLittleContent writes 1 kB files sequentially to a bucket with 20 ms latency and
+// clones 2,000 such commits, with content in the log and in separate packs.
 func BenchmarkLittleContent(b *testing.B) {
 	for name, inBatch := range map[string]int{"in the log": mostInBatch, "apart": -1} {
 		inner := memory.New(nil)

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestReplicasAreEqual carries a database to a bucket and to a clone, goes on in
-// both by turns, and finds all three equal to the last row.
+// TestReplicasAreEqual pushes a database and clones it, writes to the two files in turn,
+// and checks that both match the bucket row for row.
 func TestReplicasAreEqual(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -49,7 +49,7 @@ func TestReplicasAreEqual(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestAnEmptyDatabaseCanBeCloned begins before there is anything.
+// TestAnEmptyDatabaseCanBeCloned clones a database before its first write.
 func TestAnEmptyDatabaseCanBeCloned(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -63,7 +63,8 @@ func TestAnEmptyDatabaseCanBeCloned(t *testing.T) {
 	mustEqual(t, db, clone)
 }
 
-// TestACloneOfAnyRevision is as the database was then, and can go on to the latest.
+// TestACloneOfAnyRevision checks that a clone matches the database at that revision and can
+// catch up to the latest.
 func TestACloneOfAnyRevision(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -117,8 +118,8 @@ func TestACloneOfAnyRevision(t *testing.T) {
 	}
 }
 
-// TestPartedHistoriesAreNamed writes to two replicas and lets one push: the other
-// learns where they parted, and neither it nor the bucket changes.
+// TestPartedHistoriesAreNamed writes to two replicas and pushes one. The other reports
+// where they diverged, and neither it nor the bucket changes.
 func TestPartedHistoriesAreNamed(t *testing.T) {
 	for name, part := range map[string]func(t *testing.T, one, other *stardust.DB, push func()) string{
 		"transactions": func(t *testing.T, one, other *stardust.DB, _ func()) string {
@@ -177,7 +178,8 @@ func TestPartedHistoriesAreNamed(t *testing.T) {
 	}
 }
 
-// TestAFileThatIsBehindIsTold and that pulls first may push.
+// TestAFileThatIsBehindIsTold checks that a file that is behind gets an error, and can push
+// after pulling.
 func TestAFileThatIsBehindIsTold(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -197,8 +199,8 @@ func TestAFileThatIsBehindIsTold(t *testing.T) {
 	}
 }
 
-// TestAReplicaKnowsItsDatabase refuses to pull from a bucket that holds another, and
-// pushes to as many as you like.
+// TestAReplicaKnowsItsDatabase checks that a replica refuses to pull from another
+// database's bucket, and can push to any number of buckets.
 func TestAReplicaKnowsItsDatabase(t *testing.T) {
 	store, another := newStore(), newStore()
 	db := newDB(t)
@@ -222,8 +224,8 @@ func TestAReplicaKnowsItsDatabase(t *testing.T) {
 	}
 }
 
-// TestACloneReplacesNothing finds something at its path, or where it would be
-// written.
+// TestACloneReplacesNothing clones when the destination or the temporary path already
+// exists.
 func TestACloneReplacesNothing(t *testing.T) {
 	store := newStore()
 	db := newDB(t)

@@ -15,10 +15,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// fewBatches are sizes of bundles for tests.
+// fewBatches returns small bundle sizes for tests.
 func fewBatches() []int64 { return []int64{4, 16} }
 
-// longLog pushes a database in so many batches, with bundles of 4 and of 16, and without
+// longLog pushes a database in the given number of batches, with bundles of 4 and 16 and no
 // snapshots.
 func longLog(t *testing.T, batches int) (*stardust.DB, objectstore.Store) {
 	t.Helper()
@@ -32,7 +32,7 @@ func longLog(t *testing.T, batches int) (*stardust.DB, objectstore.Store) {
 	return db, store
 }
 
-// pushEach writes to a database and pushes that, so many times.
+// pushEach writes to a database and pushes it, the given number of times.
 func pushEach(t *testing.T, db *stardust.DB, store objectstore.Store, batches int, options *PushOptions) {
 	t.Helper()
 	for i := range batches {
@@ -65,8 +65,8 @@ func counting(store objectstore.Store, prefix string) (objectstore.Store, *atomi
 	}}), n
 }
 
-// TestALongLogIsShort clones a log of 39 batches, which has bundles of 1-16, 17-32 and
-// 33-36: with three GETs of these, and few of batches.
+// TestALongLogIsShort clones a log of 39 batches, bundled as 1-16, 17-32 and 33-36. That
+// takes three bundle GETs and only a few batch GETs.
 func TestALongLogIsShort(t *testing.T) {
 	db, inner := longLog(t, 39)
 	if got := pathsUnder(t, inner, bundlePrefix); len(got) != 2+9 || got[0] != "bundles/00000000000000000001-00000000000000000004" {
@@ -79,14 +79,14 @@ func TestALongLogIsShort(t *testing.T) {
 	if err != nil || report.Batches != 39 {
 		t.Fatalf("%+v, %v", report, err)
 	}
-	// The last one of each bundle, the three behind them, and the head to compare.
+	// The last batch of each bundle, the three after them, and the head for comparison.
 	if bundles.Load() != 3 || batches.Load() > 3+3+2 {
 		t.Errorf("%d GETs of bundles, %d of batches", bundles.Load(), batches.Load())
 	}
 	clone := openDB(t, path)
 	mustEqual(t, db, clone)
 
-	// Who is not far behind makes use of what is left of a bundle, or of none.
+	// A replica that is slightly behind uses the rest of a bundle, or no bundle.
 	pushEach(t, db, inner, 19, &PushOptions{Workers: 1, sizes: fewBatches()}) // to 58
 	bundles.Store(0)
 	if _, err := Pull(t.Context(), clone, store, &PullOptions{sizes: fewBatches()}); err != nil {
@@ -98,8 +98,8 @@ func TestALongLogIsShort(t *testing.T) {
 	mustEqual(t, db, clone)
 }
 
-// TestTheLogDoesInsteadOfABundle that is missing, cut, altered, another one, or a
-// newer version's: a clone is whole, and what was wrong is told.
+// TestTheLogDoesInsteadOfABundle checks that a clone completes, and reports the problem,
+// when a bundle is missing, truncated, altered, swapped, or from a newer version.
 func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 	db, store := longLog(t, 10)
 	_, foreign := longLog(t, 10)
@@ -164,9 +164,9 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 	}
 }
 
-// TestABundleThatWasNotWrittenComesLater has the store refuse bundles, and then the
-// process die before they are written: pushes succeed, and a later one makes up for
-// it.
+// TestABundleThatWasNotWrittenComesLater makes the store refuse bundles, then kills the
+// process before it writes them. Pushes succeed, and a later one writes the missing
+// bundles.
 func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 	inner, db := newStore(), newDB(t)
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {

@@ -12,7 +12,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// TestCheckComparesBundlesWithTheLog and names one that is damaged or has other batches.
+// TestCheckComparesBundlesWithTheLog checks that Check names a bundle that is damaged or
+// holds the wrong batches.
 func TestCheckComparesBundlesWithTheLog(t *testing.T) {
 	_, store := longLog(t, 9)
 	_, foreign := longLog(t, 9)
@@ -41,9 +42,9 @@ func TestCheckComparesBundlesWithTheLog(t *testing.T) {
 	}
 }
 
-// TestCheckFindsWhateverIsWrong deletes, cuts and alters each object of a bucket in
-// turn: a check that reads names it, and one that does not names what is missing or
-// of another size. Packs that nothing names are counted, and are no damage.
+// TestCheckFindsWhateverIsWrong deletes, truncates and alters each object of a bucket in
+// turn. A check that reads objects names it; one that does not still names missing objects
+// and wrong sizes. Unreferenced packs are counted, but not as damage.
 func TestCheckFindsWhateverIsWrong(t *testing.T) {
 	store := newStore()
 	db := newDB(t)

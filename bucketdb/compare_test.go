@@ -10,9 +10,9 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// TestAFileBetweenTwoBatchesGoesOn pulls into copies of a file that were made at
-// moments at which nothing was pushed. A push sends all chunks before what names
-// them, so that no batch ends where such a file does.
+// TestAFileBetweenTwoBatchesGoesOn pulls into copies of a file made between pushes. A push
+// sends all chunks before the rows that refer to them, so no batch ends where such a file
+// does.
 func TestAFileBetweenTwoBatchesGoesOn(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -38,7 +38,8 @@ func TestAFileBetweenTwoBatchesGoesOn(t *testing.T) {
 	}
 }
 
-// TestTwoThatPushTheSameBothSucceed although one of them loses the race.
+// TestTwoThatPushTheSameBothSucceed checks that identical pushes both succeed, although one
+// loses the race.
 func TestTwoThatPushTheSameBothSucceed(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -51,15 +52,15 @@ func TestTwoThatPushTheSameBothSucceed(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestRowsThatOnlyOneHasAreADifference also where they are no last ones, and where a
-// file lacks one.
+// TestRowsThatOnlyOneHasAreADifference checks that replicas diverge even if the differing
+// rows are not the last ones, or a file is missing a row.
 func TestRowsThatOnlyOneHasAreADifference(t *testing.T) {
 	store := newStore()
 	db, other := newDB(t), newDB(t)
 	put(t, db, "a", []byte("a"))
 	put(t, db, "b", []byte("b"))
 	mustPush(t, db, store)
-	// The other one has had a chunk, which is gone.
+	// The other replica had a chunk that has since been removed.
 	draft := other.Replica().NewDraft()
 	defer draft.Close()
 	if err := draft.Apply(t.Context(), replica.Position{}, replica.Position{Chunk: 2}, new(replica.Rows)); err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// TestALittleContentTakesOneRequest of who writes it, and one of who follows.
+// TestALittleContentTakesOneRequest checks that small content costs the writer one request
+// and a follower one.
 func TestALittleContentTakesOneRequest(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
@@ -40,8 +41,8 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	mustEqual(t, one.DB, two.DB)
 }
 
-// TestContentInTheLogIsReadFromBundles by clones of all kinds, with a snapshot and
-// without, and whoever fills a partial file.
+// TestContentInTheLogIsReadFromBundles covers every kind of clone, with and without a
+// snapshot, and filling a partial file.
 func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	inner := newStore()
 	db := pushedWith(t, inner, mostInBatch)
@@ -73,7 +74,7 @@ func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	}
 }
 
-// TestALazyFileReadsContentFromTheLog when it is asked for it.
+// TestALazyFileReadsContentFromTheLog checks that content in the log is fetched on demand.
 func TestALazyFileReadsContentFromTheLog(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -93,7 +94,8 @@ func TestALazyFileReadsContentFromTheLog(t *testing.T) {
 	}
 }
 
-// TestDamagedContentInTheLogIsNamed, and in a bundle it costs time only.
+// TestDamagedContentInTheLogIsNamed also checks that such damage in a bundle only costs
+// time.
 func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 	store, db := newStore(), newDB(t)
 	pushEach(t, db, store, 4, &PushOptions{Workers: 1, sizes: fewBatches()})

@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// newIdentity returns a secret key of age, which opens what is encrypted with it.
+// newIdentity returns a new age secret key for both encrypting and decrypting.
 func newIdentity(t testing.TB) *stardust.Encryption {
 	t.Helper()
 	identity, err := age.GenerateX25519Identity()
@@ -51,7 +51,7 @@ func openEncrypted(t testing.TB, path string, with *stardust.Encryption) *stardu
 	return db
 }
 
-// mustHaveCode compares the code of an error.
+// mustHaveCode checks an error's code.
 func mustHaveCode(t testing.TB, what string, err error, code string) {
 	t.Helper()
 	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != code {
@@ -74,8 +74,8 @@ func objects(t testing.TB, store objectstore.Store) map[objectstore.Path][]byte 
 	return all
 }
 
-// TestAnEncryptedFileIsPushedEncrypted with its own keys: nothing in the bucket is
-// readable, whoever has a key clones it, and nobody else does.
+// TestAnEncryptedFileIsPushedEncrypted checks that a push uses the file's own keys: nothing
+// in the bucket is readable, and only key holders can clone it.
 func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
 	db := openEncrypted(t, filepath.Join(fastDir(t), "db"), mine)
@@ -109,7 +109,7 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 		t.Error("the clone is plain, or has other content")
 	}
 
-	// A clone has the bucket's key, so both go on without a word about it.
+	// A clone has the bucket's key, so neither file needs to be given it.
 	put(t, clone, "back", []byte("from the clone"))
 	mustPush(t, clone, store)
 	if _, err := Pull(t.Context(), db, store, nil); err != nil {
@@ -121,8 +121,9 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 	}
 }
 
-// TestTheFirstPushAndACloneGoOnWhereTheyWereCutOff at every call, the first with a new
-// file's keys each time: what opens the database always belongs to it.
+// TestTheFirstPushAndACloneGoOnWhereTheyWereCutOff interrupts both at every call. Each
+// attempt at the first push uses a new key file; the stored keys must always match the
+// database.
 func TestTheFirstPushAndACloneGoOnWhereTheyWereCutOff(t *testing.T) {
 	store, mine, path := newStore(), newIdentity(t), filepath.Join(fastDir(t), "clone")
 	db := openEncrypted(t, filepath.Join(fastDir(t), "db"), mine)
@@ -154,7 +155,7 @@ func TestTheFirstPushAndACloneGoOnWhereTheyWereCutOff(t *testing.T) {
 	mustEqual(t, db, openEncrypted(t, path, mine))
 }
 
-// TestAPlainFileCanBePushedEncrypted, and cloned to a plain file.
+// TestAPlainFileCanBePushedEncrypted also clones the result to a plain file.
 func TestAPlainFileCanBePushedEncrypted(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
 	db := newDB(t)
@@ -170,7 +171,8 @@ func TestAPlainFileCanBePushedEncrypted(t *testing.T) {
 	mustEqual(t, db, openDB(t, path))
 }
 
-// TestWhatIsPlainIsNoPlaceForSecrets unless somebody says so.
+// TestWhatIsPlainIsNoPlaceForSecrets checks that encrypted data goes to an unencrypted
+// destination only on request.
 func TestWhatIsPlainIsNoPlaceForSecrets(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
 	mustPush(t, newDB(t), store)
@@ -188,7 +190,8 @@ func TestWhatIsPlainIsNoPlaceForSecrets(t *testing.T) {
 	}
 }
 
-// TestALiveDatabaseIsEncryptedLikeItsFile for all who share it.
+// TestALiveDatabaseIsEncryptedLikeItsFile checks that encryption applies to everyone who
+// shares the database.
 func TestALiveDatabaseIsEncryptedLikeItsFile(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
 	options := &LiveOptions{Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, Encryption: mine}}
@@ -215,8 +218,8 @@ func TestALiveDatabaseIsEncryptedLikeItsFile(t *testing.T) {
 	}
 }
 
-// TestTwoThatBeginWithDifferentKeysDoNotMix: the second is told, and can open what the
-// first began.
+// TestTwoThatBeginWithDifferentKeysDoNotMix checks that the second writer gets an error and
+// can open the database that the first created.
 func TestTwoThatBeginWithDifferentKeysDoNotMix(t *testing.T) {
 	store, mine, other := newStore(), newIdentity(t), newIdentity(t)
 	late := mustEncrypt(t, store, other)
@@ -254,7 +257,8 @@ func TestTwoWhoRemoveEachOthersKeyLeaveOne(t *testing.T) {
 	mustEncrypt(t, inner, mine)
 }
 
-// TestKeysOfABucketComeAndGo, and any of them opens it.
+// TestKeysOfABucketComeAndGo adds and removes keys, and checks that any current key opens
+// the bucket.
 func TestKeysOfABucketComeAndGo(t *testing.T) {
 	store, mine, other := newStore(), newIdentity(t), newIdentity(t)
 	mustPush(t, newDB(t), mustEncrypt(t, store, mine))
@@ -301,12 +305,13 @@ func TestKeysOfABucketComeAndGo(t *testing.T) {
 	}
 }
 
-// edges are sizes around the ends of blocks.
+// edges returns sizes around block boundaries.
 func edges() []int {
 	return []int{0, 1, blockSize - 1, blockSize, blockSize + 1, 3*blockSize - 1, 3 * blockSize, 3*blockSize + 70}
 }
 
-// TestEncryptedObjectsAreReadInRanges, whole and in lists, as they were written.
+// TestEncryptedObjectsAreReadInRanges checks that ranged reads, full reads and listings
+// match what was written.
 func TestEncryptedObjectsAreReadInRanges(t *testing.T) {
 	s := mustEncrypt(t, newStore(), newIdentity(t))
 	random := rand.New(rand.NewPCG(1, 2))
@@ -356,8 +361,8 @@ func TestEncryptedObjectsAreReadInRanges(t *testing.T) {
 	}
 }
 
-// TestNoOtherBytesPassForAnObject: changed, cut, longer, in another order, or of another
-// object.
+// TestNoOtherBytesPassForAnObject checks that altered, truncated, extended or reordered
+// bytes are rejected, as are another object's.
 func TestNoOtherBytesPassForAnObject(t *testing.T) {
 	store := newStore()
 	s := mustEncrypt(t, store, newIdentity(t))
@@ -397,8 +402,8 @@ func TestNoOtherBytesPassForAnObject(t *testing.T) {
 	}
 }
 
-// TestEncryptedObjectsAreReadForGood: these bytes must open as long as the format has its
-// version.
+// TestEncryptedObjectsAreReadForGood pins bytes that must decrypt as long as the format
+// version is unchanged.
 func TestEncryptedObjectsAreReadForGood(t *testing.T) {
 	key, store := seal.Key([]byte("0123456789abcdef0123456789ABCDEF")), newStore()
 	id := batch.Identity{0xab, 0xcd}

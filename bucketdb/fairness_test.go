@@ -18,8 +18,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// distant is a store at a distance: half of a call's time passes before its effect, half
-// after.
+// distant is a store with latency: half before a call takes effect, half after.
 type distant struct {
 	objectstore.Store
 	put, get time.Duration
@@ -36,7 +35,7 @@ func (s *distant) count(path objectstore.Path, n *int) {
 	}
 }
 
-// trip is half of a call, which takes up to a fifth more or less.
+// trip waits for half of a call, with up to 20% jitter.
 func trip(d time.Duration) {
 	wait(d/2 + time.Duration((rand.Float64()-0.5)*0.2*float64(d)))
 }
@@ -58,18 +57,18 @@ func (s *distant) Get(ctx context.Context, path objectstore.Path, o *objectstore
 	return s.Store.Get(ctx, path, o)
 }
 
-// contention is what several writers that are always busy did to each other.
+// contention records how busy writers affected each other.
 type contention struct {
 	batches  int
 	writes   int
-	worst    time.Duration // that a write took
-	least    int           // writes of the writer that had fewest
+	worst    time.Duration // slowest write
+	least    int           // fewest writes by any writer
 	puts     int
 	requests int
 }
 
-// contend has writers write for a while, each with some callers that write again as soon
-// as they have an answer, to a store where a PUT takes 50 ms and a GET 25.
+// contend runs writers for a period, each with several callers that write back to back,
+// against a store where a PUT takes 50 ms and a GET 25 ms.
 func contend(t *testing.T, writers, callers int, period time.Duration, options *LiveOptions) (c contention) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &distant{Store: memory.New(nil), put: 50 * time.Millisecond, get: 25 * time.Millisecond}
@@ -124,8 +123,8 @@ func contend(t *testing.T, writers, callers int, period time.Duration, options *
 	return c
 }
 
-// TestWritersThatAreAlwaysBusyTakeTurns rather than starving each other: the figures are
-// logged. STARDUST_LONG=1 has more writers, for longer.
+// TestWritersThatAreAlwaysBusyTakeTurns checks that no writer starves, and logs the
+// figures. STARDUST_LONG=1 runs more writers for longer.
 func TestWritersThatAreAlwaysBusyTakeTurns(t *testing.T) {
 	period, sizes := 10*time.Second, []int{2, 4}
 	if os.Getenv("STARDUST_LONG") != "" {

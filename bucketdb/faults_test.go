@@ -14,11 +14,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// errCut stands for a process that is killed, or a network that goes away.
+// errCut simulates a killed process or a network outage.
 var errCut = errors.New("cut off")
 
-// cutAfter is a script that lets n calls through and fails all later ones. With
-// lost, the first of these has happened, and only its answer is lost.
+// cutAfter returns a script that lets n calls through and fails the rest. If lost is set,
+// the first failing call takes effect and only its response is lost.
 func cutAfter(n int, lost bool) (storetest.Script, *int) {
 	var mu sync.Mutex
 	calls := new(int)
@@ -36,16 +36,16 @@ func cutAfter(n int, lost bool) (storetest.Script, *int) {
 	}, calls
 }
 
-// TestAPushGoesOnWhereItWasCutOff cuts pushes off at every call to the store, with
-// the answer lost or the call never made, and has the next one finish: the bucket
-// has everything once.
+// TestAPushGoesOnWhereItWasCutOff interrupts a push at every store call, losing the request
+// or the response, and lets the next push finish. The bucket must hold everything exactly
+// once.
 func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
 	for _, lost := range []bool{false, true} {
 		for n := 0; ; n++ {
 			if n == 4 {
-				n = 33 // in between the probe's calls race, all alike
+				n = 33 // skip the probe's identical, racing calls
 			}
 			store := newStore()
 			script, calls := cutAfter(n, lost)
@@ -65,9 +65,8 @@ func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
 	}
 }
 
-// TestACloneGoesOnWhereItWasCutOff cuts a clone off at every call, until it is
-// whole: nothing is received twice but within one batch, and there is no file
-// before its time.
+// TestACloneGoesOnWhereItWasCutOff interrupts a clone at every call until it completes.
+// Nothing is downloaded twice except within one batch, and the file does not appear early.
 func TestACloneGoesOnWhereItWasCutOff(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -93,8 +92,8 @@ func TestACloneGoesOnWhereItWasCutOff(t *testing.T) {
 	}
 }
 
-// TestALostAnswerIsReadBack loses the answer to the PUT of each batch, transient as
-// drivers report it: the push succeeds all the same.
+// TestALostAnswerIsReadBack loses the response to each batch's PUT, with a transient error
+// as drivers return. The push still succeeds.
 func TestALostAnswerIsReadBack(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -118,8 +117,8 @@ func TestALostAnswerIsReadBack(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestABatchThatMayStillArriveIsUnknown has a PUT time out, be it that it arrives
-// after the push has given up: the next push finds out which.
+// TestABatchThatMayStillArriveIsUnknown times out a PUT, which may arrive after the push
+// has given up. The next push finds out whether it did.
 func TestABatchThatMayStillArriveIsUnknown(t *testing.T) {
 	for _, arrives := range []bool{false, true} {
 		store := newStore()
@@ -144,7 +143,7 @@ func TestABatchThatMayStillArriveIsUnknown(t *testing.T) {
 	}
 }
 
-// lateStore keeps a batch's PUT and reports a time-out.
+// lateStore holds back a batch's PUT and reports a timeout.
 type lateStore struct {
 	objectstore.Store
 	arrive func(context.Context) error
@@ -165,7 +164,7 @@ func (s *lateStore) Put(ctx context.Context, path objectstore.Path, body objects
 	return nil, &objectstore.Error{Op: objectstore.OpPut, Path: path.String(), Err: context.DeadlineExceeded}
 }
 
-// TestOneOfTwoPushersIsTold has two push different things at the same time.
+// TestOneOfTwoPushersIsTold has two replicas push different changes concurrently.
 func TestOneOfTwoPushersIsTold(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -174,7 +173,7 @@ func TestOneOfTwoPushersIsTold(t *testing.T) {
 	other := mustClone(t, store)
 	put(t, db, "one", []byte("1"))
 	put(t, other, "other", []byte("2"))
-	// The other one comes in between the look at the log and the PUT.
+	// The other push lands between reading the log and the PUT.
 	var once sync.Once
 	between := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		if op == objectstore.OpPut && strings.HasPrefix(path.String(), logPrefix) {
@@ -191,7 +190,7 @@ func TestOneOfTwoPushersIsTold(t *testing.T) {
 	mustEqual(t, other, mustClone(t, store))
 }
 
-// careless replaces what exists although it is told to create only.
+// careless overwrites existing objects even on create-only writes.
 type careless struct{ objectstore.Store }
 
 func (c careless) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
@@ -202,8 +201,8 @@ func (c careless) Put(ctx context.Context, path objectstore.Path, body objectsto
 
 func (c careless) String() string { return "careless://store" }
 
-// TestAStoreThatLiesIsRefused at the first push, and at a later one when it has
-// begun to.
+// TestAStoreThatLiesIsRefused covers a store that lies on the first push and one that
+// starts lying later.
 func TestAStoreThatLiesIsRefused(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -226,9 +225,8 @@ func TestAStoreThatLiesIsRefused(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestEveryMissingOrDamagedObjectIsNamed deletes, cuts, alters and swaps each
-// object of a bucket. No clone comes of it, and no push but to the end of what is
-// whole.
+// TestEveryMissingOrDamagedObjectIsNamed deletes, truncates, alters and swaps each object
+// of a bucket. Clones fail, and a push can only append to what is intact.
 func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -253,7 +251,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		flipped := append([]byte(nil), whole...)
-		flipped[min(5, len(flipped)/2)] ^= 1 // of a pack the first chunk
+		flipped[min(5, len(flipped)/2)] ^= 1 // in a pack, the first chunk
 		next, _, err := objectstore.ReadAll(t.Context(), store, paths[(i+1)%len(paths)])
 		if err != nil {
 			t.Fatal(err)
@@ -296,7 +294,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestACanceledPushStops between two chunks.
+// TestACanceledPushStops checks that a canceled push stops between chunks.
 func TestACanceledPushStops(t *testing.T) {
 	store := newStore()
 	db := newDB(t)

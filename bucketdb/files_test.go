@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestFilesAreReplicasWithoutABucket clones a file, goes on in both by turns, and
-// finds them equal to the last row; the clone of the clone goes to a bucket.
+// TestFilesAreReplicasWithoutABucket clones a file, writes to the two in turn, and compares
+// them row by row. A clone of the clone is then pushed to a bucket.
 func TestFilesAreReplicasWithoutABucket(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
@@ -46,7 +46,7 @@ func TestFilesAreReplicasWithoutABucket(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestFilesThatPartedAreTold where.
+// TestFilesThatPartedAreTold checks that the error says where two files diverged.
 func TestFilesThatPartedAreTold(t *testing.T) {
 	db, other := newDB(t), newDB(t)
 	fill(t, db)
@@ -65,7 +65,8 @@ func TestFilesThatPartedAreTold(t *testing.T) {
 	}
 }
 
-// TestACloneOfAFileGoesOn after each interruption, and stops at a revision.
+// TestACloneOfAFileGoesOn checks that a clone resumes after each interruption and stops at
+// a given revision.
 func TestACloneOfAFileGoesOn(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
@@ -77,7 +78,7 @@ func TestACloneOfAFileGoesOn(t *testing.T) {
 		}
 	}})
 	if err == nil {
-		// All came in one step: nothing was left to interrupt.
+		// Everything arrived in one step, leaving nothing to interrupt.
 		t.Log("the clone was whole at once")
 	} else if !errors.Is(err, context.Canceled) && !errors.Is(err, stardust.StatusCanceled) {
 		t.Fatal(err)

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// TestFollowPushesEachCommit follows a file from beside the process that writes it,
-// through a network that goes away, and costs no request while nothing happens.
+// TestFollowPushesEachCommit follows a file from outside the process that writes it, across
+// a network outage. Follow makes no requests while idle.
 func TestFollowPushesEachCommit(t *testing.T) {
 	path := filepath.Join(fastDir(t), "db")
 	db := openDB(t, path)
@@ -97,7 +97,8 @@ func TestFollowPushesEachCommit(t *testing.T) {
 	}
 }
 
-// TestFollowEndsWithWhatDoesNotPass when somebody else pushes.
+// TestFollowEndsWithWhatDoesNotPass checks that Follow stops with a permanent error when
+// someone else pushes.
 func TestFollowEndsWithWhatDoesNotPass(t *testing.T) {
 	store := newStore()
 	db := newDB(t)

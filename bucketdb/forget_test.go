@@ -7,8 +7,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// TestWhatForgotCannotBePushedOrPulled: a bucket has whole histories. It stays as
-// it is, and so does the file.
+// TestWhatForgotCannotBePushedOrPulled checks that buckets hold only complete histories.
+// Neither the bucket nor the file changes.
 func TestWhatForgotCannotBePushedOrPulled(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "a", []byte("first"))
@@ -38,8 +38,8 @@ func TestWhatForgotCannotBePushedOrPulled(t *testing.T) {
 	mustBeWhole(t, other)
 }
 
-// Row ids are the same in all replicas, so a file that lacks a payload's is none, although
-// it has every revision.
+// Row IDs are the same in all replicas, so a file that lacks a payload's row is not a
+// replica, even if it has every revision.
 func TestAFileWithoutItsUnnamedPayloadsIsNoReplica(t *testing.T) {
 	db, live := newDB(t), openLive(t, newStore(), &LiveOptions{})
 	for _, file := range []*stardust.DB{db, live.DB} {

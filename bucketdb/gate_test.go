@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// fate is what becomes of a call that waits at its gate.
+// fate is the outcome of a call waiting at its gate.
 type fate int
 
 const (
@@ -21,8 +21,8 @@ const (
 	isRepeated      // the answer is lost, and the driver repeats the request by itself
 	arrivesTwice
 	isCut   // the body ends early
-	isStale // a list as it was some time ago
-	isFull  // the disk, when something is committed
+	isStale // the listing is out of date
+	isFull  // the disk is full at commit
 )
 
 // call is a call at its gate.
@@ -33,7 +33,7 @@ type call struct {
 	gone  bool // its caller has given up
 }
 
-// gate waits until the world lets a call of a process go on.
+// gate blocks a process's call until the world releases it.
 func (w *world) gate(ctx context.Context, p *process, what string) (fate, error) {
 	c := &call{p: p, what: what, grant: make(chan fate)}
 	w.mu.Lock()
@@ -69,7 +69,7 @@ func (s *gated) fail(op string, path objectstore.Path, err error) error {
 	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: err}
 }
 
-// doubt notes that a call about the log did not go well.
+// doubt records that a call on the log failed.
 func (s *gated) doubt(path objectstore.Path, failed bool) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -88,7 +88,7 @@ func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore
 	f, err := s.w.gate(ctx, s.p, "put "+string(path))
 	s.doubt(path, f != goesWell || err != nil)
 	if err != nil && s.w.live {
-		// It had been sent when its sender gave up, or was killed.
+		// The request was already sent when its sender gave up or was killed.
 		s.w.later(s.p, "put "+string(path), func() error { _, err := put(); return err })
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore
 	case arrivesTwice:
 		s.w.later(nil, "put "+string(path), func() error { _, err := put(); return err })
 	case isRepeated:
-		_, _ = put() // whose answer nobody gets
+		_, _ = put() // the response is lost
 	}
 	result, err := put()
 	if err == nil && f == loseAnswer {
@@ -138,7 +138,7 @@ func (s *gated) Get(ctx context.Context, path objectstore.Path, options *objects
 	return result, err
 }
 
-// cutReader fails as a connection does that breaks.
+// cutReader fails like a broken connection.
 type cutReader struct{}
 
 func (cutReader) Read([]byte) (int, error) {
@@ -162,7 +162,7 @@ func (s *gated) Delete(ctx context.Context, path objectstore.Path) error {
 		s.w.later(nil, "delete "+string(path), remove)
 		return s.fail(objectstore.OpDelete, path, context.DeadlineExceeded)
 	case isRepeated:
-		_ = remove() // whose answer nobody gets
+		_ = remove() // the response is lost
 	}
 	err = remove()
 	if f == loseAnswer {

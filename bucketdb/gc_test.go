@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// interrupted pushes until the first batch would be written: packs are left.
+// interrupted stops a push just before its first batch, leaving packs behind.
 func interrupted(t *testing.T, db *stardust.DB, store objectstore.Store) {
 	t.Helper()
 	_, err := Push(t.Context(), db, storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
@@ -31,8 +31,8 @@ func interrupted(t *testing.T, db *stardust.DB, store objectstore.Store) {
 	}
 }
 
-// TestGCRemovesWhatNoBatchNames once it is old enough, and nothing else; a dry run
-// only tells.
+// TestGCRemovesWhatNoBatchNames checks that GC removes only unreferenced objects that are
+// old enough, and that a dry run only reports them.
 func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	store := memory.New(&memory.Options{Now: func() time.Time { return now }})
@@ -71,7 +71,7 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	if r := gc(new(GCOptions)); int(r.Packs) != left || r.Bytes == 0 {
 		t.Errorf("after a day: %+v", r)
 	}
-	if got := pathsUnder(t, store, packPrefix); len(got) != len(named)+1 { // and somebody's
+	if got := pathsUnder(t, store, packPrefix); len(got) != len(named)+1 { // plus a foreign one
 		t.Errorf("%d packs are left, %d are named", len(got), len(named))
 	}
 	if got := pathsUnder(t, store, probePrefix); len(got) != 0 {
@@ -81,7 +81,7 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	if r := gc(new(GCOptions)); r.Packs != 0 || len(pathsUnder(t, store, logPrefix)) != batches {
 		t.Errorf("again: %+v", r)
 	}
-	// Pushes, pulls and clones go on over the horizon, also with a clock of long ago.
+	// Pushes, pulls and clones work across the horizon, even with a clock far in the past.
 	clone := mustClone(t, store)
 	options := small()
 	options.Now = func() time.Time { return time.Unix(1_000_000_000, 0) }
@@ -97,8 +97,8 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	}
 }
 
-// TestASlowPushLosesItsPacksAndNothingElse has packs of a push collected just before
-// its batch is written.
+// TestASlowPushLosesItsPacksAndNothingElse collects a push's packs just before its batch is
+// written.
 func TestASlowPushLosesItsPacksAndNothingElse(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -122,7 +122,7 @@ func TestASlowPushLosesItsPacksAndNothingElse(t *testing.T) {
 	}
 }
 
-// TestGCLosesARace against a push that names what it was about to delete.
+// TestGCLosesARace races GC against a push that refers to packs GC is about to delete.
 func TestGCLosesARace(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -130,7 +130,7 @@ func TestGCLosesARace(t *testing.T) {
 	mustPush(t, db, store)
 	put(t, db, "more", noise.Bytes(7, 900<<10))
 	mustPush(t, db, &racing{Store: store, first: func() {
-		// The packs are there, and the batch comes before the horizon does.
+		// The packs exist, and the batch is written before the horizon.
 		late := &racing{Store: store}
 		late.first = func() { mustPush(t, db, store) }
 		if report, err := GC(t.Context(), late, &GCOptions{Grace: -1}); err != nil || report.Packs == 0 {
@@ -143,8 +143,8 @@ func TestGCLosesARace(t *testing.T) {
 	}
 }
 
-// TestGCDeletesNothingWhenItDoesNotKnow what is named: the log is damaged, or cannot be
-// read or listed.
+// TestGCDeletesNothingWhenItDoesNotKnow covers a log that is damaged or cannot be read or
+// listed, so that GC cannot tell what is referenced.
 func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -180,7 +180,7 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 	if _, err := store.Put(t.Context(), path, objectstore.Bytes(whole), nil); err != nil {
 		t.Fatal(err)
 	}
-	// Cut off anywhere, with the answer lost or the call never made, it does no harm.
+	// GC can safely be interrupted anywhere, whether the request or the response is lost.
 	for _, lost := range []bool{false, true} {
 		for n := range 12 {
 			script, _ := cutAfter(n, lost)
@@ -198,7 +198,8 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestAPackBehindTheHorizonIsRefused by those who pull, as a forged or lost batch.
+// TestAPackBehindTheHorizonIsRefused checks that a pull rejects such a pack as a forged or
+// lost batch.
 func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 	ahead := uint64(4_000_000_000_000)
 	name := batch.Name(ulid.MustNew(ahead, strings.NewReader("0123456789")))
@@ -218,7 +219,8 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 	}
 }
 
-// TestGCNeedsTheRightToDelete and says of which object.
+// TestGCNeedsTheRightToDelete checks that the error names the object that GC may not
+// delete.
 func TestGCNeedsTheRightToDelete(t *testing.T) {
 	store := newStore()
 	db := newDB(t)

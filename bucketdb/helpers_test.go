@@ -19,8 +19,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// fastDir returns a directory of the test's own, in memory where the system has
-// such a thing.
+// fastDir returns a private directory for the test, in memory if possible.
 func fastDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // faster than the default directory
@@ -46,7 +45,7 @@ func newDB(t testing.TB) *stardust.DB {
 	return openDB(t, filepath.Join(fastDir(t), "db"))
 }
 
-// put makes a file of a database, or gives it other content.
+// put creates or overwrites a file in a database.
 func put(t testing.TB, db *stardust.DB, name string, data []byte) stardust.Record {
 	t.Helper()
 	r, err := db.Tree().Put(name, bytes.NewReader(data), nil)
@@ -56,12 +55,12 @@ func put(t testing.TB, db *stardust.DB, name string, data []byte) stardust.Recor
 	return r
 }
 
-// small are options that make many batches and packs of little.
+// small returns options that split a little data into many batches and packs.
 func small() *PushOptions {
 	return &PushOptions{Workers: 2, batchChunks: 5, packSize: 300 << 10, inBatch: -1}
 }
 
-// fill makes some files, versions and directories, and a payload that nothing names.
+// fill creates some files, versions and directories, and an unreferenced payload.
 func fill(t testing.TB, db *stardust.DB) {
 	t.Helper()
 	for i := range 12 {
@@ -87,7 +86,7 @@ func fill(t testing.TB, db *stardust.DB) {
 	}
 }
 
-// rowsOf returns all that a replica has.
+// rowsOf returns all of a replica's rows.
 func rowsOf(t testing.TB, db *stardust.DB) (replica.Position, replica.Rows) {
 	t.Helper()
 	r := db.Replica()
@@ -163,8 +162,8 @@ func mustClone(t testing.TB, store objectstore.Store) *stardust.DB {
 	return openDB(t, path)
 }
 
-// newStore returns an empty store in memory. With STARDUST_ENCRYPTED set, a database in it
-// is encrypted, which makes no difference to those who have the key.
+// newStore returns an empty in-memory store. If STARDUST_ENCRYPTED is set, databases in it
+// are transparently encrypted.
 func newStore() objectstore.Store {
 	store := objectstore.Store(memory.New(nil))
 	if os.Getenv("STARDUST_ENCRYPTED") == "" {
@@ -174,12 +173,12 @@ func newStore() objectstore.Store {
 		Recipients: []string{"age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"},
 	})
 	if err != nil {
-		panic(err) // the recipient is one
+		panic(err) // the recipient is valid
 	}
 	return struct{ objectstore.Store }{encrypted} // so that clones are plain, as tests expect
 }
 
-// racing lets something happen just before the first batch is written.
+// racing runs a hook just before the first batch is written.
 type racing struct {
 	objectstore.Store
 	first func()

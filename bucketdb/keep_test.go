@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// packReads counts the reads of packs, and is away when told so.
+// packReads counts pack reads and can simulate an outage.
 type packReads struct {
 	objectstore.Store
 	packs atomic.Int64
@@ -73,8 +73,8 @@ func isCode(err error, code string) bool {
 	return ok && e.Code == code
 }
 
-// TestALazyCloneFetchesWhatIsRead, once, and keeps it; all but content is there without
-// the bucket.
+// TestALazyCloneFetchesWhatIsRead checks that content is fetched once and kept, and that
+// everything else is available without the bucket.
 func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
 	store := &packReads{Store: newStore()}
 	origin := newDB(t)
@@ -125,7 +125,8 @@ func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
 	mustBeWhole(t, db)
 }
 
-// TestReadersOfOneChunkShareARequest.
+// TestReadersOfOneChunkShareARequest checks that concurrent readers fetch a chunk only
+// once.
 func TestReadersOfOneChunkShareARequest(t *testing.T) {
 	store := &packReads{Store: newStore()}
 	origin := newDB(t)
@@ -148,8 +149,8 @@ func TestReadersOfOneChunkShareARequest(t *testing.T) {
 	}
 }
 
-// TestContentStaysWithinItsBound, while others read it, and what only the file has never
-// leaves.
+// TestContentStaysWithinItsBound checks that the bound holds during concurrent reads, and
+// that content held only by the file is never evicted.
 func TestContentStaysWithinItsBound(t *testing.T) {
 	const (
 		files = 24
@@ -207,7 +208,7 @@ func TestContentStaysWithinItsBound(t *testing.T) {
 	mustBeWhole(t, openDB(t, path))
 }
 
-// TestAFileKeepsWhatItIsToldTo: all, less, and all again, by pulls.
+// TestAFileKeepsWhatItIsToldTo uses pulls to keep all content, then less, then all again.
 func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 	store := newStore()
 	origin := newDB(t)
@@ -248,8 +249,8 @@ func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 	}
 }
 
-// TestALiveDatabaseMayKeepLess: what others write is read from the bucket, and what it
-// writes itself may leave the file once the bucket has it.
+// TestALiveDatabaseMayKeepLess checks that other writers' content is read from the bucket,
+// and that local writes can be evicted once the bucket has them.
 func TestALiveDatabaseMayKeepLess(t *testing.T) {
 	store := &packReads{Store: newStore()}
 	one := openLive(t, store, nil)
@@ -304,8 +305,8 @@ func TestALiveDatabaseMayKeepLess(t *testing.T) {
 	}
 }
 
-// TestDamagedContentIsFetchedAgain, of a replica that holds all of it, and the file is
-// whole then.
+// TestDamagedContentIsFetchedAgain checks that a full replica repairs damaged content by
+// fetching it again.
 func TestDamagedContentIsFetchedAgain(t *testing.T) {
 	store := newStore()
 	origin := newDB(t)
@@ -344,14 +345,15 @@ func TestDamagedContentIsFetchedAgain(t *testing.T) {
 	}
 }
 
-// reading refuses every write, as credentials do that may only read.
+// reading refuses every write, like read-only credentials.
 type reading struct{ objectstore.Store }
 
 func (s *reading) Put(_ context.Context, path objectstore.Path, _ objectstore.Body, _ *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	return nil, &objectstore.Error{Op: objectstore.OpPut, Path: string(path), Err: objectstore.ErrPermissionDenied}
 }
 
-// TestReadingNeedsNoRightToWrite, and who may not write is told what is needed.
+// TestReadingNeedsNoRightToWrite also checks that a denied write says which permission it
+// needs.
 func TestReadingNeedsNoRightToWrite(t *testing.T) {
 	inner := newStore()
 	origin := newDB(t)
@@ -377,7 +379,7 @@ func TestReadingNeedsNoRightToWrite(t *testing.T) {
 	}
 }
 
-// TestWhatTheBucketLostIsNamed when it is read.
+// TestWhatTheBucketLostIsNamed checks that reading lost content names the missing object.
 func TestWhatTheBucketLostIsNamed(t *testing.T) {
 	store := newStore()
 	origin := newDB(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// never is a sleep that ends with its context only.
+// never sleeps until its context is done.
 func never(ctx context.Context, _ time.Duration) error {
 	<-ctx.Done()
 	return ctx.Err()
@@ -57,8 +57,8 @@ func mustSync(t *testing.T, db *DB) {
 	}
 }
 
-// TestAWriteIsInTheBucketBeforeItReturns of whatever kind, and the file is a replica
-// that opens without the bucket, too.
+// TestAWriteIsInTheBucketBeforeItReturns covers every kind of write, and checks that the
+// file is a replica that also opens without the bucket.
 func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 	store := newStore()
 	path := filepath.Join(fastDir(t), "live")
@@ -80,7 +80,7 @@ func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 	same()
 	batches := len(pathsUnder(t, store, logPrefix))
 	db.Close()
-	// What is written without the bucket comes with the next Open.
+	// Writes made without the bucket are pushed by the next Open.
 	plain := openDB(t, path)
 	put(t, plain, "without", []byte("w"))
 	plain.Close()
@@ -93,9 +93,9 @@ func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 	mustEqual(t, db.DB, other.DB)
 }
 
-// TestSeveralWriteAtTheSameTime through stores that lose requests and answers: every
-// write that returned is there once, one that is not known at most once, and all
-// replicas are equal.
+// TestSeveralWriteAtTheSameTime writes through stores that lose requests and responses.
+// Successful writes appear exactly once, those with an unknown outcome at most once, and
+// all replicas are equal.
 func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	const writers, each = 4, 8
 	inner := newStore()
@@ -135,7 +135,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 						acked[name] = true
 					case errors.As(err, &e) && e.Code == CodeNotWritten:
 						failed[name] = true
-					default: // of an upstream's, unknown at least for who cannot tell
+					default: // an upstream error; the caller must treat the outcome as unknown
 						unknown[name] = true
 					}
 					mu.Unlock()
@@ -169,7 +169,8 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}
 }
 
-// TestAWriteIsMadeAnewOnWhatOthersWrote and may be refused for it.
+// TestAWriteIsMadeAnewOnWhatOthersWrote checks that a write is retried on top of other
+// writers' changes, which may cause it to be refused.
 func TestAWriteIsMadeAnewOnWhatOthersWrote(t *testing.T) {
 	store := newStore()
 	one := openLive(t, store, nil)
@@ -177,7 +178,7 @@ func TestAWriteIsMadeAnewOnWhatOthersWrote(t *testing.T) {
 	var came []int64
 	two := openLive(t, store, &LiveOptions{Changed: func(revision int64) { came = append(came, revision) }})
 	theirs := put(t, one.DB, "file", []byte("second"))
-	// Two does not know of it, and expects the first revision.
+	// The second replica has not seen that write and expects the first revision.
 	digest := func(text string) stardust.Digest {
 		upload, err := two.Tree().Upload()
 		if err != nil {
@@ -263,8 +264,8 @@ func TestWhatMayStillArriveIsNotSaidToBeRefused(t *testing.T) {
 	}
 }
 
-// TestAnUnknownOutcomeShowsLater loses the answer to a batch and every look at it: the
-// write is not said to have failed, and the next one finds it.
+// TestAnUnknownOutcomeShowsLater loses the response to a batch's PUT and to every attempt
+// to read it back. The write is not reported as failed, and the next write finds it.
 func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 	for _, arrived := range []bool{true, false} {
 		inner := newStore()
@@ -297,7 +298,7 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 	}
 }
 
-// TestAWriteThatIsNotTakenChangesNothing where the bucket refuses it.
+// TestAWriteThatIsNotTakenChangesNothing makes the bucket refuse a write.
 func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
@@ -323,7 +324,7 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 	mustEqual(t, db.DB, mustClone(t, inner))
 }
 
-// TestWritesThatWaitShareABatch holds up one batch while many callers come.
+// TestWritesThatWaitShareABatch blocks one batch while many callers arrive.
 func TestWritesThatWaitShareABatch(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
@@ -358,7 +359,8 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 	mustEqual(t, db.DB, mustClone(t, inner))
 }
 
-// TestALingeringWriteSharesItsBatch with those that come while it waits.
+// TestALingeringWriteSharesItsBatch checks that writes that arrive while one lingers join
+// its batch.
 func TestALingeringWriteSharesItsBatch(t *testing.T) {
 	store := newStore()
 	db := openLive(t, store, &LiveOptions{Linger: 500 * time.Millisecond})
@@ -380,7 +382,7 @@ func TestALingeringWriteSharesItsBatch(t *testing.T) {
 	}
 }
 
-// TestPollingBacksOff while nothing comes, and tells when something does.
+// TestPollingBacksOff checks that polling slows down while idle and reports new changes.
 func TestPollingBacksOff(t *testing.T) {
 	store := newStore()
 	one := openLive(t, store, nil)
@@ -412,7 +414,8 @@ func TestPollingBacksOff(t *testing.T) {
 	mustEqual(t, one.DB, two.DB)
 }
 
-// TestALiveDatabaseForgetsNothing since the bucket has it all.
+// TestALiveDatabaseForgetsNothing checks that a live database cannot forget, since the
+// bucket keeps everything.
 func TestALiveDatabaseForgetsNothing(t *testing.T) {
 	db := openLive(t, newStore(), nil)
 	put(t, db.DB, "file", []byte("1"))
@@ -423,8 +426,8 @@ func TestALiveDatabaseForgetsNothing(t *testing.T) {
 	put(t, db.DB, "file", []byte("3"))
 }
 
-// TestOpenSaysWhatHinders: histories that have diverged, another database, a file that
-// is read-only.
+// TestOpenSaysWhatHinders checks the errors for diverged histories, a different database
+// and a read-only file.
 func TestOpenSaysWhatHinders(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -443,8 +446,9 @@ func TestOpenSaysWhatHinders(t *testing.T) {
 	openDB(t, path) // it is not locked
 }
 
-// TestUploadsThatHoldAllMemoryAreWritten: those who wait for the bucket have all of the
-// database's budget, and so have followers that bring content of several chunks.
+// TestUploadsThatHoldAllMemoryAreWritten checks that writes finish when the database's
+// whole memory budget is held by uploads waiting for the bucket, or by followers fetching
+// multi-chunk content.
 func TestUploadsThatHoldAllMemoryAreWritten(t *testing.T) {
 	store := newStore()
 	small := func() *LiveOptions {

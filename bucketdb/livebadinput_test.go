@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// TestBadInputOfLiveDatabasesIsNamed opens a file, one that is behind, through a bucket
-// that somebody did something to: the error names the object and says what to do, and
-// neither the file nor the bucket is changed.
+// TestBadInputOfLiveDatabasesIsNamed opens an out-of-date file through a bucket that has
+// been tampered with. The error names the object and says what to do, and neither the file
+// nor the bucket changes.
 func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 	base, other := newBadBucket(t), newBadBucket(t)
 	for name, test := range map[string]struct {
@@ -66,8 +66,8 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 	}
 }
 
-// TestALiveDatabaseSaysWhichObjectIsMissing when another's pack is deleted while it is
-// open: it writes nothing more, reads go on, and all is well once the pack is back.
+// TestALiveDatabaseSaysWhichObjectIsMissing deletes another writer's pack while the
+// database is open. Writes stop, reads continue, and it recovers once the pack is restored.
 func TestALiveDatabaseSaysWhichObjectIsMissing(t *testing.T) {
 	b := &badBucket{t: t, plain: newStore()}
 	one, two := openLive(t, b.plain, nil), openLive(t, b.plain, nil)

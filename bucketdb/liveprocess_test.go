@@ -28,8 +28,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
-// liveProcess names the variable that makes a test binary a process with a live
-// database: what it does, an S3 endpoint, a bucket and a file.
+// liveProcess names the environment variable that makes the test binary run a live
+// database. It holds a role, an S3 endpoint, a bucket and a file.
 const liveProcess = "STARDUST_TEST_LIVE"
 
 func s3Store(t *testing.T, endpoint, bucket string) objectstore.Store {
@@ -41,8 +41,8 @@ func s3Store(t *testing.T, endpoint, bucket string) objectstore.Store {
 	return retry.New(store, &retry.Options{MaxRetries: 5})
 }
 
-// TestLiveProcess is a process that has a live database open until its input ends. It
-// writes, and says what it was told, or only reads.
+// TestLiveProcess is a helper process that keeps a live database open until its input ends.
+// It either writes and prints the outcomes, or only reads.
 func TestLiveProcess(t *testing.T) {
 	role := strings.Split(os.Getenv(liveProcess), "|")
 	if len(role) != 4 {
@@ -99,8 +99,8 @@ func TestLiveProcess(t *testing.T) {
 	}
 }
 
-// tellWrite makes a file or directory, and returns its revision, or the code of an error
-// that says what became of the write.
+// tellWrite creates a file or directory and returns its revision, or the error code that
+// gives the write's outcome.
 func tellWrite(db *DB, name string, file bool) (string, error) {
 	var revision int64
 	var err error
@@ -120,7 +120,7 @@ func tellWrite(db *DB, name string, file bool) (string, error) {
 	return strconv.FormatInt(revision, 10), err
 }
 
-// wire passes requests on to a server, and delays, loses, cuts and doubles some.
+// wire forwards requests to a server, and delays, drops, truncates or duplicates some.
 type wire struct {
 	server *url.URL
 	client http.Client
@@ -131,7 +131,7 @@ func (p *wire) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	fate := rand.IntN(100) //nolint:gosec // no secret
+	fate := rand.IntN(100) //nolint:gosec // not security sensitive
 	if fate < 30 {
 		wait(time.Duration(fate) * time.Millisecond)
 	}
@@ -140,7 +140,7 @@ func (p *wire) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if fate >= 93 {
 		if first, err := p.pass(r, body); err == nil {
-			_ = first.Body.Close() // whose answer is lost, and which is repeated
+			_ = first.Body.Close() // drop the response and repeat the request
 		}
 	}
 	answer, err := p.pass(r, body)
@@ -152,7 +152,7 @@ func (p *wire) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(answer.StatusCode)
 	if fate == 89 {
 		_, _ = io.CopyN(w, answer.Body, 100)
-		panic(http.ErrAbortHandler) // it is cut
+		panic(http.ErrAbortHandler) // the response is truncated
 	}
 	_, _ = io.Copy(w, answer.Body) // the client may have gone
 }
@@ -171,11 +171,11 @@ type processes struct {
 	bucket   string
 
 	mu   sync.Mutex
-	told map[string]string // what became of writes, by name
+	told map[string]string // outcomes of writes, by name
 }
 
-// run runs a process until it has been told of so many writes, and then kills it, or
-// ends it when the channel is closed.
+// run runs a process, killing it after it reports killAfter writes or stopping it when the
+// channel is closed.
 func (p *processes) run(role, path string, killAfter int, end <-chan struct{}) {
 	command := exec.CommandContext(p.t.Context(), os.Args[0], "-test.run=^TestLiveProcess$", "-test.timeout=15m")
 	command.Env = append(os.Environ(), liveProcess+"="+strings.Join([]string{role, p.endpoint, p.bucket, path}, "|"))
@@ -215,9 +215,9 @@ func (p *processes) run(role, path string, killAfter int, end <-chan struct{}) {
 	}
 }
 
-// TestKilledWritersLoseAndDoubleNothing has three processes write and three read one
-// database, over a real server behind a bad wire. Writers are killed again and again,
-// and go on with the same file or without one. With STARDUST_LONG=1 it takes ten minutes.
+// TestKilledWritersLoseAndDoubleNothing runs three writer and three reader processes on one
+// database, against a real server over a faulty network. Writers are killed repeatedly and
+// restart with the same file or none. With STARDUST_LONG=1 it takes ten minutes.
 func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
 	server := s3test.Start(t, nil)
 	address, err := url.Parse(server.Endpoint)
@@ -227,7 +227,7 @@ func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
 	proxy := httptest.NewServer(&wire{server: address})
 	defer proxy.Close()
 	p := &processes{t: t, endpoint: proxy.URL, bucket: server.Bucket(t, "live"), told: make(map[string]string)}
-	// The first push tries whether the store creates only: a bad wire makes it doubt that.
+	// The first push probes for create-only writes; a faulty network would upset the probe.
 	first := newDB(t)
 	put(t, first, "first", nil)
 	mustPush(t, first, s3Store(t, server.Endpoint, p.bucket))
@@ -256,7 +256,7 @@ func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
 			}
 			ended := make(chan struct{})
 			close(ended)
-			p.run("write", path, 0, ended) // whatever was under way is cleared up
+			p.run("write", path, 0, ended) // resolve anything that was in flight
 		})
 	}
 	writers.Wait()
@@ -266,7 +266,7 @@ func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
 	t.Logf("%d writes, %v kills, %v", len(p.told), kills, time.Since(began).Round(time.Second))
 }
 
-// check compares all replicas, and what was told with what there is.
+// check compares all replicas with each other and with the reported outcomes.
 func (p *processes) check(store objectstore.Store, dir string) {
 	whole := mustClone(p.t, store)
 	for i := range 3 {

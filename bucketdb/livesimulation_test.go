@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// answers counts what callers of live databases were told.
+// answers counts the outcomes reported to callers of live databases.
 type answers struct{ written, refused, notWritten, notHere, unknown, followed int }
 
 // ordered is a write of a key in the log.
@@ -33,7 +33,7 @@ func (o *oracle) latest(key, number int64) (revision int64) {
 	return revision
 }
 
-// inOrder holds a write that came to the log to what its caller expected, and was told.
+// inOrder checks a logged write against its caller's expectation and the reported outcome.
 func (w *world) inOrder(label string, revision, number int64) {
 	a := w.oracle.asks[label]
 	if a == nil {
@@ -48,7 +48,7 @@ func (w *world) inOrder(label string, revision, number int64) {
 	w.oracle.order = append(w.oracle.order, ordered{a.key, revision, number})
 }
 
-// actLive has a member do something that may have its database open through the bucket.
+// actLive picks an action for a member whose database may be open through the bucket.
 func (w *world) actLive(m *member) {
 	s := m.session
 	switch what := w.draw(20); {
@@ -74,7 +74,8 @@ func (w *world) close(s *session) {
 	close(s.closed)
 }
 
-// write asks a session for a write. Some expect that theirs is the next of its key.
+// write submits a write to a session. Some are conditional on being the next write of their
+// key.
 func (w *world) write(s *session) {
 	w.writes++
 	a := &ask{s: s, label: fmt.Sprintf("w%d", w.writes), key: 1 + int64(w.draw(3)), expect: -1, time: w.now}
@@ -104,7 +105,7 @@ func (w *world) ask(a *ask) {
 	synctest.Wait()
 }
 
-// pass lets time pass, so that who waits goes on.
+// pass advances time so that waiters proceed.
 func (w *world) pass() {
 	d := time.Duration(w.draw(400)) * time.Millisecond
 	if w.draw(12) == 0 {
@@ -114,7 +115,7 @@ func (w *world) pass() {
 	w.sleep(d)
 }
 
-// busy reports whether somebody waits for something.
+// busy reports whether anything is waiting.
 func (w *world) busy() bool {
 	open := 0
 	for _, m := range w.members {
@@ -125,7 +126,7 @@ func (w *world) busy() bool {
 	return len(w.processes) > open || len(w.asked) > 0
 }
 
-// answered holds sessions to what they answered, and to what their members see.
+// answered verifies the sessions' answers and what their members see.
 func (w *world) answered() {
 	left := w.asked[:0]
 	for _, a := range w.asked {
@@ -151,7 +152,7 @@ func (w *world) answered() {
 	}
 }
 
-// follows finds a replica equal to the log at the end of one of its batches.
+// follows checks that a replica equals the log at some batch boundary.
 func (w *world) follows(db *memoryDB) {
 	ends := w.oracle.ends
 	i := sort.Search(len(ends), func(i int) bool { return reaches(ends[i], db.at) })
@@ -220,9 +221,9 @@ func (w *world) closeAll() {
 	}
 }
 
-// TestSimulationOfLiveDatabases runs schedules in which members have their replicas open
-// through the bucket: a third as many as TestSimulation, since each has more in it, and
-// as many with STARDUST_LONG=1.
+// TestSimulationOfLiveDatabases runs schedules in which members open their replicas through
+// the bucket. Since each does more, it runs a third as many as TestSimulation, or just as
+// many with STARDUST_LONG=1.
 func TestSimulationOfLiveDatabases(t *testing.T) {
 	count, first := schedules()
 	switch {
@@ -236,7 +237,7 @@ func TestSimulationOfLiveDatabases(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer compressor.Close()
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a third of the time otherwise
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
 	var total answers
 	batches, packs := 0, 0
 	for seed := first; seed < first+count; seed++ {
@@ -259,7 +260,7 @@ func (a *answers) add(b *answers) {
 	a.followed += b.followed
 }
 
-// know keeps the bytes of chunks where every replica finds them.
+// know stores chunk data where every replica can find it.
 func (w *world) know(chunks [][]byte) {
 	for _, data := range chunks {
 		w.oracle.db.data[digest.Of(data)] = data

@@ -16,18 +16,18 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// memoryDB is a database in memory, whose writes are rows of every kind. Its rules
-// are those of a file's: rows only come behind others, and fit them.
+// memoryDB is an in-memory database whose writes produce every kind of row. As in a file,
+// rows are only appended and must be consistent with earlier ones.
 type memoryDB struct {
 	mu       sync.Mutex
 	at       replica.Position
 	chunks   []replica.Chunk
 	payloads []replica.Payload
 	records  []replica.Record
-	data     map[digest.Digest][]byte // of all databases of a world
+	data     map[digest.Digest][]byte // shared by all databases in a world
 	origin   replica.Origin
 	cloned   bool
-	// gate, of a process that is at work, waits before and after each commit.
+	// gate blocks a running process before and after each commit.
 	gate func(ctx context.Context, what string) error
 }
 
@@ -172,7 +172,7 @@ func (d *memoryDB) draft() draft {
 	return &memoryDraft{db: d, data: make(map[digest.Digest][]byte)}
 }
 
-// memoryDraft is rows on their way into a memoryDB.
+// memoryDraft holds rows to be added to a memoryDB.
 type memoryDraft struct {
 	db   *memoryDB
 	mu   sync.Mutex
@@ -224,7 +224,7 @@ func (d *memoryDB) apply(after, to replica.Position, rows *replica.Rows) error {
 	return nil
 }
 
-// check finds what rows say of each other wrong, or out of order.
+// check returns an error if the rows are inconsistent or out of order.
 func (d *memoryDB) check(rows *replica.Rows) error {
 	chunks := make(map[int64]replica.Chunk)
 	payloads := make(map[digest.Digest]bool)
@@ -264,7 +264,7 @@ func (d *memoryDB) check(rows *replica.Rows) error {
 	return nil
 }
 
-// has reports whether another database's rows are the first of this one's.
+// has reports whether other's rows are a prefix of d's.
 func (d *memoryDB) has(other *memoryDB) bool {
 	if !reaches(d.at, other.at) {
 		return false
@@ -280,8 +280,8 @@ func (d *memoryDB) has(other *memoryDB) bool {
 		slices.EqualFunc(records, other.records, func(a, b replica.Record) bool { return bytes.Equal(a.Bytes, b.Bytes) })
 }
 
-// write commits something under a name: new content, of one chunk or two, content
-// that is there, content alone, or nothing but a row that is removed at once.
+// write commits one of the following under a name: new content of one or two chunks,
+// existing content, content alone, or just a row that is removed immediately.
 func (d *memoryDB) write(random *rand.Rand, name string, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// oracle follows the log from outside, batch by batch, and holds it to its rules.
+// oracle follows the log from outside, batch by batch, and checks its invariants.
 type oracle struct {
 	db      *memoryDB
 	bytes   [][]byte // of the batches
@@ -22,10 +22,10 @@ type oracle struct {
 	named   map[objectstore.Path]int64
 	labels  map[string]int64 // the revisions of what was written
 	asks    map[string]*ask  // writes to live databases
-	order   []ordered        // and what of them is in the log
+	order   []ordered        // those that are in the log
 }
 
-// observe takes in what came to the log.
+// observe processes new batches in the log.
 func (w *world) observe() {
 	for {
 		data, _, err := objectstore.ReadAll(context.Background(), w.inner, logPath(int64(len(w.oracle.bytes))+1))
@@ -39,7 +39,7 @@ func (w *world) observe() {
 	}
 }
 
-// batch checks one that follows the log, and applies it.
+// batch checks and applies the next batch of the log.
 func (w *world) batch(data []byte) {
 	o := &w.oracle
 	b, err := batch.Decode(data)
@@ -80,7 +80,7 @@ func (w *world) batch(data []byte) {
 	o.bytes, o.ends = append(o.bytes, data), append(o.ends, b.After)
 }
 
-// packs finds the bytes of a batch's chunks where it says.
+// packs checks that a batch's chunks are where the batch says they are.
 func (w *world) packs(b *batch.Batch) {
 	packs := make([][]byte, len(b.Packs))
 	for i, ref := range b.Packs {
@@ -110,7 +110,7 @@ func (w *world) packs(b *batch.Batch) {
 	}
 }
 
-// deleted holds who deletes to what is named.
+// deleted records a violation if the log refers to the deleted object.
 func (w *world) deleted(path objectstore.Path) {
 	if _, ok := w.oracle.named[path]; ok {
 		w.violation = "named: " + string(path) + " was deleted, which the log names"
@@ -140,8 +140,7 @@ func (w *world) snapshotsAreRight() {
 	}
 }
 
-// unchanged compares the log, and the bundles of it, with what it was when it was
-// written.
+// unchanged checks that the log and its bundles have not changed since they were written.
 func (w *world) unchanged() {
 	for _, meta := range w.listing(false) {
 		s, ok := spanOf(meta.Path)

@@ -22,22 +22,22 @@ type process struct {
 
 	// The world's mutex guards these.
 	killed   bool
-	doubtful bool // a PUT to the log, or a look at it, did not go well
+	doubtful bool // a write or read of the log failed
 	done     bool
 	err      error
 
 	began  replica.Position // the replica's
 	length int              // of the log, when it began
-	calm   bool             // no fault was made while it ran
+	calm   bool             // no fault was injected while it ran
 }
 
-// member is one of those who have a replica.
+// member is the owner of a replica.
 type member struct {
 	db     *memoryDB
-	saved  *memoryDB // a copy of some time ago, or nil
+	saved  *memoryDB // an earlier copy, or nil
 	skew   time.Duration
 	worker *process
-	// session is the live database that the worker has open, if it does.
+	// session is the live database that the worker has open, if any.
 	session *session
 }
 
@@ -67,8 +67,8 @@ func (w *world) start(kind string, m *member, run func(context.Context, objectst
 	}()
 }
 
-// source is where a process draws names from. In a live world several may go on at
-// the same moment, so that each needs its own.
+// source returns a process's random source for names. In a live world processes may run
+// concurrently, so each needs its own.
 func (w *world) source() io.Reader {
 	if !w.live {
 		return w.names
@@ -110,7 +110,7 @@ func (w *world) pull(m *member) {
 	})
 }
 
-// collect starts a GC, by somebody who has no replica.
+// collect starts a GC in a process that has no replica.
 func (w *world) collect() {
 	o := &GCOptions{
 		Grace: time.Duration(w.draw(48)-12) * time.Hour, Workers: 1 + w.draw(3), DryRun: !w.quiet && w.draw(8) == 0,
@@ -128,7 +128,7 @@ func (w *world) collect() {
 	})
 }
 
-// problem takes note of what a process did without.
+// problem records an error that a process worked around.
 func (w *world) problem(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,7 +149,7 @@ func (w *world) kill(p *process) {
 	close(p.dead)
 }
 
-// reap takes note of the processes that have ended, and holds them to what they said.
+// reap collects finished processes and verifies their results.
 func (w *world) reap() {
 	left := w.processes[:0]
 	for _, p := range w.processes {
@@ -168,7 +168,7 @@ func (w *world) reap() {
 	w.processes = left
 }
 
-// judge holds a process to what it said.
+// judge verifies the result that a process reported.
 func (w *world) judge(p *process) {
 	err, all := p.err, w.oracle.db
 	var db *memoryDB
@@ -193,7 +193,7 @@ func (w *world) judge(p *process) {
 		if db.has(all) || all.has(db) {
 			w.fail("told: a %s said that two have diverged which have not: %v", p.kind, err)
 		}
-		p.of.db = w.empty() // as its owner would, some time or other
+		p.of.db = w.empty() // as its owner eventually would
 	case errors.Is(err, ErrBehind):
 		if db.has(all) {
 			w.fail("told: a %s was told to pull, and there is nothing: %v", p.kind, err)
@@ -204,7 +204,7 @@ func (w *world) judge(p *process) {
 		}
 		w.unknown++
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusConflict):
-		// a revision that is not there, or that lies behind
+		// a revision that does not exist or has already been passed
 	case errors.Is(err, errCut), errors.Is(err, context.DeadlineExceeded), errors.Is(err, errFull):
 		if p.calm {
 			w.fail("a %s failed for no reason: %v", p.kind, err)
@@ -212,13 +212,13 @@ func (w *world) judge(p *process) {
 	default:
 		w.fail("%s: %v", p.kind, err)
 	}
-	// Nothing of a push that failed may come later.
+	// No part of a failed push may arrive later.
 	if p.kind != "gc" && p.err != nil && !errors.Is(p.err, ErrUnknown) {
 		w.failed[p] = true
 	}
 }
 
-// agree reports whether a replica has the rows at a position that the log has.
+// agree reports whether a replica and the log have the same rows at a position.
 func (w *world) agree(db *memoryDB, at replica.Position) bool {
 	a, b, c, _ := db.At(context.Background(), at)
 	d, e, f, _ := w.oracle.db.At(context.Background(), at)

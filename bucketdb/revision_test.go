@@ -72,8 +72,8 @@ func TestAPushStopsAtARevision(t *testing.T) {
 	}
 }
 
-// TestTagsTravel with the history that they name: through a bucket, a pull, and from
-// file to file, also when they were moved or taken away.
+// TestTagsTravel checks that tags, including moved and deleted ones, replicate with their
+// history: through a bucket, by a pull, and from file to file.
 func TestTagsTravel(t *testing.T) {
 	store := newStore()
 	db := newDB(t)
@@ -121,7 +121,7 @@ func TestTagsTravel(t *testing.T) {
 		t.Fatal(err)
 	}
 	same("pulled")
-	// A tag of a replica's own goes the other way.
+	// A tag set on the clone replicates in the other direction.
 	if err := clone.SetTag(t.Context(), "theirs", 1); err != nil {
 		t.Fatal(err)
 	}

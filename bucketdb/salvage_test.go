@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// pushedAndSalvaged pushes files whose rows are in another order than their bytes in the
-// file, but for the last one, and salvages the database after harm.
+// pushedAndSalvaged pushes files whose row order differs from their order on disk, except
+// for the last. It then damages the database with harm and salvages it.
 func pushedAndSalvaged(t *testing.T, store objectstore.Store, harm func(file []byte)) (*stardust.DB, *stardust.SalvageReport) {
 	t.Helper()
 	path := filepath.Join(fastDir(t), "db")

@@ -19,10 +19,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// simulation is one seeded schedule of real files, one step after the other: several
-// replicas write, push, pull and get lost, over a store that loses requests and
-// answers, lets some arrive late and stops serving in the middle. A world, see
-// TestSimulation, has far more schedules of far more, with databases in memory.
+// simulation is one seeded, sequential schedule over real files. Several replicas write,
+// push, pull and get lost, over a store that loses requests and responses, delays some, and
+// fails midway. A world (see TestSimulation) runs many more, richer schedules with
+// in-memory databases.
 type simulation struct {
 	t      *testing.T
 	random *rand.Rand
@@ -46,8 +46,7 @@ type ack struct {
 
 var errKilled = errors.New("the process is killed")
 
-// Put implements objectstore.Store: some requests arrive when nobody waits for
-// their answers any more.
+// put wraps a store so that some requests arrive after their callers have given up.
 func (s *simulation) put(store objectstore.Store) objectstore.Store { return &simulated{store, s} }
 
 type simulated struct {
@@ -87,7 +86,7 @@ func (s *simulation) store() objectstore.Store {
 		if s.alive--; s.alive < 0 {
 			return storetest.Fault{Before: errKilled}
 		}
-		// Where it hurts: before the very PUT that another is late for.
+		// The worst moment: just before the PUT that the late request competes with.
 		if chance := s.random.Float64(); chance < s.rate || op == objectstore.OpPut && chance < 0.7 {
 			s.arrive()
 		}
@@ -107,8 +106,7 @@ func (s *simulation) options() *PushOptions {
 	return &PushOptions{Workers: 1, batchChunks: 1 + s.random.IntN(6), packSize: 1 + s.random.IntN(2000), inBatch: 700*s.random.IntN(3) - 1}
 }
 
-// step does one thing. Whatever fails must fail for a reason that the simulation
-// made.
+// step performs one action. Any failure must be one that the simulation caused.
 func (s *simulation) step() {
 	i := s.random.IntN(len(s.dbs))
 	db := s.dbs[i]
@@ -129,7 +127,7 @@ func (s *simulation) step() {
 	}
 }
 
-// until are the options of a pull, which may stop at some revision.
+// until returns options for a pull that may stop at some revision.
 func (s *simulation) until(db *stardust.DB) *PullOptions {
 	o := new(PullOptions)
 	if len(s.acked) == 0 || s.random.IntN(2) == 0 {
@@ -146,7 +144,7 @@ func (s *simulation) until(db *stardust.DB) *PullOptions {
 	return o
 }
 
-// arrive lets a late request arrive.
+// arrive delivers a late request.
 func (s *simulation) arrive() {
 	if len(s.late) == 0 {
 		return
@@ -171,8 +169,8 @@ func (s *simulation) push(i int) {
 	s.outcome(i, err)
 }
 
-// there finds what a push has just promised in the bucket, before another push
-// makes up for it.
+// there checks that the bucket has what a push just acknowledged, before another push can
+// hide a loss.
 func (s *simulation) there(at replica.Position) {
 	b, err := open(s.t.Context(), s.inner)
 	if err != nil {
@@ -195,14 +193,14 @@ func (s *simulation) tip(db *stardust.DB, at replica.Position) batch.Tip {
 	return batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload}
 }
 
-// outcome takes note of how a push or pull ended. One that has parted gives its
-// replica up, as its owner would, some time or other.
+// outcome records how a push or pull ended. A diverged replica is discarded, as its owner
+// would eventually do.
 func (s *simulation) outcome(i int, err error) {
 	switch {
 	case err == nil, errors.Is(err, ErrBehind), errors.Is(err, ErrUnknown), errors.Is(err, ErrNoDatabase),
 		errors.Is(err, errKilled), errors.Is(err, errCut), errors.Is(err, storetest.ErrInjected), errors.Is(err, context.DeadlineExceeded):
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusConflict):
-		// a revision that is not there, or that a clone which goes on is beyond
+		// a revision that does not exist, or that a resumed clone has passed
 	case errors.Is(err, ErrDiverged), errors.Is(err, ErrOtherDatabase):
 		s.dbs[i].Close()
 		s.dbs[i] = nil
@@ -211,7 +209,7 @@ func (s *simulation) outcome(i int, err error) {
 	}
 }
 
-// clone loses a replica and makes a new one, which may be cut off and go on.
+// clone replaces a replica with a new clone, which may be interrupted and resumed.
 func (s *simulation) clone(i int) {
 	if s.dbs[i] != nil {
 		s.dbs[i].Close()
@@ -228,7 +226,7 @@ func (s *simulation) clone(i int) {
 	}
 }
 
-// finish lets everything arrive, and compares what was promised with what is there.
+// finish delivers all late requests and checks that everything acknowledged is stored.
 func (s *simulation) finish() {
 	for len(s.late) > 0 {
 		s.arrive()
@@ -266,7 +264,7 @@ func (s *simulation) finish() {
 	s.log()
 }
 
-// log finds the numbers of the log without gaps.
+// log checks that the log is numbered without gaps.
 func (s *simulation) log() {
 	next := int64(1)
 	for meta, err := range s.inner.List(s.t.Context(), &objectstore.ListOptions{Prefix: logPrefix}) {
@@ -293,7 +291,7 @@ func TestSchedulesOfFiles(t *testing.T) {
 		ok := t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			s := &simulation{t: t, random: rand.New(rand.NewPCG(uint64(seed), 1)), inner: newStore()}
 			s.rate = s.random.Float64() * 0.3
-			// The replicas are of one database: the others are cloned from the first.
+			// All replicas belong to one database, so the rest are cloned from the first.
 			s.dbs = make([]*stardust.DB, 2+s.random.IntN(2))
 			s.dbs[0] = newDB(t)
 			put(t, s.dbs[0], "first", []byte("first"))

@@ -14,9 +14,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// session is a live database that a member of a world has open. What lies between its
-// callers and the bucket is the code of [Open] and of package commit; the tables, and
-// the goroutine that commits, are in memory.
+// session is a live database opened by a member of a world. It runs the real code of [Open]
+// and package commit between its callers and the bucket; the tables and the committing
+// goroutine are in-memory fakes.
 type session struct {
 	*memoryDB
 	p    *process // of a world
@@ -25,24 +25,24 @@ type session struct {
 	asks    chan *ask
 	stop    chan struct{}    // ends the goroutine that commits
 	closed  chan struct{}    // ends the session
-	closing bool             // since the driver closed it
+	closing bool             // set once the driver closes it
 	seen    replica.Position // by the driver
 
-	tx *memoryDB // the tables as the commit under way has them
+	tx *memoryDB // the tables as seen by the current commit
 }
 
-// ask is what a caller asks of a session, and the answer: a write or, without a label,
-// to bring what others wrote.
+// ask is a request to a session, and its answer. It is a write or, if it has no label, a
+// request to fetch other writers' changes.
 type ask struct {
 	s      *session
 	label  string
-	key    int64 // writes of the same key may expect each other
+	key    int64 // writes to one key may be conditional on each other
 	expect int64 // the last revision of the key, or -1 for any
 	chunks [][]byte
 	time   time.Time
 
 	length int  // of the log at the beginning
-	calm   bool // there are no faults any more
+	calm   bool // faults have stopped
 
 	done     chan struct{}
 	never    bool // it is not in the log, and never will be
@@ -114,7 +114,7 @@ func (s *session) within(*catalog.Tx) database { return s.tx }
 
 func (s *session) behind(func(func(*commit.Plan) error) error) database { return s.memoryDB }
 
-// serve commits what is asked, as the queue of package commit does.
+// serve commits requests, like the queue in package commit.
 func (s *session) serve() {
 	for {
 		select {
@@ -190,7 +190,7 @@ func (d *memoryDB) take(tx *memoryDB) {
 	d.at, d.chunks, d.payloads, d.records = tx.at, tx.chunks, tx.payloads, tx.records
 }
 
-// plan makes a write, of content that may be there, or refuses it.
+// plan performs or refuses a write, whose content may already exist.
 func (d *memoryDB) plan(a *ask) (revision int64, err error) {
 	if a.expect >= 0 && d.latest(a.key) != a.expect {
 		return 0, errStale
@@ -217,7 +217,7 @@ func (d *memoryDB) plan(a *ask) (revision int64, err error) {
 	return id, nil
 }
 
-// chunk returns the row of a chunk, which it adds when there is none.
+// chunk returns a chunk's row, adding it if necessary.
 func (d *memoryDB) chunk(data []byte) replica.Chunk {
 	c := replica.Chunk{Row: d.at.Chunk + 1, Digest: digest.Of(data), Size: int64(len(data))}
 	for _, there := range d.chunks {

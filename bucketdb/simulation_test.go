@@ -20,11 +20,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// world is one seeded schedule: several replicas write, push, pull, get lost and come
-// back from old copies, at the same time, over a store that loses requests and
-// answers, repeats some, lets some arrive late, and lists what was. Every call to the
-// store and every local commit waits at a gate; the seed says which goes on, and what
-// becomes of it. docs/simulation.md has the properties.
+// world is one seeded schedule. Several replicas concurrently write, push, pull, get lost
+// and are restored from old copies, over a store that loses requests and responses, repeats
+// or delays some, and returns stale listings. Every store call and local commit waits at a
+// gate; the seed decides which proceeds and with what outcome. See docs/simulation.md for
+// the properties.
 type world struct {
 	t        *testing.T
 	seed     int
@@ -33,7 +33,7 @@ type world struct {
 	inner    objectstore.Store
 	identity batch.Identity
 
-	mu      sync.Mutex // for what goes on between two choices
+	mu      sync.Mutex // guards what runs between two choices
 	waiting []*call
 	late    []late
 
@@ -44,12 +44,12 @@ type world struct {
 	oracle     oracle
 	compressor *batch.Compressor
 	now        time.Time // the store's
-	last       int       // process
+	last       int       // the latest process
 	rate       float64
 	quiet      bool
 	listings   [][]objectstore.ObjectMeta
 	failed     map[*process]bool
-	violation  string // that a process saw
+	violation  string // seen by a process
 
 	writes, acknowledged, unknown, bundles, snapshots, restored, collected int
 	answers                                                                answers
@@ -61,7 +61,7 @@ type world struct {
 
 // late is a request that was sent and has not arrived.
 type late struct {
-	p    *process // whose it is, or nil for a second copy
+	p    *process // the sender, or nil for a duplicate
 	what string
 	run  func() error
 }
@@ -115,7 +115,7 @@ func (w *world) fail(format string, args ...any) {
 	w.t.Fatalf("seed %d: "+format, append([]any{w.seed}, args...)...)
 }
 
-// tell adds to the trace, which two runs of one seed share.
+// tell appends to the trace, which is the same for every run of a seed.
 func (w *world) tell(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	if w.keep {
@@ -126,7 +126,7 @@ func (w *world) tell(format string, args ...any) {
 	w.sum = h.Sum64()
 }
 
-// killAll ends what is under way when a schedule fails.
+// killAll stops all running processes when a schedule fails.
 func (w *world) killAll() {
 	for _, p := range w.processes {
 		if !p.killed {
@@ -136,14 +136,14 @@ func (w *world) killAll() {
 	synctest.Wait()
 }
 
-// later keeps a request that arrives later.
+// later holds a request for later delivery.
 func (w *world) later(p *process, what string, run func() error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.late = append(w.late, late{p, what, run})
 }
 
-// listing is what is in the store, or was some time ago.
+// listing returns a current or stale listing of the store.
 func (w *world) listing(stale bool) []objectstore.ObjectMeta {
 	if stale && len(w.listings) > 0 {
 		return w.listings[w.draw(len(w.listings))]
@@ -158,11 +158,11 @@ func (w *world) listing(stale bool) []objectstore.ObjectMeta {
 	return all
 }
 
-// run is a schedule from its beginning to its end.
+// run runs a schedule from start to finish.
 func (w *world) run() {
 	steps := 200 + w.draw(400)
 	if w.live {
-		steps /= 2 // more happens in one
+		steps /= 2 // each step does more
 	}
 	for range steps {
 		w.settle()
@@ -171,7 +171,7 @@ func (w *world) run() {
 	w.finish()
 }
 
-// settle waits until nobody can go on by themselves.
+// settle waits until every goroutine is blocked.
 func (w *world) settle() {
 	synctest.Wait()
 	w.calls()
@@ -183,7 +183,7 @@ func (w *world) settle() {
 	w.reap()
 }
 
-// calls forgets the calls whose callers gave up, and returns how many wait.
+// calls drops abandoned calls and returns the number still waiting.
 func (w *world) calls() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -191,14 +191,14 @@ func (w *world) calls() int {
 	return len(w.waiting)
 }
 
-// sleep lets time pass. Who wakes meanwhile sees what the driver did before, since both
-// have the mutex in turn.
+// sleep advances time. The mutex ensures that goroutines that wake meanwhile see what the
+// driver did before.
 func (w *world) sleep(d time.Duration) {
 	w.calls()
 	wait(d)
 }
 
-// clock returns the clock of somebody whose time is so far from the world's.
+// clock returns a clock offset from the world's by skew.
 func (w *world) clock(skew time.Duration) func() time.Time {
 	return func() time.Time {
 		w.mu.Lock()
@@ -207,7 +207,7 @@ func (w *world) clock(skew time.Duration) func() time.Time {
 	}
 }
 
-// advance moves the clocks on.
+// advance moves the clocks forward.
 func (w *world) advance(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -246,7 +246,7 @@ func (w *world) act(m *member) {
 	what := w.draw(20)
 	switch {
 	case what < 6 && (m.worker == nil || m.worker.kind == "push"):
-		// A push goes on beside a writer; a pull is a writer.
+		// A push can run alongside a writer; a pull is itself a writer.
 		w.writes++
 		w.tell("write %d", w.writes)
 		m.db.write(w.random, fmt.Sprintf("w%d", w.writes), w.now.Add(m.skew))
@@ -267,7 +267,7 @@ func (w *world) act(m *member) {
 	}
 }
 
-// choose takes one of the calls that wait.
+// choose picks a waiting call.
 func (w *world) choose() *call {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -283,7 +283,7 @@ func (w *world) choose() *call {
 	return c
 }
 
-// letGo lets one of the calls go on that wait.
+// letGo releases a waiting call.
 func (w *world) letGo() {
 	c := w.choose()
 	f := w.fate(c)
@@ -295,7 +295,7 @@ func (w *world) letGo() {
 	}
 }
 
-// fate says what becomes of a call.
+// fate decides the outcome of a call.
 func (w *world) fate(c *call) fate {
 	rate := w.rate
 	if c.p.kind == "live" && c.p.of.session == nil {
@@ -322,10 +322,10 @@ func (w *world) fate(c *call) fate {
 	return goesWell // a local commit
 }
 
-// arrive lets a late request arrive.
+// arrive delivers a late request.
 func (w *world) arrive() {
 	if w.live {
-		// Several may have been given up at the same time.
+		// Several may have been abandoned at the same time.
 		slices.SortStableFunc(w.late, func(a, b late) int { return cmp.Or(a.id()-b.id(), strings.Compare(a.what, b.what)) })
 	}
 	i := w.draw(len(w.late))
@@ -341,7 +341,8 @@ func (w *world) arrive() {
 	}
 }
 
-// finish ends what is under way without more faults, and has all members agree.
+// finish completes pending work without further faults and brings all members into
+// agreement.
 func (w *world) finish() {
 	w.tell("finish")
 	w.quiet = true
@@ -372,13 +373,13 @@ func (w *world) finish() {
 	w.unchanged()
 }
 
-// alone runs a process to its end.
+// alone runs a process to completion.
 func (w *world) alone(start func()) {
 	start()
 	w.drain()
 }
 
-// drain lets everything go on until nothing is under way, or will arrive.
+// drain runs until nothing is in progress or in flight.
 func (w *world) drain() {
 	for waits := 0; ; {
 		w.settle()

@@ -19,14 +19,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// pushed makes a database whose log has 58 batches and a snapshot or two, with packs
-// apart.
+// pushed creates a database whose log has 58 batches and a snapshot or two, with separate
+// packs.
 func pushed(t *testing.T, store objectstore.Store) *stardust.DB {
 	t.Helper()
 	return pushedWith(t, store, -1)
 }
 
-// pushedWith is pushed with packs in the batches' objects up to a size.
+// pushedWith is like pushed, but embeds packs up to the given size in their batches.
 func pushedWith(t *testing.T, store objectstore.Store, inBatch int) *stardust.DB {
 	t.Helper()
 	db := newDB(t)
@@ -53,7 +53,8 @@ func snapshotsOf(t *testing.T, store objectstore.Store) []int64 {
 	return numbers
 }
 
-// TestACloneBeginsWithASnapshot and reads no batch before it but the one of which it is.
+// TestACloneBeginsWithASnapshot checks that a clone reads no batch older than the
+// snapshot's own.
 func TestACloneBeginsWithASnapshot(t *testing.T) {
 	store := newStore()
 	db := pushed(t, store)
@@ -82,7 +83,8 @@ func TestACloneBeginsWithASnapshot(t *testing.T) {
 	mustEqual(t, db, openDB(t, path))
 }
 
-// TestAWrongSnapshotCostsTimeOnly whatever is wrong with it, and is told.
+// TestAWrongSnapshotCostsTimeOnly checks that a clone survives any kind of bad snapshot and
+// reports it.
 func TestAWrongSnapshotCostsTimeOnly(t *testing.T) {
 	store := newStore()
 	db := pushed(t, store)
@@ -124,7 +126,7 @@ func TestAWrongSnapshotCostsTimeOnly(t *testing.T) {
 		if _, err := Clone(t.Context(), store, path, &PullOptions{Problem: func(err error) { told = append(told, err) }}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		// The digest in the header is for those who make the next one.
+		// The digest in the header is used only when making the next snapshot.
 		if name != "with a wrong digest in it" && (len(told) != 1 || !strings.Contains(told[0].Error(), string(newest))) {
 			t.Errorf("%s: told %v", name, told)
 		}
@@ -136,8 +138,8 @@ func TestAWrongSnapshotCostsTimeOnly(t *testing.T) {
 	}
 }
 
-// TestACloneFromASnapshotGoesOn wherever it was interrupted, also when a gc takes the
-// snapshot in between.
+// TestACloneFromASnapshotGoesOn checks that a clone resumes after any interruption, even if
+// GC has deleted the snapshot meanwhile.
 func TestACloneFromASnapshotGoesOn(t *testing.T) {
 	store := newStore()
 	db := pushed(t, store)
@@ -174,7 +176,8 @@ func TestACloneFromASnapshotGoesOn(t *testing.T) {
 	}
 }
 
-// TestACloneOfThePastBeginsWithAnEarlierSnapshot and has nothing that came later.
+// TestACloneOfThePastBeginsWithAnEarlierSnapshot also checks that the clone contains
+// nothing later.
 func TestACloneOfThePastBeginsWithAnEarlierSnapshot(t *testing.T) {
 	store := newStore()
 	db := pushed(t, store)
@@ -204,7 +207,8 @@ func TestACloneOfThePastBeginsWithAnEarlierSnapshot(t *testing.T) {
 	}
 }
 
-// TestASnapshotOfABusyFile brings the log to where the file is by then.
+// TestASnapshotOfABusyFile checks that a snapshot brings the log up to the file's current
+// position.
 func TestASnapshotOfABusyFile(t *testing.T) {
 	store, db := newStore(), newDB(t)
 	fill(t, db)
@@ -229,12 +233,12 @@ func TestASnapshotOfABusyFile(t *testing.T) {
 	}
 }
 
-// TestGCKeepsThreeSnapshots which are the newest.
+// TestGCKeepsThreeSnapshots checks that the three newest snapshots survive.
 func TestGCKeepsThreeSnapshots(t *testing.T) {
 	store := newStore()
 	pushed(t, store)
 	before := snapshotsOf(t, store)
-	for i := range int64(4) { // what they have does not matter to gc
+	for i := range int64(4) { // their contents do not matter to GC
 		if _, err := store.Put(t.Context(), snapshotPath(100+i), objectstore.Bytes(nil), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +254,8 @@ func TestGCKeepsThreeSnapshots(t *testing.T) {
 	}
 }
 
-// TestALiveDatabaseWritesSnapshots of what the bucket has, also while it is written to.
+// TestALiveDatabaseWritesSnapshots checks that snapshots match the bucket, even during
+// writes.
 func TestALiveDatabaseWritesSnapshots(t *testing.T) {
 	store := newStore()
 	db := openLive(t, store, &LiveOptions{sizes: fewBatches()})
@@ -266,12 +271,13 @@ func TestALiveDatabaseWritesSnapshots(t *testing.T) {
 	mustEqual(t, db.DB, mustClone(t, store))
 }
 
-// sealedRows are those of a file that is encrypted.
+// sealedRows are the rows of an encrypted file.
 type sealedRows struct{ fileRows }
 
 func (sealedRows) Sealed() bool { return true }
 
-// TestNothingOfAnEncryptedFileLiesBesideIt in a snapshot on its way.
+// TestNothingOfAnEncryptedFileLiesBesideIt checks that a snapshot in progress leaves no
+// plaintext next to an encrypted file.
 func TestNothingOfAnEncryptedFileLiesBesideIt(t *testing.T) {
 	store, db := newStore(), newDB(t)
 	fill(t, db)

@@ -20,9 +20,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
-// TestEveryStoreHoldsADatabase pushes to each kind of store, real servers among
-// them, from two replicas at once, and clones what came of it. Then it does so once more
-// with an encrypted database at a second place.
+// TestEveryStoreHoldsADatabase pushes from two replicas at once to each kind of store,
+// including real servers, and clones the result. It then repeats this with an encrypted
+// database in a second location.
 func TestEveryStoreHoldsADatabase(t *testing.T) {
 	for name, open := range map[string]func(t *testing.T) (objectstore.Store, error){
 		"file": func(t *testing.T) (objectstore.Store, error) { return file.Open(fastDir(t), nil) },

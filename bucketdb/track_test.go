@@ -16,7 +16,7 @@ import (
 
 var errLastStep = errors.New("the test has no more steps")
 
-// track runs Track with a step in the place of each sleep.
+// track runs Track, replacing each sleep with a step.
 func track(t *testing.T, db *stardust.DB, store objectstore.Store, options TrackOptions, steps ...func(wait time.Duration)) error {
 	options.Sleep = func(_ context.Context, wait time.Duration) error {
 		if len(steps) == 0 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Whatever a server sends as events, each commit is one that it sent, and there is an end.
+// Whatever events a server sends, reading terminates and yields only commits that were sent.
 func FuzzReadCommits(f *testing.F) {
 	f.Add("id: 1\nevent: ready\ndata: {\"revision\":1}\n\nid: 2\nevent: commit\ndata: {\"revision\":2,\"changes\":[{\"action\":\"created\",\"path\":\"/a\"}]}\n\n: still here\n\n")
 	f.Add("event:commit\ndata:{}\n\ndata: {}\n")
@@ -32,7 +32,7 @@ func FuzzReadCommits(f *testing.F) {
 	})
 }
 
-// Events are told apart as the standard says, and those that are no commits are left out.
+// Events are split according to the standard, and those that are not commits are skipped.
 func TestCommitsAreReadFromEvents(t *testing.T) {
 	const text = ": a comment\n\nevent: ready\ndata: {\"revision\":7}\n\nid: 8\nevent:commit\ndata:{\"revision\":8}\n\ndata: {\"revision\":9}\n\nevent: commit\ndata: {\"revision\":10}\n\n"
 	var revisions []int64

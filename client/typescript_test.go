@@ -20,7 +20,7 @@ import (
 // updateVariable asks to regenerate the OpenAPI document and the TypeScript types.
 const updateVariable = "STARDUST_UPDATE_TYPESCRIPT"
 
-// longVariable asks for what takes long.
+// longVariable enables slow tests.
 const longVariable = "STARDUST_LONG"
 
 func openDB(t *testing.T) *stardust.DB {
@@ -33,7 +33,7 @@ func openDB(t *testing.T) *stardust.DB {
 	return db
 }
 
-// run runs a command in the client's folder and returns what it says.
+// run runs a command in the client's directory and returns its output.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), name, args...)
@@ -48,8 +48,8 @@ func run(t *testing.T, name string, args ...string) string {
 // tool returns a program that npm installed for the client.
 func tool(name string) string { return filepath.Join("node_modules", ".bin", name) }
 
-// The OpenAPI document beside the TypeScript client is the server's own, and the
-// types are made from it by the first test that asks for long ones.
+// The OpenAPI document next to the TypeScript client matches the server's. The types
+// are generated from it when long tests are enabled.
 func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
 	text, err := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}).OpenAPI()
 	if err != nil {

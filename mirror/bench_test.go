@@ -278,8 +278,8 @@ func heap() int64 {
 	return int64(stats.HeapAlloc)
 }
 
-// BenchmarkMD5Prefix is the cost that RFC 0034 asks about, beside that of
-// opening the file that the name is for.
+// BenchmarkMD5Prefix measures the cost that RFC 0034 asks about, compared with opening the
+// named file.
 func BenchmarkMD5Prefix(b *testing.B) {
 	b.Run("md5 of a parent path", func(b *testing.B) {
 		parent := "/" + benchPath.Parent()

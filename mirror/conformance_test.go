@@ -54,8 +54,8 @@ func TestAMirrorIsAStoreLikeAnyOther(t *testing.T) {
 }
 
 func TestATransientRemoteUnderARealRetryLoop(t *testing.T) {
-	// Seeded faults of every kind below the mirror: what it returns without an
-	// error is right, and what it fetches gets there.
+	// With seeded faults of every kind below the mirror, successful reads are correct and
+	// fetches complete.
 	for seed := range uint64(5) {
 		inner := memory.New(nil)
 		remote := storetest.Faulty(inner, storetest.FaultyOptions{

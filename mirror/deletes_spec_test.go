@@ -164,7 +164,7 @@ func TestBulkDeleteRemovesBothSidesOfAll(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			break // a consumer that stops early leaves no turn behind
+			break // stopping early must not leak a turn
 		}
 		if e.h.Stats().BusyPaths != 0 {
 			t.Error("a turn is stuck")

@@ -168,8 +168,8 @@ func TestLargeObjectsDownloadInParallelRangesUnderIfMatch(t *testing.T) {
 	data := big(large)
 	bubbleWith(t, func(o *mirror.Options) { o.DownloadConcurrency = 3; o.Verify = true }, func(e *env) {
 		e.store("a/x", data)
-		// Each body waits until three are open: without parallel GETs, the
-		// bubble would find itself deadlocked.
+		// Each body waits until three are open, so the bubble deadlocks without parallel
+		// GETs.
 		var open sync.WaitGroup
 		open.Add(3)
 		var once [3]sync.Once
@@ -215,7 +215,7 @@ func TestObjectReplacedWhileItDownloadsStartsOver(t *testing.T) {
 				e.remote.body = func(_ call, result *objectstore.GetResult) {
 					if n++; n == 1 {
 						e.store("a/x", after)
-						// The first body goes on with the old bytes, and is cut.
+						// The first body continues with the old bytes and is truncated.
 						result.Body = io.NopCloser(io.LimitReader(result.Body, 9<<20))
 					}
 				}
@@ -258,7 +258,7 @@ func TestObjectThatChangesAllTheTimeFailsInTheEnd(t *testing.T) {
 				result.Meta.ETag += "changed"
 			}
 		}
-		// Without ranges it goes on being cut, and so for ever: bound it.
+		// Without ranges the body would be truncated forever, so set a timeout.
 		ctx, cancel := context.WithTimeout(e.Context(), time.Hour)
 		defer cancel()
 		if err := e.h.Fetch("a/x").Wait(ctx); err == nil {

@@ -96,7 +96,7 @@ func (e *env) reopen() {
 	e.open()
 }
 
-// store puts an object into the remote, past the mirror.
+// store puts an object into the remote, bypassing the mirror.
 func (e *env) store(path objectstore.Path, data string) {
 	e.Helper()
 	if _, err := e.remote.Store.Put(e.Context(), path, objectstore.Bytes([]byte(data)), nil); err != nil {
@@ -104,7 +104,7 @@ func (e *env) store(path objectstore.Path, data string) {
 	}
 }
 
-// unstore deletes an object from the remote, past the mirror.
+// unstore deletes an object from the remote, bypassing the mirror.
 func (e *env) unstore(path objectstore.Path) {
 	e.Helper()
 	if err := e.remote.Store.Delete(e.Context(), path); err != nil {
@@ -122,7 +122,7 @@ func (e *env) remoteData(path objectstore.Path) string {
 	return string(data)
 }
 
-// fetch has objects downloaded.
+// fetch downloads objects.
 func (e *env) fetch(paths ...objectstore.Path) {
 	e.Helper()
 	if err := e.h.Fetch(paths...).Wait(e.Context()); err != nil {
@@ -233,8 +233,8 @@ func (e *env) damage(suffix string, at int) {
 	e.disk.WriteFile(name, data)
 }
 
-// gateOn makes the remote's calls of an operation on a path wait. It returns a
-// function that lets them go on, with an error when not nil.
+// gateOn blocks the remote's calls of op on path. It returns a function that releases them,
+// failing them if given a non-nil error.
 func (e *env) gateOn(op string, path objectstore.Path) (open func(err error)) {
 	gate := make(chan struct{})
 	var outcome error
@@ -263,7 +263,7 @@ func background(f func() error) <-chan error {
 	return done
 }
 
-// pending reports whether nothing has come yet, once all is quiet.
+// pending reports whether done is still empty once all goroutines are blocked.
 func pending(done <-chan error) bool {
 	synctest.Wait()
 	return len(done) == 0
@@ -274,7 +274,7 @@ func big(n int) string {
 	return string(noise.Bytes(1, n))
 }
 
-// onDisk has every operation on the disk ask hook first; nil ends that.
+// onDisk calls hook before every disk operation; nil removes the hook.
 func (e *env) onDisk(hook func(op vfs.Op, name string) error) {
 	e.faultsMu.Lock()
 	defer e.faultsMu.Unlock()
@@ -297,7 +297,7 @@ func (e *env) holdRemoval() (release func()) {
 	}
 }
 
-// failOn makes an operation on names with a part fail.
+// failOn makes op fail on names that contain part.
 func (e *env) failOn(op vfs.Op, part string, err error) {
 	e.onDisk(func(o vfs.Op, name string) error {
 		if o == op && strings.Contains(name, part) {

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// bucket returns a store with some objects, which stands for one far away.
+// bucket returns a store with some objects, standing in for a remote one.
 func bucket(paths ...objectstore.Path) objectstore.Store {
 	store := memory.New(nil)
 	for _, path := range paths {
@@ -92,7 +92,7 @@ func ExampleNewRules() {
 	// db/tmp/b false
 }
 
-// An LRU keeps what was read last, up to a number of bytes.
+// An LRU keeps the most recently read objects, up to a size in bytes.
 func ExampleNewLRU() {
 	policy, err := mirror.NewLRU(25) // two of the objects
 	if err != nil {
@@ -111,7 +111,7 @@ func ExampleNewLRU() {
 	// Output: 24 bytes, true true
 }
 
-// Fetch has objects local when Wait returns; Contains tells, without a request.
+// Fetched objects are local once Wait returns; Contains checks that without a request.
 func ExampleHandle_Fetch() {
 	example(&mirror.KeepAll{WithoutWarming: true}, func(ctx context.Context, m *mirror.Mirror) error {
 		h := m.Handle()
@@ -156,7 +156,7 @@ func ExampleMirror_Verify() {
 	// Output: 0 damaged
 }
 
-// Evict drops local copies alone; the next read downloads the object again.
+// Evict drops only local copies; the next read downloads the object again.
 func ExampleMirror_Evict() {
 	example(&mirror.KeepAll{WithoutWarming: true}, func(ctx context.Context, m *mirror.Mirror) error {
 		if err := m.Handle().Fetch("a").Wait(ctx); err != nil {

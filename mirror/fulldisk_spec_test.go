@@ -73,8 +73,8 @@ func TestReadThroughOnAFullDiskReadsTheRemote(t *testing.T) {
 	})
 }
 
-// crowd stores objects for which a disk has no room, beside one copy that fills
-// it, and returns their paths.
+// crowd fills the disk with one copy, stores objects that no longer fit, and returns their
+// paths.
 func (e *env) crowd(n int) []objectstore.Path {
 	e.Helper()
 	e.put("a/old", big(100_000))
@@ -118,8 +118,8 @@ func TestAFullDiskIsTriedAgainNowAndThenOnly(t *testing.T) {
 			e.wantFull(paths...)
 			e.sleep(100 * time.Millisecond)
 		}
-		// Pauses of 1, 2, 4, 8, 16, 32 s, and then a minute each; after each as many are
-		// tried as are downloaded at a time.
+		// The pauses are 1, 2, 4, 8, 16 and 32 s, then a minute each. Each is followed by
+		// one round of concurrent downloads.
 		if n, most := e.remote.count("get", "")-objects, 16*mirror.DefaultDownloadConcurrency; n == 0 || n > most {
 			t.Errorf("%d GETs in ten minutes, at most %d wanted", n, most)
 		}
@@ -193,7 +193,7 @@ func TestAWriteThatFoundNoSpaceIsNotDownloadedAtOnce(t *testing.T) {
 	})
 }
 
-// A read whose copy is damaged has nothing else to answer with.
+// A read of a damaged copy has nothing to fall back on.
 func TestADamagedCopyIsReplacedEvenAfterAFullDisk(t *testing.T) {
 	bubbleWith(t, func(o *mirror.Options) { o.Verify = true }, func(e *env) {
 		e.put("a/old", big(100_000))

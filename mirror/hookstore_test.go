@@ -50,8 +50,7 @@ func (h *hookStore) setHook(hook func(ctx context.Context, c call) error) {
 	h.hook = hook
 }
 
-// count returns how many calls of an operation there were, on a path when it
-// is not empty.
+// count returns the number of calls of op, restricted to path if it is not empty.
 func (h *hookStore) count(op string, path objectstore.Path) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -98,7 +98,7 @@ func TestEveryPathHasALocalFileOfItsOwnOnAnyFileSystem(t *testing.T) {
 		paths = append(paths, objectstore.Path("a/"+strings.Repeat("é", 500)), objectstore.Path(strings.Repeat("deep/", 200)+"x"))
 		paths = append(paths, "a", "a/", "a//b", "a/b", "/a/b", "a/./b", "a/../b", "..", ".", "a/%41", "a/A", "a/@", "a/x:y", "a/line\nfeed",
 			"a/ spaces ", "a/dot.", "a/CON", `a/back\slash`, "a/tab\t", "a/é", "a/e\u0301", "a/É", "a/*?", `a/"q"`)
-		// Twins in another case, directories too.
+		// Names that differ only in case, including directories.
 		paths = append(paths, "t/readme", "t/README", "t/ReadMe", "T/readme", "t/01ARZ3NDEKTSV4RRFFQ69G5FAV.sst", "t/01arz3ndektsv4rrffq69g5fav.sst")
 		for _, path := range paths {
 			e.put(path, "data of "+string(path))

@@ -31,8 +31,7 @@ func TestEvictionThatCannotRemoveTheFilesSaysSo(t *testing.T) {
 	})
 }
 
-// A file that could not be removed must not be a copy of a deleted object at the
-// next start.
+// A file that could not be removed must not resurrect a deleted object at the next start.
 func TestWhatCouldNotBeRemovedIsRemovedLater(t *testing.T) {
 	for name, later := range map[string]func(e *env){
 		"in time":     func(e *env) { time.Sleep(2 * mirror.DefaultIndexInterval); synctest.Wait() },
@@ -73,7 +72,7 @@ func TestWhatCouldNotBeRemovedIsNotRemovedOnceItIsACopyAgain(t *testing.T) {
 	})
 }
 
-// A file that someone cut fails the read that finds it so, and no other.
+// A truncated file fails only the read that discovers it.
 func TestCopyThatWasCutIsDownloadedAgain(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")

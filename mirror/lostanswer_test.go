@@ -42,9 +42,8 @@ func (l *losing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = conn.Close()
 }
 
-// The answer of an overwrite is lost as networks lose it: the connection is
-// reset, closed, or silent until the client's time-out or the caller's patience
-// ends, after the server has stored the object.
+// The response to an overwrite is lost after the server has stored the object: the
+// connection is reset, closed, or silent until the client times out or the caller gives up.
 func TestOverwriteWhoseAnswerTheNetworkLosesIsReadAsTheRemoteHasIt(t *testing.T) {
 	quiet := make(chan struct{})
 	t.Cleanup(func() { close(quiet) })

@@ -79,8 +79,8 @@ func TestFetchWaitsForAnEvictionThatHasStarted(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.store("a/x", "bytes")
 		e.fetch("a/x")
-		// Hold the eviction up in the middle, by the lock that its Removed
-		// hook takes: it has begun.
+		// Block the eviction after it has begun, using the lock that its Removed hook
+		// takes.
 		release := e.holdRemoval()
 		e.h.Evict("a/x")
 		synctest.Wait()

@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// silentBody gives a few bytes and then nothing until its GET is given up.
+// silentBody returns a few bytes and then blocks until its GET is canceled.
 type silentBody struct {
 	inner io.ReadCloser
 	ended <-chan struct{}
@@ -90,7 +90,7 @@ func TestASlowDownloadThatMovesIsNotGivenUp(t *testing.T) {
 // slowBody takes its time for every byte.
 type slowBody struct {
 	io.ReadCloser
-	ctx context.Context //nolint:containedctx // that of the GET
+	ctx context.Context //nolint:containedctx // the GET's context
 }
 
 func (b slowBody) Read(p []byte) (int, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// with opens a mirror of a policy of its own.
+// with opens a mirror with the given policy.
 func with(t *testing.T, policy mirror.Policy, remote *hookStore, test func(t *testing.T, m *mirror.Mirror)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

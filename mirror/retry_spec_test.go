@@ -76,8 +76,8 @@ func TestMaxRetriesBoundsThemAndTheErrorIsNotRetriedAgain(t *testing.T) {
 	})
 }
 
-// MaxRetries bounds repetitions without progress, also when the bytes come and
-// are then disowned, as with a checksum that never matches.
+// MaxRetries limits retries without progress, even when bytes arrive and are then rejected,
+// as with a checksum that never matches.
 func TestMaxRetriesCountsFailuresSinceTheLastProgress(t *testing.T) {
 	retries := func(o *mirror.Options) { o.MaxRetries = 2 }
 	data := big(10_000)

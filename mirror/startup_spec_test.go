@@ -163,7 +163,7 @@ func TestDirectoryOfAnotherRemoteOrANewerFormatIsRefusedAndLeftAlone(t *testing.
 				if data, err := e.disk.ReadFile(dir + "/LOCK"); err != nil || string(data) != lock {
 					t.Errorf("LOCK is %q, %v", data, err)
 				}
-				// Refused, the lock is free again.
+				// After the refusal the lock is free again.
 				e.disk.WriteFile(dir+"/LOCK", []byte(`{"format":1,"identity":"memory"}`))
 				e.open()
 				e.wantLocal("a/x", "bytes")

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// lossy is a remote whose writes are stored, but answered as answer says.
+// lossy is a remote that stores writes but lets answer decide their result.
 type lossy struct {
 	*hookStore
-	answer func(ctx context.Context) error // nil: as they should be
+	answer func(ctx context.Context) error // nil: respond normally
 }
 
 func (l *lossy) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
@@ -180,8 +180,8 @@ func TestOverwriteThatSucceedsLeavesNoOlderCopy(t *testing.T) {
 	})
 }
 
-// A driver repeats a call whose answer was lost: its own first attempt is then
-// what the condition of the second one meets.
+// When a driver retries a call whose response was lost, the retry's condition is checked
+// against its own first attempt.
 func TestRefusedWriteKeepsTheLocalCopyOnlyIfTheRemoteHasItStill(t *testing.T) {
 	for _, stored := range []bool{false, true} {
 		for _, refusal := range []error{objectstore.ErrAlreadyExists, objectstore.ErrPrecondition} {
@@ -231,7 +231,7 @@ func TestRefusedWriteDropsTheLocalCopyWhenTheRemoteCannotBeAsked(t *testing.T) {
 	})
 }
 
-// A download that began before a write past the mirror brings older bytes.
+// A download that began before a write that bypassed the mirror returns stale bytes.
 func TestWritePastTheMirrorRemovesWhatADownloadInProgressBrings(t *testing.T) {
 	for _, givesUp := range []bool{false, true} {
 		bubble(t, func(e *env) {
@@ -317,7 +317,7 @@ func TestCloseRemovesWhatAWritePastTheMirrorHasReplaced(t *testing.T) {
 	})
 }
 
-// gated is a body whose bytes come when a gate opens.
+// gated is a body that blocks until a gate opens.
 type gated struct {
 	io.ReadCloser
 	gate <-chan struct{}

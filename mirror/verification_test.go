@@ -252,8 +252,8 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 	}
 }
 
-// A process out of descriptors waits for one for seconds: not for a caller who
-// has given up.
+// A process that is out of descriptors waits seconds for one, unless the caller has given
+// up.
 func TestHealThatWaitsForADescriptorEndsWithTheCallersContext(t *testing.T) {
 	bubbleWith(t, verifying, func(e *env) {
 		e.put("a/x", big(100_000))

@@ -262,7 +262,7 @@ func TestLastModifiedOfAMirrorWriteComesFromTheMirrorsClock(t *testing.T) {
 	})
 }
 
-// fixedClock stands still; sleeps end with their context only.
+// fixedClock never advances; sleeps end only when their context is done.
 type fixedClock struct{ now time.Time }
 
 func (c fixedClock) Now() time.Time { return c.now }

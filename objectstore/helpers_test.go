@@ -57,8 +57,8 @@ func (s *ignoring) Put(ctx context.Context, path objectstore.Path, body objectst
 	return s.Store.Put(ctx, path, body, nil)
 }
 
-// checking is a store that looks first whether there is an object. The probe's
-// writers all look before one of them writes.
+// checking is a store that checks for an object before writing it. All of the probe's
+// writers check before any of them writes.
 type checking struct {
 	objectstore.Store
 	mu      sync.Mutex

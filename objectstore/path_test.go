@@ -63,7 +63,7 @@ func FuzzParsePath(f *testing.F) {
 		if _, err := objectstore.KeyPath(text); err != nil {
 			t.Fatalf("%q is a path but no key: %v", text, err)
 		}
-		// Taken apart and joined it is the same, and every part is valid.
+		// Splitting and rejoining gives the same path, and every part is valid.
 		if parent := path.Parent(); parent != "" {
 			if _, err := objectstore.ParsePath(parent); err != nil {
 				t.Fatal(err)

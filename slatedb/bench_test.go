@@ -45,9 +45,8 @@ func BenchmarkDecodeManifest10000(b *testing.B) {
 	}
 }
 
-// BenchmarkObserveManifest10000 is what a manifest of 10,000 SSTs, all of them
-// local, costs before its caller gets it: every iteration observes a newer one.
-// The bar is 10 ms.
+// BenchmarkObserveManifest10000 measures the delay added to reading a manifest of 10,000
+// SSTs, all local. Each iteration observes a newer one. The target is 10 ms.
 func BenchmarkObserveManifest10000(b *testing.B) {
 	for _, checkpoints := range []int{0, 90} {
 		b.Run(fmt.Sprint(checkpoints, "checkpoints"), func(b *testing.B) {

@@ -230,8 +230,7 @@ func TestEveryFlippedByteOfAFixtureIsSurvived(t *testing.T) {
 	}
 }
 
-// requireDecodeError fails the test when err is neither nil nor a DecodeError
-// that names its place.
+// requireDecodeError fails the test unless err is nil or a DecodeError with a location.
 func requireDecodeError(t testing.TB, err error) {
 	t.Helper()
 	if err == nil {

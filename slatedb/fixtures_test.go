@@ -197,7 +197,7 @@ func fixtureStore(t testing.TB, set string) objectstore.Store {
 	return store
 }
 
-// contents returns n bytes that belong to the path and no other.
+// contents returns n bytes unique to the path.
 func contents(path string, n int) []byte {
 	data := make([]byte, n)
 	for i := range data {

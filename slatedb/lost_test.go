@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// A SlateDB with direct access opens a database of which an SST is missing.
+// With direct access, SlateDB can open a database that is missing an SST.
 func TestAMissingSSTDoesNotHideTheManifestWhereThatIsTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		remote := newRemote()
@@ -36,7 +36,7 @@ func TestAMissingSSTDoesNotHideTheManifestWhereThatIsTolerated(t *testing.T) {
 		}
 		equal(t, "requests for a read of the missing SST", remote.getsOf(sstPath("db", 2))-asked, 1)
 
-		// It comes back: the next manifest brings it home, without waiting.
+		// Once the SST is back, the next manifest downloads it without waiting.
 		putSSTs(t, remote, 2)
 		result, err := n.Get(t.Context(), sstPath("db", 2), &objectstore.GetOptions{Extensions: tagged(compactedTag)})
 		if err != nil {

@@ -59,8 +59,7 @@ func (s *watchedStore) intercept(before func(ctx context.Context, path objectsto
 	s.before = before
 }
 
-// node is a machine with a mirror in front of a remote. It belongs into a
-// synctest bubble.
+// node is a machine with a mirror in front of a remote. It must run in a synctest bubble.
 type node struct {
 	*mirror.Mirror
 	t      *testing.T
@@ -68,8 +67,8 @@ type node struct {
 	remote objectstore.Store
 }
 
-// newNode starts a mirror with an empty directory, without remote scan and
-// without retries. The poll of .compactions is the policy's own affair.
+// newNode starts a mirror with an empty directory, no remote scan and no retries. Polling
+// .compactions is up to the policy.
 func newNode(t *testing.T, remote objectstore.Store, policy *slatedb.Policy) *node {
 	t.Helper()
 	m, err := mirror.Open(t.Context(), "/mirror", remote, policy, &mirror.Options{VFS: vfs.NewSimulated(), WithoutRemoteScan: true, MaxRetries: objectstore.NoRetries})
@@ -84,7 +83,7 @@ func newNode(t *testing.T, remote objectstore.Store, policy *slatedb.Policy) *no
 	return &node{m, t, policy, remote}
 }
 
-// plainPolicy is a policy without poll.
+// plainPolicy returns a policy that does not poll.
 func plainPolicy() *slatedb.Policy {
 	return slatedb.NewPolicy(&slatedb.PolicyOptions{WithoutCompactionsPoll: true})
 }
@@ -178,7 +177,7 @@ func putManifest(t *testing.T, store objectstore.Store, m *slatedb.Manifest) {
 	put(t, store, string(slatedb.ManifestPath("db", m.ID)), slatetest.EncodeManifest(m))
 }
 
-// fixedClock is a clock for tests that a test sets.
+// fixedClock is a clock that the test sets.
 type fixedClock struct {
 	mirror.SystemClock
 	mu  sync.Mutex
@@ -197,7 +196,7 @@ func (c *fixedClock) set(now time.Time) {
 	c.now = now
 }
 
-// sleepFor lets the bubble's time pass, and what happens meanwhile.
+// sleepFor advances the bubble's time and lets pending work run.
 func sleepFor(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()

@@ -214,8 +214,8 @@ func TestWithoutPollNothingIsPrefetched(t *testing.T) {
 
 func TestClosingTheMirrorEndsThePoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// synctest fails the test if a goroutine were left: one policy waits
-		// for its root, the other for its next poll.
+		// synctest fails the test if a goroutine leaks: one policy is waiting for its root,
+		// the other for its next poll.
 		for _, options := range []*slatedb.PolicyOptions{nil, {Root: new(objectstore.Path("db"))}} {
 			n := newNode(t, newRemote(), slatedb.NewPolicy(options))
 			synctest.Wait()

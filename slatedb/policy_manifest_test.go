@@ -398,7 +398,7 @@ func TestTheFirstObjectReadRecordsTheRoot(t *testing.T) {
 					put(t, remote, string(slatedb.CompactionsPath(root, 1)), slatetest.EncodeCompactions(&slatedb.Compactions{FormatVersion: 1}))
 				}
 				n := newNode(t, remote, plainPolicy())
-				// What is not there is nobody's root.
+				// A missing object does not establish a root.
 				if err := n.read(slatedb.ManifestPath("typo", 1)); !errors.Is(err, objectstore.ErrNotFound) {
 					t.Fatal(err)
 				}

@@ -108,7 +108,7 @@ func TestMetadataWithAnyNameIsObservedUnderTheRootOnly(t *testing.T) {
 		if _, err := p.MultipartRoute(path, &objectstore.MultipartOptions{}); !errors.Is(err, slatedb.ErrMultipartMetadata) {
 			t.Errorf("multipart %q: %v", path, err)
 		}
-		// It says nothing of the database, not even what its bytes are.
+		// It reveals nothing about the database, and its bytes do not matter.
 		if err := p.Observe(t.Context(), path, []byte("any bytes"), mirror.Handle{}); err != nil {
 			t.Errorf("observe %q: %v", path, err)
 		}
@@ -145,7 +145,7 @@ func TestAnUpdateOfAMirroredSSTIsRefused(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// Of anything else it is the remote's business.
+	// Anything else is left to the remote.
 	for _, path := range []objectstore.Path{slatedb.WALPath("db", 1), slatedb.ManifestPath("db", 1), "other"} {
 		if _, err := p.PutRoute(path, &objectstore.PutOptions{Mode: objectstore.Update}); err != nil {
 			t.Errorf("%q: %v", path, err)
@@ -225,7 +225,7 @@ func TestPathsStandInForTags(t *testing.T) {
 	requireRoutes(t, p, sstPath("other", 1), objectstore.Extensions{}, remoteOnly)
 	requireRoutes(t, p, slatedb.WALPath("db", 1), objectstore.Extensions{}, remoteOnly)
 	requireRoutes(t, p, "db/compacted/notes.sst", objectstore.Extensions{}, remoteOnly)
-	// A tag that is there is believed.
+	// A tag, if present, is trusted.
 	requireRoutes(t, p, sstPath("db", 1), tagged(walTag), remoteOnly)
 	requireRoutes(t, p, sstPath("db", 1), tagged(compactedTag), mirrored)
 }

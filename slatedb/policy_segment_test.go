@@ -24,8 +24,7 @@ func segmented(id uint64, segments map[string][]byte) *slatedb.Manifest {
 	return m
 }
 
-// choice is a predicate that a test can change. It notes the manifests that it
-// was called with.
+// choice is a predicate that a test can change. It records the manifests it is called with.
 type choice struct {
 	mu        sync.Mutex
 	selected  []string

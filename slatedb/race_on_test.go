@@ -2,5 +2,6 @@
 
 package slatedb_test
 
-// raceDetector tells that everything is some four times slower.
+// raceDetector reports that the race detector is on, making everything about four times
+// slower.
 const raceDetector = true

@@ -106,8 +106,8 @@ func TestErrorsNameTheObject(t *testing.T) {
 	}
 }
 
-// collectingStore deletes an object as soon as it was listed, once, and puts
-// its successor, as a writer and a collector at work do.
+// collectingStore deletes an object right after it is listed, once, and writes its
+// successor, as a concurrent writer and collector would.
 type collectingStore struct {
 	objectstore.Store
 	collect func()

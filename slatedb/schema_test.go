@@ -17,7 +17,7 @@ import (
 
 var schemaFiles = []string{"common.fbs", "sst.fbs", "manifest.fbs", "compactions.fbs"}
 
-// A field as the schema files have it.
+// A schemaField is a field as declared in the schema files.
 type schemaField struct {
 	name, kind string
 	required   bool
@@ -134,7 +134,7 @@ func checkKind(t *testing.T, table string, f fbverify.Field, s schemaField, chec
 	}
 }
 
-// The generated code is what the pinned compiler makes of the schema.
+// The generated code matches the pinned compiler's output for the schema.
 func TestGeneratedCodeIsCurrent(t *testing.T) {
 	flatc := need.Program(t, need.Flatc)
 	dir := t.TempDir()

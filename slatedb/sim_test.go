@@ -126,7 +126,7 @@ func (s *simulation) run() {
 	s.check()
 }
 
-// start starts the mirrors that do not run, some of them on an empty disk.
+// start starts the stopped mirrors, some on an empty disk.
 func (s *simulation) start() {
 	for _, m := range s.machines {
 		if m.mirror != nil {
@@ -167,7 +167,7 @@ func (s *simulation) work() {
 	var wg sync.WaitGroup
 	launch := func(m *machine, name string, turn func(ctx context.Context, p *slatetest.Process, random *rand.Rand) error) {
 		random := rand.New(rand.NewPCG(s.random.Uint64(), 0))
-		// Each is cut off, in the middle of a call maybe, at a time of its own.
+		// Each is interrupted at a different time, possibly in the middle of a call.
 		ctx, cancel := context.WithTimeout(s.t.Context(), end+time.Duration(random.Int64N(int64(time.Second))))
 		wg.Go(func() {
 			defer cancel()
@@ -355,9 +355,9 @@ func (s *simulation) selectedSSTs(m *slatedb.Manifest) map[objectstore.Path]bool
 	return paths
 }
 
-// slowStore is a machine's way to the remote: calls take time, and reads of SSTs
-// sometimes fail. What the n-th call of a kind on a path gets follows from the
-// seed, so it does not depend on the order of calls on other paths.
+// slowStore is a machine's connection to the remote: calls take time, and SST reads
+// sometimes fail. The seed determines the outcome of the nth call of each kind on a path,
+// regardless of the order of calls on other paths.
 type slowStore struct {
 	objectstore.Store
 	seed   uint64

@@ -11,7 +11,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 )
 
-// TestTheLagGrowsWhileAPushIsUnderWay and is gone when it has succeeded.
+// TestTheLagGrowsWhileAPushIsUnderWay also checks that the lag clears once the push
+// succeeds.
 func TestTheLagGrowsWhileAPushIsUnderWay(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := NewCollector(func() time.Time { return now })

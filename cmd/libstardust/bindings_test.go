@@ -7,8 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// The wrappers in bindings/, each of which runs the spec's examples and what it
-// has besides.
+// Each wrapper in bindings/ runs the spec's examples and its own additional tests.
 func (l *library) testBindings(t *testing.T) {
 	bindings, err := filepath.Abs(filepath.Join("..", "..", "bindings"))
 	if err != nil {

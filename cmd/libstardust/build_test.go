@@ -12,15 +12,15 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// library is the C library as "make install" lays it down, once for all tests of a
-// run, and the programs that are compiled against it.
+// library is the C library as installed by "make install", once per test run, and the
+// programs compiled against it.
 type library struct {
-	stage  string // what DESTDIR was
+	stage  string // value of DESTDIR
 	prefix string // has bin, include, lib and share
 	dir    string // has the programs
 }
 
-// install installs everything, or skips where something for it is missing.
+// install installs everything, or skips the test if a prerequisite is missing.
 func install(t *testing.T) *library {
 	t.Helper()
 	need.Ask(t, need.CC, need.Make)
@@ -34,8 +34,8 @@ func install(t *testing.T) *library {
 // installed returns the path of an installed file.
 func (l *library) installed(name string) string { return filepath.Join(l.prefix, name) }
 
-// compile makes a program with the shared library and returns its path. Nothing
-// may draw a warning.
+// compile builds a program against the shared library and returns its path. Warnings
+// are errors.
 func (l *library) compile(t *testing.T, compiler, name string, arguments ...string) string {
 	t.Helper()
 	libraries := l.installed("lib")
@@ -83,8 +83,8 @@ func runIn(t *testing.T, dir string, env []string, program string, arguments ...
 	return string(out)
 }
 
-// ends returns the two ends of an output: Go says what went wrong where the dump
-// of its goroutines begins, others where they end.
+// ends returns the head and tail of an output: Go prints the error before its goroutine
+// dump, while others print it last.
 func ends(out []byte) string {
 	const most = 4000
 	if len(out) <= 2*most {

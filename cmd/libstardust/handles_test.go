@@ -4,13 +4,13 @@ package main
 
 import "testing"
 
-// thing is an object of tests.
+// thing is a test object.
 type thing struct{ entry }
 
 func (*thing) kind() kind { return kindHold }
 
-// A handle that ended means nothing again, however often its slot is used, and
-// all fit into the numbers of languages that count in floats.
+// A released handle never becomes valid again, however often its slot is reused, and
+// every handle fits in the floating-point numbers some languages use for integers.
 func TestNoHandleIsGivenTwice(t *testing.T) {
 	h := newHandles()
 	seen := make(map[uint64]bool)
@@ -33,7 +33,7 @@ func TestNoHandleIsGivenTwice(t *testing.T) {
 	}
 }
 
-// A slot whose generations are used up is left alone.
+// A slot that has run out of generations is not reused.
 func TestGenerationsDoNotWrap(t *testing.T) {
 	h := newHandles()
 	first := h.put(&thing{})

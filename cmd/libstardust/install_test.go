@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// The guide's program compiles with what pkg-config says of the installed library,
-// and prints what the page says. With -update the page says what it prints.
+// The guide's program compiles with the installed library's pkg-config flags and prints
+// what the page shows. With -update, the page is rewritten to match.
 func (l *library) testGuide(t *testing.T) {
 	need.Ask(t, need.PkgConfig)
 	page := filepath.Join("..", "..", "docs", "c.md")
@@ -49,7 +49,7 @@ func (l *library) testGuide(t *testing.T) {
 // update asks to rewrite docs/c.md with what its program prints.
 var update = flag.Bool("update", false, "rewrite docs/c.md with what its program prints")
 
-// Beside the library there are the program, its man pages and its completions.
+// The program, its man pages and its completions are installed with the library.
 func (l *library) testProgram(t *testing.T) {
 	if out := run(t, l.installed("bin/stardust"), "version"); !strings.HasPrefix(out, "stardust ") {
 		t.Errorf("the installed program prints %q", out)

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// TestLibrary installs the library once and runs everything that is about it.
+// TestLibrary installs the library once and runs all its tests.
 func TestLibrary(t *testing.T) {
 	l := install(t)
 	t.Run("ACallCostsLittleMoreThanInGo", l.testSpeed) // while nothing else runs
@@ -31,8 +31,8 @@ func TestLibrary(t *testing.T) {
 	beside("TheProgramIsInstalledToo", l.testProgram)
 }
 
-// Every function of the header is exported and no other is. That their types
-// agree is seen by the compiler, which reads both when it builds the library.
+// Exactly the functions in the header are exported. The compiler checks that their
+// types agree, since it reads both when building the library.
 func (l *library) testExports(t *testing.T) {
 	header, err := os.ReadFile("stardust.h")
 	if err != nil {
@@ -58,7 +58,7 @@ func (l *library) testExports(t *testing.T) {
 	}
 }
 
-// The header compiles by itself as C of 1999 and as C++, without a word.
+// The header compiles on its own as C99 and as C++, without warnings.
 func (l *library) testHeader(t *testing.T) {
 	for _, c := range []struct {
 		compiler           need.Thing

@@ -11,19 +11,18 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// faults are those that testdata/faulty.c has: the tools must find them, so that
-// their silence about the other programs means something.
+// faults lists the bugs in testdata/faulty.c. The tools must find them for a clean run
+// of the other programs to mean anything.
 func faults() []string { return []string{"leak", "freed", "overrun"} }
 
-// sanitizers are the flags of AddressSanitizer and its companion for undefined
-// behaviour; faults end the program. What isn't optimized compiles in a third of
-// the time.
+// sanitizers are the flags for AddressSanitizer and UndefinedBehaviorSanitizer; faults
+// abort the program. Unoptimized code compiles in a third of the time.
 func sanitizers() []string {
 	return []string{"-fsanitize=address,undefined", "-fno-sanitize-recover=all", "-fno-omit-frame-pointer"}
 }
 
-// The sanitizers see the programs' memory and every malloc and free of the
-// library, and leaks of both when they end.
+// The sanitizers check the programs' memory and every malloc and free in the library,
+// and report leaks in both at exit.
 func (l *library) testSanitized(t *testing.T, compiler string, needed need.Thing) {
 	need.Ask(t, needed)
 	program := l.compile(t, compiler, "tests-"+compiler, append(sanitizers(), programs()...)...)
@@ -43,8 +42,8 @@ func (l *library) testSanitized(t *testing.T, compiler string, needed need.Thing
 	}
 }
 
-// The static library has the same functions. Its programs run without sanitizers,
-// so that threads meet more often and valgrind can look at them.
+// The static library has the same functions. Its programs run without sanitizers, so
+// that threads contend more often and valgrind can inspect them.
 func (l *library) testArchive(t *testing.T) {
 	program := l.link(t, "cc", "tests-static", append(programs(), "-O1", l.installed("lib/libstardust.a"))...)
 	beside := func(name string, test func(*testing.T)) {
@@ -63,8 +62,8 @@ func (l *library) testArchive(t *testing.T) {
 	})
 }
 
-// Valgrind sees what Go does to C's memory as well. To begin under it takes longer
-// than all calls do, so that one process makes them, faulty ones too.
+// Valgrind also sees Go's accesses to C memory. Starting under it takes longer than all
+// the calls together, so one process makes them all, including the faulty ones.
 func testValgrind(t *testing.T, program string) {
 	if testing.Short() {
 		t.Skip("valgrind takes a quarter of a minute")
@@ -96,10 +95,9 @@ func testValgrind(t *testing.T, program string) {
 	}
 }
 
-// valgrindFaults returns the messages that are about memory of malloc. Valgrind
-// takes Go's stacks, which grow and move, for no memory at all, and says so at
-// length; and each thread of Go's, which never end, keeps the block that
-// pthread_create made for it.
+// valgrindFaults returns the messages about malloc'd memory. Valgrind treats Go's
+// stacks, which grow and move, as invalid memory and complains at length; and Go's
+// threads never exit, so each keeps the block that pthread_create allocated for it.
 func valgrindFaults(log string) (found []string) {
 	log = regexp.MustCompile(`(?m)^==\d+== ?`).ReplaceAllString(log, "")
 	about := regexp.MustCompile(`a block of size|Invalid free|Mismatched free|(definitely|indirectly) lost in|still reachable in|possibly lost in`)
@@ -111,8 +109,8 @@ func valgrindFaults(log string) (found []string) {
 	return found
 }
 
-// Built with AddressSanitizer itself, the library has every access to C's memory
-// looked at. It takes a minute or two to build.
+// Building the library itself with AddressSanitizer checks its every access to C
+// memory. The build takes a minute or two.
 func TestTheLibraryUnderAddressSanitizer(t *testing.T) {
 	if os.Getenv("STARDUST_LONG") == "" {
 		t.Skip("STARDUST_LONG=1 runs it")

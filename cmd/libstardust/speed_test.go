@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// most is how many times as long as in Go a call may take from C: it takes
-	// about 1.2 times as long. What a machine takes for either is its own affair,
-	// so the test tells the figures and holds a ratio with room.
+	// most is the maximum ratio of a call's time from C to its time in Go; about 1.2 is
+	// typical. Absolute times depend on the machine, so the test logs them and enforces
+	// only a generous ratio.
 	most   = 1.5
 	rounds = 300
-	calls  = 100 // as in speed.c, after some that find the processor's caches cold
+	calls  = 100 // as in speed.c, after a few to warm the CPU caches
 	warm   = 20
-	// mostElsewhere is the same for a coroutine's stack, beside the thread's own.
+	// mostElsewhere is the same limit for a coroutine's stack, as opposed to the thread's own.
 	mostElsewhere = 20
 )
 
@@ -34,8 +34,8 @@ func (c costs) least(o costs) costs {
 	return costs{min(c.call, o.call), min(c.byResult, o.byResult), min(c.crossing, o.crossing), min(c.elsewhere, o.elsewhere)}
 }
 
-// The least of many rounds, by turns in C and in Go, in processor time of the
-// thread: other load doesn't count.
+// Take the minimum of many rounds, alternating C and Go, in thread CPU time so that
+// other load doesn't count.
 func (l *library) testSpeed(t *testing.T) {
 	program := l.compile(t, "cc", "speed", "-std=c11", "-O1", "testdata/speed.c")
 	dir := t.TempDir()
@@ -81,8 +81,8 @@ func (l *library) testSpeed(t *testing.T) {
 	}
 }
 
-// newGoCalls returns a function that makes the calls of speed.c and returns the
-// nanoseconds that one took.
+// newGoCalls returns a function that makes the same calls as speed.c and returns
+// nanoseconds per call.
 func newGoCalls(t *testing.T, path string) func(*testing.T) float64 {
 	t.Helper()
 	db, err := stardust.Open(path, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})

@@ -6,7 +6,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 )
 
-// A clone makes a file whatever was left to do, and says so.
+// A clone creates a file and reports it, even if there was nothing to copy.
 func TestACloneIsNeverNothing(t *testing.T) {
 	for _, test := range []struct {
 		label  string

@@ -13,8 +13,8 @@ import (
 	"github.com/stardustdb/stardust/internal/s3test"
 )
 
-// A bucket of a real S3 server is a directory through its mirror, is read from the
-// local copies once it was read, and ends on a signal, also while it is in use.
+// A bucket on a real S3 server is mounted through its mirror. Repeated reads use the
+// local copies, and a signal ends the mount even while it is in use.
 func TestABucketIsMountedThroughItsMirror(t *testing.T) {
 	need.Ask(t, need.FUSE)
 	server := s3test.Start(t, nil)

@@ -39,8 +39,8 @@ type served struct {
 	drained chan struct{}
 }
 
-// serve starts stardust mirror serve on a free port and waits until it says where
-// it listens. With made-up keys it reads them from what the process prints.
+// serve starts stardust mirror serve on a free port and waits for it to print its
+// address. Generated keys are read from its output.
 func serve(t *testing.T, dir string, args ...string) *served {
 	t.Helper()
 	s := &served{t: t, access: serveAccess, secret: serveSecret, http: http.DefaultClient, drained: make(chan struct{})}
@@ -70,7 +70,7 @@ func serve(t *testing.T, dir string, args ...string) *served {
 	return s
 }
 
-// stop ends the process, if it runs.
+// stop kills the process if it is running.
 func (s *served) stop() {
 	if s.ProcessState == nil {
 		_ = s.Process.Kill() // it may have ended
@@ -87,10 +87,10 @@ func (s *served) terminate() int {
 	return s.exit()
 }
 
-// exit waits for the end and returns the exit code.
+// exit waits for the process to exit and returns its exit code.
 func (s *served) exit() int {
 	<-s.drained
-	_ = s.Wait() // the exit code tells
+	_ = s.Wait() // the exit code is enough
 	return s.ProcessState.ExitCode()
 }
 
@@ -184,8 +184,8 @@ func ownKeys(t *testing.T) {
 	t.Setenv("STARDUST_SECRET_ACCESS_KEY", serveSecret)
 }
 
-// serve warms, serves what is local, tells how it is, refuses other keys and ends
-// with 0 on SIGTERM.
+// serve warms the mirror, serves local copies, reports its status, rejects other keys
+// and exits 0 on SIGTERM.
 func TestServeServesAMirror(t *testing.T) {
 	ownKeys(t)
 	dir := upstreamDir(t, "a", "dir/b", "dir/ä +%")
@@ -216,7 +216,7 @@ func TestServeServesAMirror(t *testing.T) {
 	} else if response.Body.Close(); response.StatusCode != http.StatusForbidden {
 		t.Errorf("without a signature: %d", response.StatusCode)
 	}
-	// A second one has neither the directory nor the port.
+	// A second server can take neither the directory nor the port.
 	code, _, stderr := stardustCommand(t, dir, "mirror", "status", "--upstream", "./up", "--dir", "m")
 	if code != 1 || !strings.Contains(stderr, "another mirror uses the directory") || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("status while it is served: %d, %q", code, stderr)
@@ -234,8 +234,7 @@ func TestServeServesAMirror(t *testing.T) {
 	}
 }
 
-// Without any keys serve makes up a pair and prints it; they work, and each run
-// has others.
+// Given no keys, serve generates and prints a working pair, different on each run.
 func TestServeMakesUpKeys(t *testing.T) {
 	t.Setenv("STARDUST_ACCESS_KEY_ID", "")
 	t.Setenv("STARDUST_SECRET_ACCESS_KEY", "")
@@ -268,7 +267,7 @@ func TestServeAnonymously(t *testing.T) {
 	}
 }
 
-// --policy rules and lru keep what they say.
+// --policy rules and lru keep what they promise to.
 func TestServePolicies(t *testing.T) {
 	ownKeys(t)
 	keys := []string{"db/1.sst", "db/2.sst", "logs/x.log", "notes.txt"}
@@ -286,7 +285,7 @@ func TestServePolicies(t *testing.T) {
 		}
 	})
 	t.Run("lru", func(t *testing.T) {
-		// Room for two of the tables: the one read longest ago goes.
+		// There is room for two tables; the least recently read is evicted.
 		s := serve(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "lru", "--limit", "20B")
 		for _, key := range keys {
 			if got, err := s.get(key); err != nil || got != key {
@@ -368,8 +367,8 @@ func TestServeTLS(t *testing.T) {
 	}
 }
 
-// An upload under way when SIGTERM comes is finished: the client gets its answer,
-// the object is upstream, and the process ends with 0. New requests are refused.
+// An upload in progress at SIGTERM completes: the client gets its response, the object
+// is upstream, and the process exits 0. New requests are refused.
 func TestServeFinishesAnUploadWhenItIsTerminated(t *testing.T) {
 	ownKeys(t)
 	dir := upstreamDir(t, "a")
@@ -439,7 +438,7 @@ func waitForTemporary(t *testing.T, dir string) {
 	}
 }
 
-// waitRefused waits until nobody listens at an address any more.
+// waitRefused waits until nothing is listening at an address.
 func waitRefused(t *testing.T, address string) {
 	t.Helper()
 	ticks := time.NewTicker(5 * time.Millisecond)

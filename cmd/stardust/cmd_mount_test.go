@@ -24,7 +24,7 @@ func scriptOutput(t *testing.T, dir, script string) (string, error) {
 	return string(out), err
 }
 
-// startMount starts a process that mounts a new database db of dir on m.
+// startMount starts a process that mounts a new database, db in dir, on m.
 func startMount(t *testing.T, dir string) *process {
 	t.Helper()
 	if err := os.Mkdir(filepath.Join(dir, "m"), 0o755); err != nil {
@@ -36,7 +36,7 @@ func startMount(t *testing.T, dir string) *process {
 	return p
 }
 
-// A signal ends a mount, also one that is in use, with everything committed.
+// A signal ends a mount, even a busy one, with everything committed.
 func TestAMountEndsCleanlyOnASignal(t *testing.T) {
 	need.Ask(t, need.FUSE)
 	signals := []syscall.Signal{syscall.SIGINT, syscall.SIGTERM}
@@ -112,7 +112,7 @@ func TestAKilledMountLeavesNobodyHanging(t *testing.T) {
 	}
 }
 
-// Readers mount a database as often as they like.
+// A database can be mounted for reading any number of times.
 func TestADatabaseIsMountedMoreThanOnce(t *testing.T) {
 	need.Ask(t, need.FUSE)
 	dir := t.TempDir()

@@ -167,8 +167,7 @@ func TestServeRefusesToBeReachedWithoutUsersAndTLS(t *testing.T) {
 	}
 }
 
-// demo --serve shows the page on what it made, until it is interrupted, and then
-// leaves nothing.
+// demo --serve serves the page for its data until interrupted, and leaves nothing behind.
 func TestTheDemoServesItsPage(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)

@@ -47,8 +47,8 @@ func (m *expectedManifest) printed() map[string]any {
 	}
 }
 
-// manifest --json prints every manifest of every fixture as it is known to be;
-// without --id the latest.
+// manifest --json prints every manifest of every fixture as expected; without --id it
+// prints the latest.
 func TestManifestsAreWhatTheFixturesSay(t *testing.T) {
 	sets, err := filepath.Glob(filepath.Join(slateFixtures, "*", "expected.json"))
 	if err != nil || len(sets) < 4 {

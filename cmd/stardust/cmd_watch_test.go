@@ -34,7 +34,7 @@ func startWatch(t *testing.T, dir string, args ...string) *watchProcess {
 	return &watchProcess{p, bufio.NewReader(read), dir}
 }
 
-// say waits for the next line, which must hold a text.
+// say waits for the next line, which must contain text.
 func (w *watchProcess) say(t *testing.T, text string) {
 	t.Helper()
 	line, err := w.lines.ReadString('\n')
@@ -44,7 +44,7 @@ func (w *watchProcess) say(t *testing.T, text string) {
 	}
 }
 
-// bring makes a file appear whole.
+// bring creates a file atomically.
 func (w *watchProcess) bring(t *testing.T, path, text string) {
 	t.Helper()
 	aside := filepath.Join(w.dir, "aside")
@@ -57,7 +57,7 @@ func (w *watchProcess) bring(t *testing.T, path, text string) {
 	}
 }
 
-// The database lies in the directory, and other commands write to it meanwhile.
+// The database is inside the watched directory, and other commands write to it meanwhile.
 func TestWatchImportsWhatChanges(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "src/sub"), 0o777); err != nil {
@@ -100,8 +100,8 @@ func TestWatchImportsWhatChanges(t *testing.T) {
 	}
 }
 
-// A backup that is put in the database's place lacks what came after it; a database
-// that is gone is not recreated by the next change.
+// A backup restored over the database lacks later changes; a deleted database is not
+// recreated by the next change.
 func TestWatchNoticesAnotherDatabase(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "src"), 0o777); err != nil {
@@ -116,7 +116,7 @@ func TestWatchNoticesAnotherDatabase(t *testing.T) {
 	}
 	w.bring(t, "src/b", "b")
 	w.say(t, "1 new")
-	released := func() { // what writes waits for the batch's end
+	released := func() { // a write waits for the batch to finish
 		if code, _, stderr := stardustCommand(t, dir, "mkdir", "-p", "db", "x"); code != 0 {
 			t.Fatal(stderr)
 		}
@@ -141,7 +141,7 @@ func TestWatchNoticesAnotherDatabase(t *testing.T) {
 	}
 }
 
-// A directory that is another one when a batch comes must not empty the tree.
+// If the directory has been replaced when a batch arrives, the tree must not be emptied.
 func TestWatchEndsWithItsDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "src"), 0o777); err != nil {
@@ -162,8 +162,7 @@ func TestWatchEndsWithItsDirectory(t *testing.T) {
 	}
 }
 
-// What the database itself puts beside it changes with every batch: none may be the
-// reason for another one.
+// The database's own side files change with every batch and must not trigger another.
 func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 	for _, stranger := range []string{"", "db-wal", "db-shm"} {
 		dir := t.TempDir()

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Completion in a directory of more names than a shell is given is right: it
-// proposes nothing as common to all that is not.
+// When a directory has more names than are passed to the shell, completion does not
+// suggest a common prefix that some of them lack.
 func TestCompletionAmongMoreNamesThanItProposes(t *testing.T) {
 	dir := t.TempDir()
 	tree := filepath.Join(dir, "tree")

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// What deploy/ starts is a command with flags that there are.
+// The commands and flags used in deploy/ exist.
 func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 	read := func(name, line string) string {
 		text, err := os.ReadFile(filepath.Join("..", "..", "deploy", name))

@@ -63,8 +63,8 @@ func TestDocumentedExamples(t *testing.T) {
 	t.Fatalf("%s has %d lines, and the commands print %d", docsFile, len(want), len(got))
 }
 
-// printed runs a line of a shell and returns what it prints, with what differs
-// from run to run made the same.
+// printed runs a shell command line and returns its output, normalizing the parts that
+// vary between runs.
 func printed(t *testing.T, dir, line string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
@@ -120,7 +120,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 	check(newRootCommand(newEnv()))
 }
 
-// Every command has a file of its name, which makes no other.
+// Every command has a file named after it that defines no other command.
 func TestEveryCommandHasItsFile(t *testing.T) {
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {

@@ -12,8 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// Errors reach the person as what happened to which thing, without the names of
-// Go's operations and types.
+// Error messages tell the user what happened to what, without Go operation or type names.
 func TestErrorsInWords(t *testing.T) {
 	denied := &fs.PathError{Op: "openat", Path: "a/b", Err: syscall.EACCES}
 	for _, test := range []struct {

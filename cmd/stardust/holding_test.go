@@ -16,9 +16,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// holdingServer is an S3 endpoint over a memory store that never finishes the
-// requests that it is told to hold: of a GET it sends a part, of a PUT it takes
-// everything and doesn't answer. They end when the client leaves.
+// holdingServer is an S3 endpoint over a memory store that never finishes the requests
+// it is told to hold: it sends part of a GET, and reads all of a PUT without
+// responding. They end when the client disconnects.
 type holdingServer struct {
 	store   *memory.Store
 	reached chan struct{} // gets a value when a request is held
@@ -57,7 +57,7 @@ func (h *holdingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet:
 		h.handler.ServeHTTP(&heldWriter{ResponseWriter: w, held: h, left: sentBeforeHold, end: r.Context().Done()}, r)
 	default:
-		_, _ = io.Copy(io.Discard, r.Body) // what is not read makes no difference
+		_, _ = io.Copy(io.Discard, r.Body) // unread data doesn't matter
 		h.reached <- struct{}{}
 		<-r.Context().Done()
 	}
@@ -95,7 +95,7 @@ func (h *holdingServer) remains(t *testing.T) (names []string) {
 	return names
 }
 
-// heldWriter passes a few bytes and then waits for the client to leave.
+// heldWriter passes a few bytes through and then waits for the client to disconnect.
 type heldWriter struct {
 	http.ResponseWriter
 	held *holdingServer
@@ -121,7 +121,7 @@ func (w *heldWriter) Write(p []byte) (int, error) {
 	return n, io.ErrClosedPipe
 }
 
-// localFiles returns the files below a directory, but for locks.
+// localFiles returns the files under a directory, except locks.
 func localFiles(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(name string, entry os.DirEntry, err error) error {
@@ -137,8 +137,8 @@ func localFiles(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// waitForFile waits until a file exists. Another process makes it, so there is
-// nothing to wait on; the test's own time limit ends a wait in vain.
+// waitForFile polls until a file exists. Another process creates it, so there is
+// nothing to wait on; the test's timeout ends the wait if it never appears.
 func waitForFile(t *testing.T, name string) {
 	t.Helper()
 	ticks := time.NewTicker(5 * time.Millisecond)
@@ -155,8 +155,7 @@ func waitForFile(t *testing.T, name string) {
 	}
 }
 
-// startWith starts a command whose standard input is a file, when that is
-// wanted.
+// startWith starts a command and, if wanted is set, feeds file to its standard input.
 func startWith(t *testing.T, dir, file string, wanted bool, args ...string) *process {
 	t.Helper()
 	p := start(t, dir, args...)

@@ -27,7 +27,8 @@ func start(t *testing.T, dir string, args ...string) *process {
 	return startPrinting(t, dir, nil, args...)
 }
 
-// startPrinting starts one with its standard output, or with one that it keeps.
+// startPrinting starts a process that writes to stdout, or captures its output if
+// stdout is nil.
 func startPrinting(t *testing.T, dir string, stdout io.Writer, args ...string) *process {
 	t.Helper()
 	p := &process{Cmd: exec.CommandContext(t.Context(), "stardust", args...)}
@@ -51,7 +52,7 @@ func startPrinting(t *testing.T, dir string, stdout io.Writer, args ...string) *
 	return p
 }
 
-// expect waits for a line of standard error that holds a text.
+// expect waits for a line of standard error that contains text.
 func (p *process) expect(t *testing.T, text string) {
 	t.Helper()
 	for {
@@ -65,7 +66,7 @@ func (p *process) expect(t *testing.T, text string) {
 	}
 }
 
-// end waits for the end and returns the exit code and the rest of standard error.
+// end waits for the process to exit and returns its exit code and the rest of standard error.
 func (p *process) end(t *testing.T) (code int, stderr string) {
 	t.Helper()
 	rest, err := io.ReadAll(p.stderr)
@@ -80,7 +81,7 @@ func (p *process) end(t *testing.T) (code int, stderr string) {
 	return p.ProcessState.ExitCode(), string(rest)
 }
 
-// stardust runs a command to its end.
+// stardustCommand runs a command to completion.
 func stardustCommand(t *testing.T, dir string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	p := start(t, dir, args...)
@@ -91,8 +92,7 @@ func stardustCommand(t *testing.T, dir string, args ...string) (code int, stdout
 	return code, p.stdout.String(), stderr
 }
 
-// An import that is interrupted says so, leaves a whole database, and takes up
-// where it stopped when it is run again.
+// An interrupted import says so, leaves the database intact, and resumes when run again.
 func TestInterruptedImportResumes(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {
@@ -106,8 +106,7 @@ func TestInterruptedImportResumes(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			// A file of holes that no import gets to the end of before the signal
-			// comes.
+			// A sparse file too large to import before the signal arrives.
 			endless := filepath.Join(tree, "endless")
 			if err := os.WriteFile(endless, nil, 0o666); err != nil {
 				t.Fatal(err)
@@ -142,8 +141,7 @@ func TestInterruptedImportResumes(t *testing.T) {
 	}
 }
 
-// put ends at once when it is interrupted while it waits for standard input, and
-// stores nothing.
+// put exits immediately and stores nothing if interrupted while waiting for standard input.
 func TestInterruptedPutStoresNothing(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "put", "db", "-", "file")
@@ -160,8 +158,8 @@ func TestInterruptedPutStoresNothing(t *testing.T) {
 	}
 }
 
-// While one process writes, others read, and a second writer is told who holds
-// the file, within the time that it was given.
+// While one process writes, others can read, and a second writer is told within its
+// timeout who holds the file.
 func TestSecondWriterIsToldWhoHoldsTheFile(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "put", "db", "-", "file")

@@ -13,8 +13,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// startsFast is a value of GOGC with which a command ends before the collector begins. The
-// scripts start a thousand, which cost more to start than to run.
+// startsFast is a GOGC value that lets a command exit before the first collection. The
+// scripts run a thousand commands, which cost more to start than to run.
 const startsFast = "400"
 
 func TestMain(m *testing.M) {
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"stardust": main})
 }
 
-// The scripts are what the command line promises; each file has one subject.
+// The scripts specify the command line's behavior; each file covers one topic.
 func TestScripts(t *testing.T) {
 	caches := t.TempDir()
 	testscript.Run(t, testscript.Params{
@@ -48,8 +48,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// ageKeys puts identities of age into mine.txt and other.txt beside the scripts' files,
-// and their recipients into $MINE and $OTHER.
+// ageKeys writes age identities to mine.txt and other.txt next to the scripts' files,
+// and sets $MINE and $OTHER to their recipients.
 func ageKeys(env *testscript.Env) error {
 	for _, name := range []string{"other", "mine"} {
 		identity, err := age.GenerateX25519Identity()

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// TestPushFollows what another process commits, tells its metrics, and ends when it
-// is interrupted, which is no failure.
+// TestPushFollows checks that push follows another process's commits, reports metrics,
+// and exits successfully when interrupted.
 func TestPushFollows(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name string) {

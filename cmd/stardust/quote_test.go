@@ -33,8 +33,8 @@ func TestQuoteShowsWhatIsUnclear(t *testing.T) {
 	}
 }
 
-// Whatever a name holds, nothing of it reaches a terminal but what can be seen,
-// and a quoted name can be read back.
+// Whatever a name contains, only visible characters reach the terminal, and a quoted
+// name can be read back.
 func FuzzQuote(f *testing.F) {
 	for _, seed := range []string{"", "a", "\x1b]0;title\a", "a\xffb", "\u2028", "\"\\"} {
 		f.Add(seed)

@@ -7,7 +7,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 )
 
-// A bar says how much, how fast and how long yet, and nothing that it can't know.
+// A progress bar shows amount, rate and time remaining, and nothing it can't know.
 func TestRateInWords(t *testing.T) {
 	start := time.Date(2026, 12, 2, 9, 0, 0, 0, time.UTC)
 	for _, test := range []struct {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// interruptedRun starts a command, waits until the server holds a request of it,
+// interruptedRun starts a command, waits until the server holds one of its requests,
 // and interrupts it.
 func interruptedRun(t *testing.T, h *holdingServer, dir string, signal os.Signal, args ...string) (code int, stderr string) {
 	t.Helper()
@@ -23,8 +23,8 @@ func interruptedRun(t *testing.T, h *holdingServer, dir string, signal os.Signal
 	return p.end(t)
 }
 
-// What reads a large object and is interrupted leaves nothing, says so, and ends
-// with 130.
+// A command interrupted while reading a large object leaves nothing behind, says so,
+// and exits 130.
 func TestInterruptedReadsLeaveNothing(t *testing.T) {
 	isBig := func(r *http.Request) bool { return r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/big") }
 	for _, c := range []struct {
@@ -79,8 +79,7 @@ func TestInterruptedReadsLeaveNothing(t *testing.T) {
 	}
 }
 
-// What writes an object in parts and is interrupted leaves neither the object nor
-// an upload.
+// An interrupted multipart write leaves neither the object nor an upload.
 func TestInterruptedWritesLeaveNothing(t *testing.T) {
 	isPart := func(r *http.Request) bool { return r.Method == http.MethodPut }
 	for _, name := range []string{"put", "put small", "put stdin", "cp"} {
@@ -122,11 +121,11 @@ func TestInterruptedWritesLeaveNothing(t *testing.T) {
 	}
 }
 
-// put ends at once when it is interrupted while it waits for standard input.
+// put exits immediately if interrupted while waiting for standard input.
 func TestInterruptedStorePutOfStandardInputStoresNothing(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "store", "put", "-", "./store/x", "-v")
-	// Nothing tells that it waits, but it has to wait: standard input stays open.
+	// There is no sign that it is waiting, but it must: standard input stays open.
 	waitForFile(t, filepath.Join(dir, "store"))
 	if err := p.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -140,8 +139,7 @@ func TestInterruptedStorePutOfStandardInputStoresNothing(t *testing.T) {
 	}
 }
 
-// An interrupted warming keeps what is whole, and nothing else; the next one
-// goes on from there.
+// Interrupted warming keeps only complete copies; the next run resumes from there.
 func TestInterruptedWarmingGoesOn(t *testing.T) {
 	var held atomic.Bool
 	held.Store(true)

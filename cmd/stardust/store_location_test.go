@@ -18,8 +18,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
-// testEnv returns a world for commands that run within the test's process. What
-// they print is in the builder; e.err is another one.
+// testEnv returns an environment for commands run in the test's process. Their output
+// goes to the builder; e.err is a separate builder.
 func testEnv() (*env, *strings.Builder) {
 	out := &strings.Builder{}
 	return &env{in: strings.NewReader(""), out: bufio.NewWriter(out), err: &strings.Builder{}, now: time.Now}, out
@@ -118,7 +118,7 @@ func TestStoreErrorsNameTheThingOnce(t *testing.T) {
 	}
 }
 
-// A source that is cut off is no end: the parts so far must not become an object.
+// A truncated source is not EOF: the parts read so far must not become an object.
 func TestACutOffSourceIsNoEnd(t *testing.T) {
 	for _, cause := range []error{io.ErrUnexpectedEOF, io.ErrClosedPipe, fmt.Errorf("wrapped: %w", io.EOF)} {
 		part := make([]byte, 10)
@@ -137,7 +137,7 @@ func TestACutOffSourceIsNoEnd(t *testing.T) {
 	}
 }
 
-// However large an object is, it has no more parts than S3 takes.
+// However large an object is, it has no more parts than S3 allows.
 func TestPartsDoNotBecomeTooMany(t *testing.T) {
 	for _, size := range []int64{1, partSize, partSize * maxParts, partSize*maxParts + 1, 5 << 40} {
 		step := partSizeOf(size)
@@ -189,8 +189,7 @@ func TestCopiesIntoThemselvesAreFound(t *testing.T) {
 	}
 }
 
-// Whatever a URL is, it is divided or refused, and a file's path never leads out
-// of its store.
+// Every URL is either split or rejected, and a file's path never escapes its store.
 func FuzzLocate(f *testing.F) {
 	for _, seed := range []string{"s3://b/a%20b", "file:a/b?sync=0", "./a/../../b", "/", ".", "..", "file:..%2F..", "%zz", "s3:x", "memory:///x", "a\x00b", "./\x00", "file:#", "s3://u:p@b/x"} {
 		f.Add(seed, true)

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/s3test"
 )
 
-// The store and mirror commands on a real S3 server. $S3 is the beginning of a
-// bucket's URL and $Q its end; each script has a bucket of its own.
+// The store and mirror commands on a real S3 server. $S3 and $Q are the prefix and
+// suffix of a bucket's URL; each script has its own bucket.
 func TestS3Scripts(t *testing.T) {
 	server := s3test.Start(t, nil)
 	testscript.Run(t, testscript.Params{

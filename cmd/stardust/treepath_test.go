@@ -32,8 +32,8 @@ func TestSplitPathAndJoinAreInverse(t *testing.T) {
 	}
 }
 
-// Paths are ordered name by name: a directory's content follows it at once, also
-// where another name continues with a byte below the slash.
+// Paths are ordered name by name: a directory's contents follow it immediately, even if
+// another name continues with a byte that sorts before the slash.
 func TestComparePathsOrdersAsAWalkDoes(t *testing.T) {
 	walk := []string{"", "a", "a/b", "a/b/c", "a/b!", "a!", "a!/x", "a-b", "ab", "b"}
 	for i, first := range walk {

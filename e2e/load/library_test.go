@@ -15,14 +15,14 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// figures are what a load came to.
+// figures are the results of a load run.
 type figures struct {
-	WriteBytes, ReadBytes     float64 // a second
-	WriteSeconds, ReadSeconds float64 // of the processor, a GiB
+	WriteBytes, ReadBytes     float64 // per second
+	WriteSeconds, ReadSeconds float64 // CPU time per GiB
 	Refused, Failed           int64
 }
 
-// library measures the library alone in a process of its own, with as many callers.
+// library measures the library alone in a separate process, with the same number of callers.
 func library(t *testing.T, d time.Duration) figures {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLibraryAlone$")
@@ -45,8 +45,8 @@ func TestLibraryAlone(t *testing.T) {
 	if err != nil {
 		t.Skip("runs as a process of another test")
 	}
-	// The memory is what "stardust serve" gives a database, and so is that not all write at
-	// once: the library alone would refuse them.
+	// Match the memory budget and the limit on concurrent writers of "stardust serve":
+	// the library alone would refuse the excess writers.
 	const memory, writers = 96 << 20, 16
 	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{MemoryBudget: memory, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 const (
 	clients  = 200
 	bodySize = 1 << 20
-	// maxMemory is what a server may take, whatever its clients do.
+	// maxMemory is the most a server may use, whatever its clients do.
 	maxMemory = 256 << 20
 )
 
@@ -29,13 +29,13 @@ const (
 type target struct {
 	put func(name string, body []byte) error
 	get func(name string) (int64, error)
-	cpu func() time.Duration // that it took so far
+	cpu func() time.Duration // used so far
 }
 
-// errBusy says that the target took no more work just then.
+// errBusy means that the target is temporarily refusing work.
 var errBusy = errors.New("busy")
 
-// content returns bytes like no others: no chunk is stored already.
+// content returns unique bytes, so that no chunk is already stored.
 func content(base []byte, n uint64) []byte { return stamp(bytes.Clone(base), n) }
 
 // stamp writes a number all over a body.
@@ -115,7 +115,7 @@ func manyConnections(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// buffers are for the bodies of answers: the clients' own garbage would be measured, too.
+// buffers holds response bodies, to keep the clients' own garbage out of the measurement.
 var buffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}
 
 func do(c *http.Client, r *http.Request) (int64, error) {
@@ -136,7 +136,7 @@ func do(c *http.Client, r *http.Request) (int64, error) {
 	return n, err
 }
 
-// plain speaks to files under an address, which the JSON API and WebDAV have alike.
+// plain accesses files under a URL, which works the same for the JSON API and WebDAV.
 func plain(ctx context.Context, c *http.Client, base string) *target {
 	return &target{
 		put: func(name string, body []byte) error {
@@ -157,7 +157,7 @@ func plain(ctx context.Context, c *http.Client, base string) *target {
 	}
 }
 
-// presigned speaks S3 with presigned URLs, so that signing takes the test's time once.
+// presigned speaks S3 with presigned URLs, so that the test pays for signing only once.
 func presigned(t *testing.T, c *http.Client, base string) *target {
 	t.Helper()
 	s3, err := minio.New(base[len("http://"):len(base)-1], &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath})

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/peertest"
 )
 
-// Variables of the environment.
+// Environment variables.
 const (
 	longVariable    = "STARDUST_LONG"
 	phaseVariable   = "STARDUST_LOAD"
@@ -55,7 +55,7 @@ type server struct {
 	db   string
 
 	mu   sync.Mutex
-	most int64 // the most memory that it had, in bytes
+	most int64 // peak memory, in bytes
 	stop chan struct{}
 	done sync.WaitGroup
 }
@@ -88,7 +88,7 @@ func start(t *testing.T, args ...string) *server {
 	return s
 }
 
-// watch looks at the server's memory.
+// watch samples the server's memory use.
 func (s *server) watch() {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -111,7 +111,7 @@ func (s *server) watch() {
 	}
 }
 
-// memory returns the most memory that the server had since it was asked last.
+// memory returns the server's peak memory since the last call.
 func (s *server) memory() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,7 +120,7 @@ func (s *server) memory() int64 {
 	return most
 }
 
-// cpu returns the processor time that the server took so far.
+// cpu returns the CPU time the server has used so far.
 func (s *server) cpu() time.Duration {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(s.cmd.Process.Pid) + "/stat")
 	if err != nil {

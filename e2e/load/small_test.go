@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// rounds is how often a measurement with an upload follows one without, so that what
-// else the machine does is in both.
+// rounds is how often measurements with and without an upload alternate, so that
+// background load affects both.
 const rounds = 5
 
-// endless is a body like no other until its context ends, and then an error.
+// endless is a body that yields unique bytes until its context ends, and then an error.
 type endless struct {
-	ctx  context.Context //nolint:containedctx // of the one request that it is the body of
+	ctx  context.Context //nolint:containedctx // of this body's request
 	base []byte
 	rest []byte
 	n    uint64
@@ -39,7 +39,7 @@ func (b *endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// slowest returns the time that one read in a hundred takes longer than.
+// slowest returns the 99th percentile read latency.
 func slowest(t *testing.T, d time.Duration, to *target, names []string) (p99 time.Duration, reads int) {
 	t.Helper()
 	var took []time.Duration
@@ -54,11 +54,11 @@ func slowest(t *testing.T, d time.Duration, to *target, names []string) (p99 tim
 	return took[len(took)*99/100], len(took)
 }
 
-// smallSize is the size of the files that are read beside the upload.
+// smallSize is the size of the files read during the upload.
 const smallSize = 4 << 10
 
-// While somebody uploads a file without end, small reads go on: one in a hundred may take
-// five times as long as without.
+// Small reads continue during an endless upload: their 99th percentile latency may grow
+// at most fivefold.
 func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
 	d := phase(t)
 	s := start(t)

@@ -14,9 +14,9 @@ import (
 	"github.com/stardustdb/stardust/internal/peertest"
 )
 
-// TestARealSlateDBKeepsItsDataInADatabase has a SlateDB whose bucket is a directory of a
-// database that "stardust serve" serves: written, compacted and collected, while the
-// server is killed on the way.
+// TestARealSlateDBKeepsItsDataInADatabase runs a SlateDB whose bucket is a directory in
+// a database served by "stardust serve". It writes, compacts and collects garbage, and
+// the server is killed partway through.
 func TestARealSlateDBKeepsItsDataInADatabase(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")

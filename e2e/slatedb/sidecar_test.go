@@ -77,7 +77,7 @@ func (s *sidecar) kill() {
 	_ = s.process.Wait()
 }
 
-// stop asks the sidecar to finish, which it must do well.
+// stop asks the sidecar to exit, which it must do cleanly.
 func (s *sidecar) stop() {
 	s.t.Helper()
 	if err := s.process.Process.Signal(syscall.SIGTERM); err != nil {
@@ -93,7 +93,7 @@ func (s *sidecar) page(name string) string {
 	return page(s.t, s.address, name)
 }
 
-// page returns a page's text, empty when it is not to be had.
+// page returns a page's text, or "" if it is unavailable.
 func page(t *testing.T, address, name string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -144,7 +144,7 @@ func (s *sidecar) worker() *worker {
 	return newWorker(s.t, s.endpoint(), sidecarAccess, sidecarSecret)
 }
 
-// localObjects returns the local copies: file by object path.
+// localObjects returns the files of the local copies, keyed by object path.
 func (s *sidecar) localObjects() map[string]string {
 	s.t.Helper()
 	metas, err := filepath.Glob(filepath.Join(s.dir, "*.obj.meta"))

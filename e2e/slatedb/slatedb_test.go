@@ -21,8 +21,7 @@ type accessLog string
 // sstGet matches a GET of a compacted SST in the log.
 var sstGet = regexp.MustCompile(`"GET [^" ]*/compacted/[^" ]*\.sst`)
 
-// sstGets returns the GETs of compacted SSTs that the log has from an offset on,
-// and where it ends.
+// sstGets returns the GETs of compacted SSTs logged since an offset, and the log's end offset.
 func (l accessLog) sstGets(t *testing.T, from int) (gets []string, end int) {
 	t.Helper()
 	text, err := os.ReadFile(string(l))
@@ -39,9 +38,9 @@ const (
 	size = 2000
 )
 
-// TestARealSlateDBReadsItsSSTsFromTheSidecar is the life of a database: written,
-// flushed, compacted and collected through one sidecar, which is killed on the
-// way; read through a second one that began with nothing.
+// TestARealSlateDBReadsItsSSTsFromTheSidecar covers a database's life cycle: it is
+// written, flushed, compacted and collected through one sidecar, which is killed
+// partway through, then read through a second that starts empty.
 func TestARealSlateDBReadsItsSSTsFromTheSidecar(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute")
@@ -208,7 +207,7 @@ func TestAFullLocalDiskCostsSpeedAndNothingElse(t *testing.T) {
 	}
 }
 
-// smallDisk mounts a file system of a size.
+// smallDisk mounts a file system of the given size.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()

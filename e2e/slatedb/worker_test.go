@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/slatenode"
 )
 
-// commandLimit bounds every command of a worker: a SlateDB that can't reach its
-// endpoint waits for ever.
+// commandLimit bounds every worker command: a SlateDB that can't reach its endpoint
+// waits forever.
 const commandLimit = 5 * time.Minute
 
 // worker is a SlateDB in a process of its own, for one test.

@@ -27,7 +27,7 @@ func TestAPasswordLetsItsUserInAndNoOther(t *testing.T) {
 	}
 	l := accounts.NewLogins(f)
 	now := time.Now()
-	for range 2 { // the second time it is remembered
+	for range 2 { // the second time is cached
 		if g, err := l.Check(t.Context(), "ann", "correct horse", now); err != nil || g == nil || !g.Write || g.Root != "team" || g.Name != "ann" {
 			t.Errorf("right: %+v, %v", g, err)
 		}

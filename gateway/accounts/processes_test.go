@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 )
 
-// What a process of TestTwoProcessesLoseNothing is told.
+// Parameters for the child processes of TestTwoProcessesLoseNothing.
 const (
 	pathVariable = "STARDUST_TEST_ACCOUNTS"
 	nameVariable = "STARDUST_TEST_NAME"
@@ -70,7 +70,7 @@ func TestTwoProcessesLoseNothing(t *testing.T) {
 	}
 }
 
-// changeAccounts makes tokens once the other process runs, too.
+// changeAccounts creates tokens once the other process is also running.
 func changeAccounts(t *testing.T, path, name string) {
 	f, err := accounts.Open(path, false)
 	if err != nil {

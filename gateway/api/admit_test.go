@@ -73,7 +73,7 @@ func TestASlowDocumentKeepsNoOtherAccountWaiting(t *testing.T) {
 	}
 }
 
-// deadlined is a response that has a connection's deadline for reads.
+// deadlined is a response with a read deadline, like a real connection's.
 type deadlined struct {
 	*httptest.ResponseRecorder
 	deadline time.Time

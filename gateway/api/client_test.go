@@ -29,7 +29,7 @@ func openDB(t testing.TB) *stardust.DB {
 	return db
 }
 
-// serve serves a database to whoever a grant is for, nil being all.
+// serve serves a database under a grant; nil allows everything.
 func serve(t testing.TB, h *api.Handler, g *grant.Grant) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -55,7 +55,7 @@ func text(t *testing.T, r io.ReadCloser, err error) string {
 	return string(b)
 }
 
-// Every operation that the OpenAPI document describes works as it describes it.
+// Every operation in the OpenAPI document works as documented.
 func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	h := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")})
 	d := newDocumented(t, h)
@@ -248,7 +248,7 @@ func driveHistory(t *testing.T, c *client.Client) {
 	if err != nil || len(commits) == 0 || commits[0].Changes[0].Action != "removed" || commits[0].Changes[0].Path != "/moved" {
 		t.Errorf("commits: %+v, %v", commits, err)
 	}
-	// From the past on, and what is committed while the client listens.
+	// First past changes, then those committed while the client listens.
 	seen := 0
 	for commit, err := range c.Changes(ctx, "a", versions[1].Revision) {
 		if err != nil {

@@ -17,9 +17,8 @@ import (
 	"github.com/stardustdb/stardust/gateway/api"
 )
 
-// documented holds what passes between a client and the handler against the
-// OpenAPI document: that the operation is in it, with this status, this content
-// type, and a body of this schema.
+// documented validates traffic between a client and the handler against the OpenAPI
+// document: the operation, status, content type and body schema.
 type documented struct {
 	t    testing.TB
 	next http.RoundTripper
@@ -111,7 +110,7 @@ func (d *documented) check(op *huma.Operation, resp *http.Response) {
 	}
 }
 
-// all fails for every operation of the document that nothing used.
+// all fails the test for each documented operation that was not used.
 func (d *documented) all() {
 	for path, item := range d.doc.Paths {
 		for _, op := range []*huma.Operation{item.Get, item.Put, item.Post, item.Delete} {

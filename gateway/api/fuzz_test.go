@@ -10,8 +10,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/api"
 )
 
-// Whatever a client says in the headers that are parsed here, the answer is the
-// client's fault or a success, and no panic.
+// Any value in the headers parsed here yields success or a client error, never a panic.
 func FuzzHeaders(f *testing.F) {
 	f.Add("path YS9i", "5", `"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"`, "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:", "0", "limit=1&after=a&at=0")
 	f.Add("filename Li4=,x", "-1", "*", "md5=:x:, sha-256", "9223372036854775807", "limit=0&at=-1&format=zip&only=..")

@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/api"
 )
 
-// An archive is whole when memory is short, too: it waits for it, as all reads do.
+// An archive is complete even when memory is short: like all reads, it waits for memory.
 func TestArchivesShareASmallBudget(t *testing.T) {
 	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{
 		Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, MemoryBudget: 8 << 20,

@@ -27,7 +27,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 )
 
-// tus makes a request of the protocol and returns the answer, whose body it reads.
+// tus makes a tus request and returns the response with its body read.
 func tus(t *testing.T, method, url string, header http.Header, body io.Reader) (*http.Response, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, body)
@@ -56,7 +56,7 @@ func addition(offset int) http.Header {
 	return http.Header{"Upload-Offset": {strconv.Itoa(offset)}, "Content-Type": {"application/offset+octet-stream"}}
 }
 
-// begin begins an upload and returns its address.
+// begin starts an upload and returns its URL.
 func begin(t *testing.T, base, path string, size int, more http.Header) string {
 	t.Helper()
 	header := creation(path, size)
@@ -72,8 +72,8 @@ func begin(t *testing.T, base, path string, size int, more http.Header) string {
 	return location.String()
 }
 
-// A connection that breaks, a server that is started again: the upload goes on where
-// it was, and the file appears once, whole, in one commit.
+// An upload resumes after a broken connection or a server restart, and the file appears
+// once, complete, in one commit.
 func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	db := openDB(t)
 	dir := filepath.Join(t.TempDir(), "uploads")
@@ -81,7 +81,7 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	content := bytes.Repeat([]byte("0123456789abcdef"), 200_000)
 	at := begin(t, base, "a/b.bin", len(content), nil)
 
-	// The client sends a third of what it promises and goes.
+	// The client sends a third of the declared length and disconnects.
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(base, "http://"))
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	if record.Revision != before.Revision()+3 {
 		t.Errorf("the file's revision is %d, and the last before it %d", record.Revision, before.Revision())
 	}
-	// Who lost the answer asks, and is told that all is there.
+	// A client that missed the response can ask, and learns that the upload is complete.
 	if resp, _ := tus(t, "HEAD", at, nil, nil); resp.Header.Get("Upload-Offset") != strconv.Itoa(len(content)) {
 		t.Errorf("after the end: %v", resp.Header)
 	}
@@ -144,8 +144,8 @@ func TestAnUploadGoesOnWhereItsConnectionBroke(t *testing.T) {
 	}
 }
 
-// A file that cannot be written when all bytes are here is told to the client, whose
-// last byte does not count until it can.
+// If the file cannot be stored after all bytes have arrived, the client gets an error, and
+// the last byte does not count until the file is stored.
 func TestTheLastByteCountsOnceTheFileIsStored(t *testing.T) {
 	db := openDB(t)
 	base := serve(t, api.New(db, &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}), nil)
@@ -197,7 +197,7 @@ func TestConditionsOfAnUploadHoldAtItsEnd(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
-	// What fails at once needs no bytes.
+	// Requests that fail up front need no content.
 	for header, value := range map[string]string{"If-None-Match": "*", "If-Match": `"` + first.Digest.String() + `"`} {
 		header := http.Header{header: {value}}
 		maps.Copy(header, creation("a", 5))
@@ -207,7 +207,7 @@ func TestConditionsOfAnUploadHoldAtItsEnd(t *testing.T) {
 	}
 }
 
-// dripping is a body whose client is slow, but not so slow that it has to give way.
+// dripping is a body from a slow client, but not slow enough to be preempted.
 type dripping struct{ end <-chan struct{} }
 
 func (d dripping) Read(p []byte) (int, error) {
@@ -219,13 +219,13 @@ func (d dripping) Read(p []byte) (int, error) {
 	}
 }
 
-// An upload that is whole waits for its turn like all others, and its client is told
-// that the server is busy.
+// A fully received upload waits its turn like any other, and its client is told that the
+// server is busy.
 func TestAnUploadThatIsWholeWaitsForItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")})
 		ask := func(method, target string, header http.Header, body io.Reader) *httptest.ResponseRecorder {
-			ctx, cancel := context.WithCancel(t.Context()) // as a server ends a request's
+			ctx, cancel := context.WithCancel(t.Context()) // canceled as a server would
 			defer cancel()
 			r := httptest.NewRequestWithContext(ctx, method, target, body)
 			r.Header = http.Header{"Tus-Resumable": {"1.0.0"}}
@@ -256,7 +256,7 @@ func TestAnUploadThatIsWholeWaitsForItsTurn(t *testing.T) {
 		if answer := ask(http.MethodPatch, at, addition(1<<20-1), bytes.NewReader(make([]byte, 1))); answer.Code != http.StatusNoContent {
 			t.Errorf("then: %d %s", answer.Code, answer.Body)
 		}
-		<-time.After(time.Second) // what belongs to a request outlasts it a little
+		<-time.After(time.Second) // a request's resources briefly outlive it
 	})
 }
 
@@ -328,7 +328,7 @@ func TestBadUploadsAreRefused(t *testing.T) {
 	if resp, text := tus(t, "PATCH", at, addition(0), strings.NewReader("123456")); resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("more than promised: %s %s", resp.Status, text)
 	}
-	// A body of unknown length is held to the size, too.
+	// The size limit also applies to a body of unknown length.
 	if resp, text := tus(t, "PATCH", at, addition(0), io.MultiReader(strings.NewReader("123456789"))); resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("more than promised, piece by piece: %s %s", resp.Status, text)
 	}

@@ -28,8 +28,8 @@ func connect(t *testing.T, base string) *client.Client {
 	return c
 }
 
-// A directory of several thousand goes in one commit, so that nobody sees a part of
-// it and undoing it is one step.
+// A directory with thousands of entries is removed in one commit, so no one sees a partial
+// removal and it can be undone in one step.
 func TestARecursiveRemovalIsOneCommit(t *testing.T) {
 	db := openDB(t)
 	nodes := []stardust.NewNode{{Name: "top"}}
@@ -55,8 +55,8 @@ func TestARecursiveRemovalIsOneCommit(t *testing.T) {
 	}
 }
 
-// A folder that a browser drops comes as files and empty directories side by side, and
-// each of these requests makes the directories on its way.
+// A folder dropped into a browser arrives as concurrent requests for files and empty
+// directories, each of which creates its parent directories.
 func TestDirectoriesAreMadeBesideEachOther(t *testing.T) {
 	c := connect(t, serve(t, api.New(openDB(t), nil), nil))
 	for i := range 50 {
@@ -77,8 +77,7 @@ func TestDirectoriesAreMadeBesideEachOther(t *testing.T) {
 	}
 }
 
-// What is copied from a revision is as it was there: links, permissions and times, and
-// however much there is.
+// A copy from a revision preserves links, permissions and times, however large it is.
 func TestACopyIsAsItWas(t *testing.T) {
 	db := openDB(t)
 	tree := db.Tree()
@@ -160,7 +159,7 @@ func TestAnOutlineLeadsToEveryPage(t *testing.T) {
 	if err != nil || outline.Count != 2500 || !slices.Equal(outline.After, []string{"n00999", "n01999"}) || outline.Revision != made[0].Revision {
 		t.Fatalf("%+v, %v", outline, err)
 	}
-	// It is of the revision: what comes later is in another.
+	// An outline belongs to one revision; later changes appear in another.
 	if _, err := c.Write(t.Context(), "many/a", strings.NewReader("12345"), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +221,7 @@ func TestAnArchiveOfSomeHasThemAlone(t *testing.T) {
 	}
 }
 
-// What was forgotten is no part of the history any more, and the rest adds up.
+// Forgotten data is no longer part of the history, and the rest adds up.
 func TestGrowthIsToldAfterForgetting(t *testing.T) {
 	db := openDB(t)
 	c := connect(t, serve(t, api.New(db, nil), nil))

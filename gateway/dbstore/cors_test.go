@@ -25,7 +25,7 @@ func TestABucketKeepsItsCORSConfigurationInTheDatabase(t *testing.T) {
 	if _, err := c.PutBucketCors(t.Context(), &awss3.PutBucketCorsInput{Bucket: get.Bucket, CORSConfiguration: &types.CORSConfiguration{CORSRules: rules}}); err != nil {
 		t.Fatal(err)
 	}
-	// Another handler stands for the process after a restart.
+	// A new handler simulates a restart.
 	got, err := serve(t, db, s3.Options{}).GetBucketCors(t.Context(), get)
 	if err != nil || len(got.CORSRules) != 1 || got.CORSRules[0].AllowedOrigins[0] != "https://a.example" {
 		t.Errorf("%+v, %v", got, err)

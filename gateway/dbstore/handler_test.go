@@ -23,7 +23,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// serve serves a database and returns a client of it.
+// serve serves a database and returns a client for it.
 func serve(t *testing.T, db *stardust.DB, options s3.Options) *awss3.Client {
 	t.Helper()
 	options.Credentials = map[string]string{"access": "secret", "reader": "secret"}
@@ -129,7 +129,7 @@ func TestObjectsAreFilesAndFilesAreObjects(t *testing.T) {
 	if _, err := c.CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: aws.String("other")}); codeOf(err) != "BucketAlreadyOwnedByYou" {
 		t.Error(err)
 	}
-	// A copy moves no bytes and keeps what describes the object.
+	// A copy moves no bytes and keeps the object's metadata.
 	if _, err := c.CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: aws.String("data"), Key: aws.String("copy"), CopySource: aws.String("data/dir/a.txt")}); err != nil {
 		t.Fatal(err)
 	}
@@ -142,8 +142,8 @@ func TestObjectsAreFilesAndFilesAreObjects(t *testing.T) {
 	}
 }
 
-// What S3 clients do to bring back a version: they ask whether there are any, and copy
-// the old one over the new one, or over nothing after a delete.
+// To restore a version, S3 clients check whether there are versions, then copy the old one
+// over the current or deleted object.
 func TestAVersionIsBroughtBackByACopy(t *testing.T) {
 	c := serve(t, openDB(t), s3.Options{})
 	bucket, key := aws.String("data"), aws.String("key")
@@ -176,7 +176,7 @@ func TestAVersionIsBroughtBackByACopy(t *testing.T) {
 			t.Errorf("deleted %v: %q came back", deleted, got)
 		}
 	}
-	// Tags are the latest version's: those of another are neither told nor changed as its.
+	// Tags belong to the latest version and cannot be read or changed through another.
 	for version, want := range map[string]string{first: "NotImplemented", "999999": "NoSuchVersion"} {
 		if _, err := c.GetObjectTagging(t.Context(), &awss3.GetObjectTaggingInput{Bucket: bucket, Key: key, VersionId: &version}); codeOf(err) != want {
 			t.Errorf("tags of %s: %v, want %s", version, err, want)

@@ -26,7 +26,8 @@ func openWithBudget(t *testing.T, path string, budget int64) *stardust.DB {
 	return db
 }
 
-// uploadParts returns what completes an upload of two parts of a size.
+// uploadParts uploads two parts of the given size and returns the input that completes the
+// upload.
 func uploadParts(t *testing.T, c *awss3.Client, key string, size int) *awss3.CompleteMultipartUploadInput {
 	t.Helper()
 	created, err := c.CreateMultipartUpload(t.Context(), &awss3.CreateMultipartUploadInput{Bucket: new("data"), Key: &key})
@@ -84,7 +85,7 @@ func TestACopyBetweenBucketsReadsNoContent(t *testing.T) {
 	if err = errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	db = openWithBudget(t, path, 1) // in which no chunk fits
+	db = openWithBudget(t, path, 1) // too small for any chunk
 	if _, err := serve(t, db, s3.Options{}).CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: new("other"), Key: new("key"), CopySource: new("data/key")}); err != nil {
 		t.Fatal(err)
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// place is a database over S3, and a directory of files, for a program of others.
+// place is a database served over S3, and a directory of files, for a third-party program.
 type place struct {
 	t    *testing.T
 	db   *stardust.DB
 	url  string
 	dir  string
-	more []string // variables of the environment
+	more []string // environment variables
 }
 
 func newPlace(t *testing.T) *place {
@@ -44,12 +44,12 @@ func newPlace(t *testing.T) *place {
 	return &place{t: t, db: db, url: server.URL, dir: t.TempDir()}
 }
 
-// run runs a program, which must succeed, and returns what it says.
+// run runs a program, which must succeed, and returns its output.
 func (p *place) run(name string, args ...string) string {
 	p.t.Helper()
 	cmd := exec.CommandContext(p.t.Context(), name, args...)
 	cmd.Dir = p.dir
-	// Nothing else of the environment, such as AWS_CA_BUNDLE or a proxy.
+	// Inherit nothing else from the environment, such as AWS_CA_BUNDLE or a proxy.
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + p.dir, "AWS_ACCESS_KEY_ID=access", "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=us-east-1"}, p.more...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -67,7 +67,7 @@ func (p *place) check() {
 }
 
 // restic keeps its repository in a database: it backs up, finds nothing new, forgets,
-// prunes, and gives everything back.
+// prunes, and restores everything.
 func TestResticKeepsItsRepositoryInADatabase(t *testing.T) {
 	restic := need.Program(t, need.Restic)
 	p := newPlace(t)
@@ -117,7 +117,7 @@ dbs:
   - path: %s
     replica: {type: s3, bucket: replicas, path: app, endpoint: %q, region: us-east-1, force-path-style: true, sync-interval: 50ms}
 `, filepath.Join(p.dir, "app.db"), p.url)
-	// What is written after litestream began to copy is brought when it ends.
+	// Writes made after litestream starts are replicated by the time it exits.
 	script := `write() { sqlite3 -cmd '.timeout 10000' app.db 'insert into t(s) select hex(randomblob(500)) from generate_series(1, 100)'; }
 write; write; write
 n=0; until ls .app.db-litestream/ltx/0/*.ltx >/dev/null 2>&1; do n=$((n+1)); test $n -lt 1200; sleep 0.05; done

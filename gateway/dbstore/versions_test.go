@@ -57,8 +57,8 @@ func deleteKey(t *testing.T, c *awss3.Client, key string, many bool) string {
 	return *out.VersionId
 }
 
-// The keys sort otherwise than the tree's names, "a" is by turns a file and a directory,
-// and directories go with their last object and come back as other entities.
+// The keys sort differently from the tree's names, "a" alternates between file and
+// directory, and directories vanish with their last object and return as new entities.
 func TestEveryWriteAndDeleteIsListedWithTheIdThatItWasAnswered(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")

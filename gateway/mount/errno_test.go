@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Every call, odd as it may be, gets the errno that POSIX or Linux names for it.
+// Every call, however odd, gets the errno that POSIX or Linux specifies.
 func TestEveryCallGetsItsErrno(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("echo content >a; mkdir d full; echo x >full/x; ln -s a link; ln -s loop loop; ln -s missing dangling")

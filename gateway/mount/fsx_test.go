@@ -17,10 +17,10 @@ import (
 	"time"
 )
 
-// fsxTime is how long TestRandomAccessIsThatOfAPlainFile goes on.
+// fsxTime is how long TestRandomAccessIsThatOfAPlainFile runs.
 var fsxTime = flag.Duration("fsx", 0, "how long random access is compared with a plain file's (0: a minute, with -short 5 s, with STARDUST_LONG=1 10 min)")
 
-// longVariable is set for a run that has the time.
+// longVariable enables long-running tests.
 const longVariable = "STARDUST_LONG"
 
 // fsxVariable makes the test program the one that uses the mount: a page fault
@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Random reads, writes, appends, truncations, mapped writes, fsyncs, and closes
-// in between: a file on the mount always has what a plain file has.
+// A file on the mount always matches a plain file under random reads, writes, appends,
+// truncations, mapped writes, fsyncs and closes.
 func TestRandomAccessIsThatOfAPlainFile(t *testing.T) {
 	f := mounted(t, nil)
 	plain := t.TempDir()
@@ -80,7 +80,7 @@ func TestRandomAccessIsThatOfAPlainFile(t *testing.T) {
 	}
 }
 
-// exerciser does the same to two files and compares them.
+// exerciser applies the same operations to two files and compares them.
 type exerciser struct {
 	random *rand.Rand
 	paths  []string

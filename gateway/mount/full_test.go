@@ -29,7 +29,7 @@ func smallDisk(t *testing.T) string {
 	return disk
 }
 
-// mountedOn mounts a database that lies on a disk.
+// mountedOn mounts a database stored on the given disk.
 func mountedOn(t *testing.T, disk string, options *Options) (*fixture, *stardust.DB) {
 	t.Helper()
 	db, err := stardust.Open(filepath.Join(disk, "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
@@ -47,9 +47,8 @@ func mountedOn(t *testing.T, disk string, options *Options) (*fixture, *stardust
 	return f, db
 }
 
-// Where the database's own disk is full, the programs that wrote learn it at their
-// close or fsync, what was there before stays, and other files go on, without an end
-// of the mount.
+// When the database's disk is full, writers get an error from close or fsync. Existing data
+// is intact, other files keep working, and the mount stays up.
 func TestACommitThatFillsTheDiskBlocksNobody(t *testing.T) {
 	disk := smallDisk(t)
 	f, db := mountedOn(t, disk, &Options{Drafts: t.TempDir()})
@@ -63,7 +62,7 @@ func TestACommitThatFillsTheDiskBlocksNobody(t *testing.T) {
 			t.Errorf("after %s: %q, want %q", script, got, want)
 		}
 	}
-	// What is still open may be tried again.
+	// A file that is still open can be retried.
 	got := f.sh(`exec 3<>old; cat ` + big + ` >&3 || true; sync old 2>&1 || true; head -c 20 ` + big + ` >` + f.path("other") + `
 		truncate -s 4 old; exec 3>&-; wc -c <old; wc -c <other`)
 	if !strings.Contains(got, "No space left") || !strings.HasSuffix(got, "4\n20\n") {
@@ -76,8 +75,8 @@ func TestACommitThatFillsTheDiskBlocksNobody(t *testing.T) {
 	}
 }
 
-// On a disk that drafts fill up programs get ENOSPC, what was committed stays, and with room
-// again everything goes on.
+// When drafts fill the disk, programs get ENOSPC and committed data is intact. Everything
+// works again once there is room.
 func TestAFullDiskLosesNothing(t *testing.T) {
 	disk := smallDisk(t)
 	f, db := mountedOn(t, disk, nil)

@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// Every call that takes a path says alike what is wrong with it, and changes nothing.
-// These are the kinds of errors that pjdfstest asks each call for.
+// Every call that takes a path reports a bad path the same way and changes nothing. These
+// are the errors that pjdfstest checks for each call.
 func TestEveryCallSaysWhatIsWrongWithAPath(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("echo content >a; mkdir d; ln -s loop loop")
@@ -100,22 +100,23 @@ func TestTimesAreSetAsAsked(t *testing.T) {
 	}
 }
 
-// Permissions bind other users whom --allow-other lets in, as on any file system.
+// Permissions apply to other users admitted by --allow-other, as on any file system.
 func TestPermissionsBindOtherUsers(t *testing.T) {
-	need.Ask(t, need.Mount) // which root alone may
+	need.Ask(t, need.Mount) // requires root
 	f := mounted(t, &Options{AllowOther: true})
 	f.sh("chmod 755 .; echo secret >mine; chmod 600 mine; echo open >read; chmod 644 read; mkdir closed full; chmod 700 closed; echo x >closed/x; chmod 1777 full; echo x >full/x; chmod 666 full/x")
 	nobody := func(script string) string {
-		// The directories above are root's: it is let in by a descriptor.
+		// The parent directories belong to root, so the command gets in through a
+		// descriptor.
 		cmd := exec.CommandContext(t.Context(), "sh", "-uc", "cd /proc/self/fd/3 || exit 1; "+script)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 		dir, err := os.Open(f.dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = dir.Close() }() // it was read alone
+		defer func() { _ = dir.Close() }() // only read from
 		cmd.Dir, cmd.ExtraFiles = "/", []*os.File{dir}
-		out, _ := cmd.CombinedOutput() // what it says is compared
+		out, _ := cmd.CombinedOutput() // the output is checked instead
 		return string(out)
 	}
 	if got := nobody("cat read; echo more >>full/x; cat full/x"); got != "open\nx\nmore\n" {

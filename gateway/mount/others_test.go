@@ -35,8 +35,8 @@ func (f *fixture) remove(path string) {
 	}
 }
 
-// hold runs a program in the mount until it prints a line. It then waits for its input to end,
-// which finish brings about, and returns what else it printed.
+// hold runs a program in the mount until it prints a line. The program then waits for EOF;
+// finish closes its input and returns the rest of its output.
 func (f *fixture) hold(program, script string) (finish func() string) {
 	f.t.Helper()
 	cmd := exec.CommandContext(f.t.Context(), program, "-c", script)

@@ -64,7 +64,7 @@ func TestWhatAProgramMakesIsOneCommit(t *testing.T) {
 	}
 }
 
-// A file that isn't committed yet is there for all programs, as any other.
+// An uncommitted file is visible to all programs, like any other.
 func TestAFileThatIsNotCommittedIsThere(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("mkdir d; echo old >d/z")
@@ -143,7 +143,7 @@ func TestFilesThatAreNotCommittedAreRenamedAndReplaced(t *testing.T) {
 	}
 }
 
-// fsync of a directory brings the names in it into the database.
+// fsync on a directory commits its entries to the database.
 func TestAnFsyncOfADirectoryCommitsItsNewNames(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("mkdir d; exec 3>d/a; sync d")
@@ -161,7 +161,7 @@ func TestAnFsyncOfADirectoryCommitsItsNewNames(t *testing.T) {
 	}
 }
 
-// A file that lost its name while a program reads it keeps its mode and time.
+// A file unlinked while a program reads it keeps its mode and time.
 func TestAFileWithoutANameKeepsItsMode(t *testing.T) {
 	f := mounted(t, nil)
 	got := f.sh(`echo a >a; chmod 640 a; touch -d @1000000000 a; cp -p a b; echo c >c
@@ -171,7 +171,7 @@ func TestAFileWithoutANameKeepsItsMode(t *testing.T) {
 	}
 }
 
-// What a close can't commit it reports, also of a file to which nothing was written.
+// A close reports a failed commit, even for a file that was never written to.
 func TestAnEmptyFilesFailedCommitIsReported(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("echo old >old")
@@ -198,7 +198,7 @@ func TestAnEmptyFilesFailedCommitIsReported(t *testing.T) {
 	}
 }
 
-// A list that began before a file was committed has it once, as one that began later.
+// A listing shows a file once, whether it began before or after the file's commit.
 func TestAFileIsListedOnceWhileItIsCommitted(t *testing.T) {
 	f := mounted(t, nil)
 	f.sh("mkdir d; for i in 1 2 3 4 5 6 7 8 9; do echo $i >d/$i; done")
@@ -234,7 +234,7 @@ func TestAFileIsListedOnceWhileItIsCommitted(t *testing.T) {
 	}
 }
 
-// A directory's time moves when its entries change, and stays when the mount ends.
+// A directory's time changes with its entries and survives unmounting.
 func TestADirectorysTimeMovesWithItsEntries(t *testing.T) {
 	f := mounted(t, nil)
 	const past = "1000000000"

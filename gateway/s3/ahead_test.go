@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// A long body arrives whole, in odd pieces as well, and a body that fails or ends
-// early, or a client that goes away, is an error with what was sent before it.
+// A long body arrives intact, even in odd-sized pieces. If the body fails or ends early, or
+// the client disconnects, the result is an error along with what was already sent.
 func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 	content := noise.Bytes(1, aheadLeast+12345)
 	failed := errors.New("failed")

@@ -171,7 +171,7 @@ func awsRanges(t *testing.T, e *endpoint) {
 	awsPut(t, c, "ranged", data)
 	for _, test := range []struct {
 		header     string
-		start, end int // of the bytes that come; -1 for InvalidRange
+		start, end int // of the returned bytes; -1 for InvalidRange
 	}{
 		{"bytes=0-0", 0, 1},
 		{"bytes=10-99", 10, 100},

@@ -27,11 +27,10 @@ import (
 
 var benchSize = flag.Int64("s3-size", 256<<20, "size in bytes of the object of BenchmarkGet")
 
-// BenchmarkGet compares signed GETs through the handler, over a file store,
-// with net/http's file server over the same file, in turns, so that all meet
-// the same machine. It reports the handler's share of the file server's speed:
-// "ratio" where both get the same request, "ratio-bare" where the file server's
-// has no signature, so that net/http has less to parse for it.
+// BenchmarkGet compares signed GETs through the handler over a file store with net/http's
+// file server on the same file, alternating so that both see the same load. It reports the
+// handler's speed relative to the file server's: "ratio" when both get the same request,
+// "ratio-bare" when the file server's is unsigned, leaving net/http less to parse.
 func BenchmarkGet(b *testing.B) {
 	dir := b.TempDir()
 	store, err := file.Open(dir, &file.Options{NoSync: true})
@@ -90,8 +89,8 @@ func median(values []float64) float64 {
 	return values[len(values)/2]
 }
 
-// getter sends GETs over one connection of its own, with no more than it takes
-// to read the answers: the client must not be what is measured.
+// getter sends GETs over its own connection and does the minimum to read the responses, so
+// that the benchmark does not measure the client.
 type getter struct {
 	conn   net.Conn
 	reader *bufio.Reader

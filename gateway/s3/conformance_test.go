@@ -31,7 +31,7 @@ var (
 	only        = flag.String("conformance-only", "", "with -conformance, run the tests that match this regular expression and print their output")
 )
 
-// versions matches the tests that need a store which keeps them.
+// versions matches the tests that need a versioned store.
 var versions = regexp.MustCompile(`^Versioning_|^ListObjectVersions_[^V]|BucketVersioning_[^e]`)
 
 // TestConformance runs tests of versitygw's suite, each against an endpoint of
@@ -78,7 +78,7 @@ func runSuite(t *testing.T, program string, names []string) map[string]string {
 		fmt.Fprintln(&lines, name, e(t).url)
 	}
 	cmd := exec.CommandContext(t.Context(), program)
-	// Nothing else of the environment, such as AWS_CA_BUNDLE, which it can't use.
+	// Inherit nothing else from the environment, such as AWS_CA_BUNDLE, which it can't use.
 	cmd.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + os.TempDir(), "AWS_CONFIG_FILE=/dev/null",
 		"AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey,

@@ -52,7 +52,7 @@ func TestPagesOfOtherSitesMayDoWhatTheBucketSays(t *testing.T) {
 		{http.MethodOptions, "https://a.site.example", "PUT", 403, ""},
 		{http.MethodOptions, "https://everywhere.example", "PUT", 403, ""},
 		{http.MethodOptions, "", "GET", 400, ""},
-		// A page can read why its request is refused, when it may ask at all.
+		// A page from an allowed origin can read why its request was refused.
 		{http.MethodGet, "https://a.site.example", "", 403, "https://a.site.example"},
 		{http.MethodGet, "https://other.example", "", 403, ""},
 	} {

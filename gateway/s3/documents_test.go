@@ -21,8 +21,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write testdata/documents.txt again")
 
-// TestDocumentsKeepTheirBytes compares what the endpoint answers with what it
-// answered before: parsers of clients that nobody here knows live on it.
+// TestDocumentsKeepTheirBytes compares the endpoint's responses with recorded ones, because
+// unknown clients' parsers depend on the exact bytes.
 func TestDocumentsKeepTheirBytes(t *testing.T) {
 	at := time.Date(2026, 12, 3, 4, 5, 6, 789e6, time.UTC)
 	clock := func() time.Time { return at }

@@ -33,11 +33,11 @@ type endpoint struct {
 	store objectstore.Store
 }
 
-// plainStore hides all but the Store of a store, so that the handler keeps its
-// multipart uploads itself.
+// plainStore exposes only the Store interface, so that the handler manages multipart
+// uploads itself.
 type plainStore struct{ objectstore.Store }
 
-// stores are those that every client is tried against.
+// stores returns the stores that every client is tested against.
 func stores(t *testing.T) map[string]objectstore.Store {
 	t.Helper()
 	files, err := file.Open(t.TempDir(), &file.Options{NoSync: true})

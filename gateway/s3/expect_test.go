@@ -17,8 +17,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// signed returns a request to the endpoint with a signature in its header, for
-// what SDKs don't let one send.
+// signed returns a request with a signature in its header, for requests that SDKs cannot
+// send.
 func signed(t *testing.T, e *endpoint, method, target, payload string, headers ...string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(context.Background(), method, e.url+target, http.NoBody)
@@ -37,8 +37,8 @@ func signed(t *testing.T, e *endpoint, method, target, payload string, headers .
 	return r
 }
 
-// TestEmptyBodyIsToldToContinue: botocore keeps a wrong state of its connection
-// when a server that it asked to say 100 Continue does not.
+// TestEmptyBodyIsToldToContinue: botocore leaves its connection in a bad state if it
+// expects 100 Continue and the server does not send it.
 func TestEmptyBodyIsToldToContinue(t *testing.T) {
 	e := start(t, memory.New(nil), s3.Options{})
 	r := signed(t, e, http.MethodPut, "/"+testBucket+"/empty", "UNSIGNED-PAYLOAD", "Expect", "100-continue")

@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// wantFailure fails unless err is one of this package's, so that a client is
-// told something better than InternalError.
+// wantFailure fails unless err is one of this package's errors, so that clients get
+// something better than InternalError.
 func wantFailure(t *testing.T, err error) {
 	t.Helper()
 	var failure *Failure

@@ -191,7 +191,8 @@ type failingReader struct{}
 
 func (failingReader) Read([]byte) (int, error) { return 0, errors.New("disk on fire") }
 
-// TestBrokenBodyBreaksTheConnection: a client can't take half for the whole.
+// TestBrokenBodyBreaksTheConnection checks that a client cannot mistake a partial body for
+// a complete one.
 func TestBrokenBodyBreaksTheConnection(t *testing.T) {
 	inner := memory.New(nil)
 	if _, err := inner.Put(t.Context(), "key", objectstore.Bytes(make([]byte, 200_000)), nil); err != nil {
@@ -258,10 +259,10 @@ func TestVirtualHostStyle(t *testing.T) {
 	}
 }
 
-// tag is an extension of a layer above.
+// tag is an extension set by a higher layer.
 type tag string
 
-// tagStore records the tags of what it is asked.
+// tagStore records the tags of the requests it receives.
 type tagStore struct {
 	objectstore.Store
 	mu   sync.Mutex
@@ -335,8 +336,8 @@ func TestOneOfRacingCreatesWins(t *testing.T) {
 	}
 }
 
-// TestStalledClientIsLetGo: neither a client that sends nothing more nor one
-// that takes nothing holds a request for ever.
+// TestStalledClientIsLetGo checks that a client that stops sending or receiving cannot hold
+// a request forever.
 func TestStalledClientIsLetGo(t *testing.T) {
 	store := memory.New(nil)
 	if _, err := store.Put(t.Context(), "large", objectstore.Bytes(make([]byte, 64<<20)), nil); err != nil {
@@ -404,7 +405,7 @@ func TestFileBodiesAreSentWhole(t *testing.T) {
 
 func TestMemoryForXMLBodiesIsBounded(t *testing.T) {
 	e := start(t, memory.New(nil), s3.Options{Anonymous: true, MaxBufferedBytes: 1 << 20})
-	// The first of two large bodies holds its memory until it has come.
+	// The first of two large bodies holds its memory until it has fully arrived.
 	hold, first := io.Pipe()
 	held := plain(t, e, http.MethodPost, "/"+testBucket+"?delete", hold, "Content-Md5", "1B2M2Y8AsgTpgAmY7PhCfg==")
 	held.ContentLength = 1 << 20

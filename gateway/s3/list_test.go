@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// wholeListing is what a list means, done the slow way.
+// wholeListing is a slow reference implementation of listing.
 func wholeListing(keys []string, prefix, delimiter, after string) []string {
 	var names []string
 	for _, key := range slices.Sorted(slices.Values(keys)) {
@@ -31,9 +31,9 @@ func wholeListing(keys []string, prefix, delimiter, after string) []string {
 	return names
 }
 
-// TestPagesAddUpToTheWholeList: whatever the prefix, delimiter, start and page
-// size, also where a common prefix has so many keys that the list jumps over
-// them, and keys at the very end of a prefix's range.
+// TestPagesAddUpToTheWholeList varies the prefix, delimiter, start and page size. It covers
+// common prefixes with so many keys that the listing skips them, and keys at the very end
+// of a prefix's range.
 func TestPagesAddUpToTheWholeList(t *testing.T) {
 	store := memory.New(nil)
 	keys := []string{"a", "a/", "b//c", "b/", "many", "many0", "z" + maxRune, "m\u00e9", maxRune + maxRune}
@@ -74,8 +74,8 @@ func TestPagesAddUpToTheWholeList(t *testing.T) {
 	}
 }
 
-// TestPagesEndAtNamesThatComeBack: names that XML cannot hold are shown otherwise, so
-// a page must not end there, lest the next begin elsewhere.
+// TestPagesEndAtNamesThatComeBack checks that no page ends at a name that XML cannot
+// represent. Such names are altered, so the next page would start in the wrong place.
 func TestPagesEndAtNamesThatComeBack(t *testing.T) {
 	store := memory.New(nil)
 	keys := []string{"a", "b\x01", "b\x02", "b\ufffe", "c", "d\ufffd", "e\x1f"}

@@ -38,7 +38,7 @@ func signForm(fields map[string]string, secret, conditions string) {
 	fields["x-amz-signature"] = hex.EncodeToString(key)
 }
 
-// formBody writes a form; the file comes last but for one more field.
+// formBody writes a form with the file as its second-to-last field.
 func formBody(t *testing.T, fields map[string]string, name string, file []byte) (contentType string, body []byte) {
 	t.Helper()
 	var b bytes.Buffer

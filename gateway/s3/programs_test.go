@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// programLimit ends a client program that hangs.
+// programLimit is the timeout for a client program.
 const programLimit = time.Minute
 
 // TestJavaScriptSDK runs tools/s3conformance/js/client.mjs, which uses the
@@ -89,8 +89,8 @@ func sameTree(t *testing.T, want, got string) {
 	}
 }
 
-// awsCommand starts testdata/aws.py, which runs commands of awscli against the
-// endpoint, and returns a function that gives it one.
+// awsCommand starts testdata/aws.py, which runs awscli commands against the endpoint, and
+// returns a function that sends it a command.
 func awsCommand(t *testing.T, e *endpoint) func(args ...string) (status int, out string) {
 	t.Helper()
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "/usr/bin/python3", filepath.Join("testdata", "aws.py"))

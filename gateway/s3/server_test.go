@@ -80,7 +80,7 @@ func TestShutdownDoesNotWaitForEver(t *testing.T) {
 }
 
 func TestTLSServesHTTP2(t *testing.T) {
-	// httptest has a certificate to lend.
+	// Borrow httptest's certificate.
 	lender := httptest.NewTLSServer(http.NotFoundHandler())
 	defer lender.Close()
 	roots := x509.NewCertPool()

@@ -81,7 +81,7 @@ func TestAWrongChecksumOfTheWholeIsRefusedAndTheRightOneKept(t *testing.T) {
 				t.Fatalf("the right checksum: %+v, %v", out, err)
 			}
 			if name == "plain" {
-				return // it keeps what it was told at the start alone
+				return // it keeps only what it was given at the start
 			}
 			got, err := c.GetObject(t.Context(), &awss3.GetObjectInput{Bucket: aws.String(testBucket), Key: aws.String("key"), ChecksumMode: types.ChecksumModeEnabled})
 			if err != nil {

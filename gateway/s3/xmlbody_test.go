@@ -63,8 +63,7 @@ func TestAHostileDocumentCostsLittleMemory(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s: accepted", name)
 		}
-		// All that was ever allocated, so that what was in use at a time was less.
-		// The reader itself takes some.
+		// Total allocation is an upper bound on peak use. The reader itself allocates some.
 		if spent := after.TotalAlloc - before.TotalAlloc; spent > 1<<20 {
 			t.Errorf("%s: %d KiB were allocated for %d MiB", name, spent>>10, size>>20)
 		}

@@ -127,7 +127,7 @@ func TestGuessesSentTogetherAreCountedAndLockNoTokenOut(t *testing.T) {
 }
 
 func TestALinkHidesWhatReachesTheServerLate(t *testing.T) {
-	// To this clock every commit is from before the link, as on a replica that is behind.
+	// By this clock every commit predates the link, as on a lagging replica.
 	later := time.Now().Add(time.Hour)
 	w := run(t, false, server.Options{Now: func() time.Time { return later }}, server.ServerOptions{})
 	secret, err := w.db.Tree().Put("public/secret", strings.NewReader("x"), nil)

@@ -207,7 +207,7 @@ func TestAPageOfAnotherSiteChangesNothing(t *testing.T) {
 			w.want(403, method, path, "x", "Origin", "https://evil.example")
 		}
 	}
-	// A name that its owner made to mean this machine.
+	// A host name that its owner has pointed at this machine.
 	w.want(403, "GET", "/v1/files/", "", "Host", "evil.example")
 	w.want(200, "GET", "/v1/files/", "", "Host", "files.example")
 	w.want(200, "GET", "/v1/files/", "", "Host", "localhost:80")
@@ -319,7 +319,7 @@ func TestAClientGetsSoManyConnections(t *testing.T) {
 	if err := second.Close(); err != nil {
 		t.Fatal(err)
 	}
-	// The server learns of the end of a connection in its own time.
+	// The server may take a while to notice the closed connection.
 	for range 1000 {
 		if resp, err := http.Get(w.base + "/healthz"); err == nil {
 			_ = resp.Body.Close()
@@ -355,8 +355,8 @@ func TestWithReadOnlyNothingChanges(t *testing.T) {
 	w.want(200, "GET", "/dav/public/readme.txt", "")
 }
 
-// TestSignedRequestsOfOtherPagesReachS3 and no others: a signature is made of keys that only the
-// page itself has, unlike a login.
+// TestSignedRequestsOfOtherPagesReachS3 checks that only signed cross-origin requests get
+// through: unlike a login, a signature requires keys that the page itself holds.
 func TestSignedRequestsOfOtherPagesReachS3(t *testing.T) {
 	reached := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	w := run(t, true, server.Options{S3: reached}, server.ServerOptions{})

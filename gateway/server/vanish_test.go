@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/server"
 )
 
-// speak opens a connection, says something, and leaves what follows to the caller.
+// speak opens a connection, sends text, and leaves the rest to the caller.
 func (w *world) speak(text string) net.Conn {
 	w.t.Helper()
 	conn, err := (&net.Dialer{}).DialContext(w.t.Context(), "tcp", strings.TrimPrefix(w.base, "http://"))
@@ -40,8 +40,8 @@ func (w *world) eventually(what string, holds func() bool) {
 	}
 }
 
-// Clients that go in the middle of whatever they do leave no file, no goroutine and no
-// space; only what they may resume waits, and can be given up.
+// Clients that disconnect midway leak no files, goroutines or space. Only resumable uploads
+// remain, and those can be aborted.
 func TestClientsThatVanishLeaveNothing(t *testing.T) {
 	uploads := filepath.Join(t.TempDir(), "uploads")
 	w := run(t, true, server.Options{Uploads: uploads}, server.ServerOptions{})
@@ -97,7 +97,7 @@ func TestClientsThatVanishLeaveNothing(t *testing.T) {
 	}
 }
 
-// Headers that come in drops end with their time, whatever else is served meanwhile.
+// Headers that trickle in time out, whatever else is being served.
 func TestHeadersThatComeSlowlyEnd(t *testing.T) {
 	w := run(t, true, server.Options{}, server.ServerOptions{HeaderTimeout: 100 * time.Millisecond})
 	conn := w.speak("GET /v1/info HTTP/1.1\r\nHost: local")

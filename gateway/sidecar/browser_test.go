@@ -23,8 +23,8 @@ import (
 // browserLimit bounds one start of a browser; the machine may be busy.
 const browserLimit = 90 * time.Second
 
-// browser runs a headless Chromium with more flags and returns what it prints.
-// Without one the test is skipped.
+// browser runs headless Chromium with extra flags and returns its output. It skips the test
+// if Chromium is missing.
 func browser(t *testing.T, flags ...string) string {
 	t.Helper()
 	program := need.Program(t, need.Chromium)
@@ -32,7 +32,7 @@ func browser(t *testing.T, flags ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), browserLimit)
 	defer cancel()
 	if os.Geteuid() == 0 {
-		flags = append(flags, "--no-sandbox") // which Chromium asks of this user
+		flags = append(flags, "--no-sandbox") // Chromium requires it for this user
 	}
 	cmd := exec.CommandContext(ctx, program, append([]string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run",
@@ -60,7 +60,7 @@ func field(t *testing.T, dom, id string) string {
 	return m[1]
 }
 
-// heldStore lets reads of one object stop halfway until they are released.
+// heldStore pauses reads of one object halfway until they are released.
 type heldStore struct {
 	objectstore.Store
 	path    objectstore.Path
@@ -101,8 +101,7 @@ func (b *heldBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A browser shows the state, local bytes, hits, misses and heals, and while a
-// download is under way its progress.
+// A browser shows the state, local bytes, hits, misses, heals and download progress.
 func TestABrowserShowsTheStatusPage(t *testing.T) {
 	u := newUpstream(t)
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<16) // 1 MiB
@@ -173,8 +172,8 @@ func TestABrowserShowsTheStatusPage(t *testing.T) {
 	}
 }
 
-// The status page is for everybody: axe finds nothing in it, in both themes and at
-// three widths, and it renews itself in place: see e2e/page/sidecar.mjs.
+// The status page is accessible: axe finds no violations in either theme at three widths,
+// and the page refreshes in place. See e2e/page/sidecar.mjs.
 func TestTheStatusPageIsForEverybody(t *testing.T) {
 	need.Ask(t, need.Playwright)
 	node, chromium := need.Program(t, need.Node), need.Program(t, need.Chromium)
@@ -212,7 +211,7 @@ func TestTheStatusPageIsForEverybody(t *testing.T) {
 	}
 }
 
-// damageLocal flips a bit in the middle of the local copy whose name ends so.
+// damageLocal flips a bit in the middle of the local copy with the given suffix.
 func damageLocal(t *testing.T, dir, end string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*"+end))

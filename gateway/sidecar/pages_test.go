@@ -15,7 +15,7 @@ func TestTheShareOfLocalReadsIsRoundedDown(t *testing.T) {
 		want     string
 	}{
 		{mirror.Counters{}, "–"},
-		{mirror.Counters{RemoteReads: 7}, "–"}, // they are none of the mirror's
+		{mirror.Counters{RemoteReads: 7}, "–"}, // these bypass the mirror
 		{mirror.Counters{Hits: 1}, "100 %"},
 		{mirror.Counters{Hits: 9999, ReadThroughs: 1}, "99 %"},
 		{mirror.Counters{Hits: 1, ReadThroughs: 1, NotLocal: 2}, "25 %"},
@@ -36,7 +36,7 @@ func TestTroubleStandsOut(t *testing.T) {
 	}
 }
 
-// Names come from outside: none becomes markup, or a place to be filled in.
+// Names are untrusted and must never become markup or placeholders.
 func TestNamesOnTheStatusPageStayText(t *testing.T) {
 	const name = `"><script>{{hits}}&`
 	page := renderStatus(Status{

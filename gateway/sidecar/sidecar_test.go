@@ -111,7 +111,7 @@ func options(t *testing.T, u *upstream) Options {
 	return Options{
 		Upstream: u, Dir: t.TempDir(), Bucket: "mirror",
 		Credentials: map[string]string{accessKey: secretKey},
-		// No call may wait for another that its caller has still open.
+		// No call may wait for another that its caller still has open.
 		UpstreamCalls: 1,
 		Database:      &slatedb.PolicyOptions{Root: new(objectstore.Path("db")), WithoutCompactionsPoll: true},
 	}
@@ -268,7 +268,7 @@ func TestAnotherDatabaseIsNeverAnsweredFromThisOne(t *testing.T) {
 	u.load(t, "b-checkpoints/db", "other")
 	s, client, _ := serve(t, options(t, u))
 	<-s.Ready()
-	// The client must not take the refusal for an error that passes.
+	// The client must not mistake the refusal for a transient error.
 	_, err := get(t, client, "other/manifest/00000000000000000016.manifest")
 	if err == nil || !strings.Contains(err.Error(), "InvalidRequest") || !strings.Contains(err.Error(), `not of the database under "db"`) {
 		t.Errorf("a manifest of another database was answered with %v", err)

@@ -35,9 +35,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// proxy stands between a sidecar and a real S3 server. Armed, it passes one
-// write on, lets the server answer, and breaks the client's connection in place of
-// the answer.
+// proxy sits between a sidecar and a real S3 server. When armed, it forwards one write,
+// waits for the response, and breaks the client's connection instead of relaying it.
 type proxy struct {
 	*httputil.ReverseProxy
 	lose atomic.Pointer[func()]
@@ -51,7 +50,7 @@ func newProxy(t *testing.T, server string) (*proxy, string) {
 		t.Fatal(err)
 	}
 	p := &proxy{ReverseProxy: &httputil.ReverseProxy{
-		// The host is signed and stays.
+		// The host is signed, so it must not change.
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = target.Scheme, target.Host },
 	}}
 	listener := httptest.NewServer(p)
@@ -68,7 +67,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.ReverseProxy.ServeHTTP(w, r)
 		return
 	}
-	// The write ends at the server whether or not its client waits.
+	// The write completes on the server whether or not the client waits.
 	p.ReverseProxy.ServeHTTP(httptest.NewRecorder(), r.WithContext(context.WithoutCancel(r.Context())))
 	p.lost.Add(1)
 	(*lose)()
@@ -78,7 +77,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// upstreamOf opens a bucket of an S3 server, with a client that repeats nothing.
+// upstreamOf opens a bucket on an S3 server, with retries disabled.
 func upstreamOf(t *testing.T, endpoint, bucket string) objectstore.Store {
 	t.Helper()
 	store, err := s3.New(t.Context(), s3.Options{
@@ -98,8 +97,8 @@ func mirroring(t *testing.T, upstream objectstore.Store, policy mirror.Policy) O
 	return o
 }
 
-// An answer that never comes leaves nobody with the old object: not the client
-// that reads next, nor one that compares and swaps.
+// After a lost response no client sees the old object, whether it reads or does a
+// compare-and-swap.
 func TestAfterAnOverwriteWhoseAnswerIsLostClientsReadWhatTheServerHas(t *testing.T) {
 	t.Setenv("AWS_CA_BUNDLE", "")
 	server := s3test.Start(t, nil)
@@ -135,8 +134,8 @@ func TestAfterAnOverwriteWhoseAnswerIsLostClientsReadWhatTheServerHas(t *testing
 				if err == nil || faults.lost.Load() == before {
 					t.Fatalf("%s: the answer was not lost: %v", kind, err)
 				}
-				// The sidecar may learn a little later that its client gave up;
-				// until then the write is under way, and a read before it is right.
+				// The sidecar may take a moment to notice that its client gave up. Until
+				// then the write is in progress, and reading the old object is correct.
 				got, err := get(t, client, key)
 				for deadline := time.Now().Add(20 * time.Second); err == nil && string(got) == "old" && strings.Contains(kind, "gives up") && time.Now().Before(deadline); {
 					got, err = get(t, client, key)
@@ -196,8 +195,8 @@ func overwrites() map[string]func(ctx context.Context, t *testing.T, client *aws
 	}
 }
 
-// Clients repeat a 500 for ever; a bucket that does not exist is a 404, and keeps
-// the sidecar from being ready.
+// Clients retry a 500 forever, so a missing bucket is a 404. It also keeps the sidecar from
+// becoming ready.
 func TestAMissingUpstreamBucketIsToldAndNeverReady(t *testing.T) {
 	t.Setenv("AWS_CA_BUNDLE", "")
 	server := s3test.Start(t, nil)
@@ -235,7 +234,7 @@ func TestAMissingUpstreamBucketIsToldAndNeverReady(t *testing.T) {
 	}
 }
 
-// listWatcher tells when the first list has begun.
+// listWatcher signals when the first listing starts.
 type listWatcher struct {
 	objectstore.Store
 	begun chan struct{}

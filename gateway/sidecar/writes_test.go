@@ -57,7 +57,7 @@ func TestALargeWriteSucceedsWhateverBecomesOfTheLocalDisk(t *testing.T) {
 			var armed atomic.Bool
 			var left atomic.Int64
 			o := options(t, nil)
-			o.Upstream = memory.New(nil) // which takes uploads by their ids
+			o.Upstream = memory.New(nil) // supports uploads by ID
 			o.Mirror.VFS = vfs.NewFaulty(vfs.OS{}, func(op vfs.Op, _ string) error {
 				if armed.Load() && (op == vfs.OpWrite || op == vfs.OpCreate) && left.Add(-1) < 0 {
 					return syscall.ENOSPC

@@ -87,7 +87,7 @@ func (c *countingStore) List(ctx context.Context, options *objectstore.ListOptio
 	}
 }
 
-// What lies far beneath a directory costs its parent's list a page.
+// A large subtree costs its parent's listing only one page.
 func TestALevelPassesOverLargeDirectories(t *testing.T) {
 	var keys []string
 	for i := range 5 * skipAfter {
@@ -97,7 +97,7 @@ func TestALevelPassesOverLargeDirectories(t *testing.T) {
 	if got := namesOf(t, store, ""); !slices.Equal(got, []string{"large/", "large: a directory has its name", "larger", "z"}) {
 		t.Errorf("got %q", got)
 	}
-	if store.yielded > 7*skipAfter { // what sorts behind the last character can't be passed over
+	if store.yielded > 7*skipAfter { // keys sorting after the last character can't be skipped
 		t.Errorf("%d objects were listed", store.yielded)
 	}
 }
@@ -169,7 +169,7 @@ func checkLevel(t *testing.T, store objectstore.Store, keys map[string]bool, pre
 	}
 }
 
-// A name with many that begin with it, and sort before a slash, is found in two lists.
+// Two listings find a name, even if many keys extend it and sort before the slash.
 func TestANameIsFoundBehindManyThatBeginWithIt(t *testing.T) {
 	keys := []string{"a", "a/b", "c"}
 	for i := range 3 * skipAfter {

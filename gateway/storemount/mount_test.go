@@ -230,7 +230,7 @@ func TestAReplacedObjectIsNeverMixed(t *testing.T) {
 	writer.Wait()
 	put(2)
 	var got []byte
-	for range 1000 { // until what is known is a millisecond old
+	for range 1000 { // until the cached entry is a millisecond old
 		if got, _ = os.ReadFile(filepath.Join(dir, "x")); bytes.Equal(got, versions[2]) {
 			break
 		}
@@ -241,7 +241,7 @@ func TestAReplacedObjectIsNeverMixed(t *testing.T) {
 	t.Logf("%d of 20 reads were of one version, the others failed", seen)
 }
 
-// A size that a list told long ago doesn't cut what a program reads.
+// A stale size from a listing doesn't truncate reads.
 func TestAnOpenedObjectHasItsOwnSize(t *testing.T) {
 	store := storeOf(t, "x")
 	dir := mounted(t, store, &Options{Refresh: time.Hour})

@@ -14,13 +14,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// streams is a store whose bodies can only be read on, and break where broken says.
+// streams is a store whose bodies can only be read sequentially and fail after broken
+// bytes.
 type streams struct {
 	objectstore.Store
 
 	mu     sync.Mutex
 	gets   []string // the ranges asked for
-	broken int64    // after so many bytes a body breaks; 0 is never
+	broken int64    // bytes until a body fails; 0 means never
 }
 
 func (s *streams) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
@@ -75,7 +76,7 @@ func checkRead(t *testing.T, r *reading, content []byte, offset, n int) {
 	}
 }
 
-// Requests of the kernel that arrive in another order are of one stream.
+// Kernel requests that arrive out of order share one stream.
 func TestReadingOnIsOneRequestWhateverTheOrder(t *testing.T) {
 	store, r, content := openStreams(t, 12<<20+77)
 	const step = 1 << 18

@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// longVariable asks for what takes long.
+// longVariable enables long-running tests.
 const longVariable = "STARDUST_LONG"
 
 // shotsVariable names the directory that gets screenshots of the page.
@@ -34,14 +34,13 @@ func TestThePageWorksInABrowser(t *testing.T) {
 	drive(t, "page.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
-// Uploads go on after a bad network and a reload: see e2e/page/uploads.mjs.
+// Uploads resume after a network failure and a reload: see e2e/page/uploads.mjs.
 func TestUploadsGoOnAfterABreak(t *testing.T) {
 	t.Parallel()
 	drive(t, "uploads.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
-// What was done is undone, what is gone comes back, folders go in, films play: see
-// e2e/page/back.mjs.
+// Undo, restore, folder uploads and video playback work: see e2e/page/back.mjs.
 func TestThePageBringsThingsBack(t *testing.T) {
 	t.Parallel()
 	drive(t, "back.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
@@ -79,7 +78,7 @@ func TestAMillionEntriesAreShown(t *testing.T) {
 	})
 }
 
-// Users log in, and links show what they are for: see e2e/page/people.mjs.
+// Users log in, and links show what they share: see e2e/page/people.mjs.
 func TestThePageIsForThoseWhoMay(t *testing.T) {
 	t.Parallel()
 	drive(t, "people.mjs", func(db *stardust.DB, base string) (*server.Options, []string) {
@@ -150,7 +149,7 @@ func drive(t *testing.T, script string, prepare func(db *stardust.DB, base strin
 	}
 }
 
-// fill makes what the page is shown with.
+// fill creates the content that the page displays.
 func fill(t *testing.T, tree stardust.Tree) {
 	t.Helper()
 	picture := image.NewRGBA(image.Rect(0, 0, 320, 200))

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// What the page brings of others is what npm has, byte for byte, in the version that
-// e2e/page/package.json pins.
+// The page's vendored files match npm's byte for byte, at the versions pinned in
+// e2e/page/package.json.
 func TestVendoredFilesAreThoseOfNpm(t *testing.T) {
 	modules := filepath.Join("..", "..", "e2e", "page", "node_modules", "@highlightjs", "cdn-assets")
 	if _, err := os.Stat(modules); err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A directory is neither copied into itself without end, nor removed because something
-// in it, or something that is not there, was to take its place.
+// A directory is never copied endlessly into itself, nor removed to make way for one of its
+// descendants or for a missing source.
 func TestACopyOrMoveNeverEatsItsSource(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "MKCOL", "/a", "")
@@ -55,7 +55,8 @@ func TestAMoveOrCopyReplacesWhatIsThere(t *testing.T) {
 	}
 }
 
-// Who overwrites means whatever is there by then: no request fails for another's.
+// An overwrite replaces whatever is there at the time, so no request fails because of
+// another.
 func TestOverwritingMovesSideBySideSucceed(t *testing.T) {
 	w := run(t, nil, nil)
 	var group sync.WaitGroup

@@ -72,8 +72,8 @@ func (w *world) want(status int, method, path, body string, header ...string) st
 	return text
 }
 
-// What a client changes is what it knows: If-Match and If-None-Match hold for every
-// method, and a put, within its commit.
+// A client changes only what it has seen: If-Match and If-None-Match apply to every method,
+// and a put checks them within its commit.
 func TestConditionsKeepWhatOthersWrote(t *testing.T) {
 	w := run(t, nil, nil)
 	tag := func() string {
@@ -100,7 +100,7 @@ func TestConditionsKeepWhatOthersWrote(t *testing.T) {
 	w.want(404, "GET", "/f", "")
 }
 
-// Somebody writes the file while another's put of it arrives: the put is refused.
+// A put is refused if someone else writes the file while the body is arriving.
 func TestAConditionHoldsUntilTheBodyHasCome(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "PUT", "/f", "first")
@@ -124,12 +124,13 @@ func TestAConditionHoldsUntilTheBodyHasCome(t *testing.T) {
 		_ = answer.Body.Close()
 		status <- answer.StatusCode
 	}()
-	// The server reads on only once it has compared: more than its buffers hold.
+	// Send more than the server buffers: it reads further only after checking the
+	// condition.
 	if _, err := rest.Write(make([]byte, 8<<20)); err != nil {
 		t.Fatal(err)
 	}
 	w.want(423, "LOCK", "/f", lockBody)   // not while somebody writes
-	w.want(201, "PUT", "/f", "another's") // but who locked nothing keeps nobody out
+	w.want(201, "PUT", "/f", "another's") // but without a lock no one is kept out
 	if err := rest.Close(); err != nil {
 		t.Fatal(err)
 	}

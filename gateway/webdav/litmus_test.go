@@ -9,9 +9,9 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// unsupported are the tests of litmus that golang.org/x/net/webdav does not pass, with
-// any file system behind it: it takes a namespace declaration that XML forbids, has no
-// shared locks, and takes one condition of many that do not hold.
+// unsupported lists the litmus tests that golang.org/x/net/webdav fails on any file system:
+// it accepts a namespace declaration that XML forbids, has no shared locks, and accepts a
+// complex condition that does not hold.
 var unsupported = []string{"propfind_invalid2", "fail_complex_cond_put", "lock_shared"}
 
 func TestLitmusFindsNothingNew(t *testing.T) {
@@ -19,7 +19,7 @@ func TestLitmusFindsNothingNew(t *testing.T) {
 	w := run(t, nil, nil)
 	cmd := exec.CommandContext(t.Context(), program, "-k", w.base+"/")
 	cmd.Dir = t.TempDir()          // for its logs
-	out, _ := cmd.CombinedOutput() // it fails for those that are known
+	out, _ := cmd.CombinedOutput() // the known failures make it fail
 	passed := len(regexp.MustCompile(`(?m)pass$`).FindAll(out, -1))
 	for _, failed := range regexp.MustCompile(`(\w+)\.+ FAIL .*`).FindAllSubmatch(out, -1) {
 		if !slices.Contains(unsupported, string(failed[1])) {

@@ -67,8 +67,8 @@ func TestALockEndsWithinADay(t *testing.T) {
 	}
 }
 
-// Locks are their clients': who is bounded to a directory does nothing to those outside,
-// even with their token, and learns nothing of them.
+// Locks belong to their clients: a client confined to a directory can neither see nor
+// affect locks outside it, even with their tokens.
 func TestLocksOutsideOfAGrantAreNotThere(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "locks")
 	all := run(t, &webdav.Options{Locks: path}, nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// program runs a program and returns what it says.
+// program runs a program and returns its output.
 func program(t *testing.T, in, name string, args ...string) string {
 	t.Helper()
 	home := t.TempDir()
@@ -26,8 +26,8 @@ func program(t *testing.T, in, name string, args ...string) string {
 	return string(out)
 }
 
-// rclone brings a directory, finds nothing to bring again, checks it byte by byte, keeps
-// its times, renames and removes.
+// rclone uploads a directory, finds nothing new the second time, checks it byte by byte,
+// preserves times, renames and removes.
 func TestRcloneKeepsADirectory(t *testing.T) {
 	rclone := need.Program(t, need.Rclone)
 	w := run(t, nil, nil)
@@ -69,7 +69,7 @@ func TestRcloneKeepsADirectory(t *testing.T) {
 	}
 }
 
-// A person at cadaver makes a directory, puts, copies, locks, moves and removes.
+// A cadaver user makes a directory, puts, copies, locks, moves and removes.
 func TestCadaverWorks(t *testing.T) {
 	cadaver := need.Program(t, need.Cadaver)
 	w := run(t, nil, nil)
@@ -96,12 +96,12 @@ func TestCadaverWorks(t *testing.T) {
 	}
 }
 
-// What programs write to a directory that davfs2 mounts is in the database when it is
-// unmounted, and comes back by another mount.
+// Data written to a davfs2 mount is in the database after unmounting, and can be read
+// through a new mount.
 func TestDavfsMountsADatabase(t *testing.T) {
 	mount := need.Program(t, need.Davfs)
 	w := run(t, nil, nil)
-	// It works as a user of its own, who must reach its files.
+	// davfs2 runs as its own user, which needs access to its files.
 	dir := t.TempDir()
 	on, cache, configuration := filepath.Join(dir, "on"), filepath.Join(dir, "cache"), filepath.Join(dir, "conf")
 	for path, mode := range map[string]os.FileMode{filepath.Dir(dir): 0o755, on: 0o755, cache: 0o777} {
@@ -125,7 +125,7 @@ func TestDavfsMountsADatabase(t *testing.T) {
 	if got, err := w.db.Tree().Resolve("d/e/ü b"); err != nil || got.Size != 300_000 {
 		t.Errorf("written: %+v, %v", got, err)
 	}
-	// It does not list: davfs2 1.6 cannot on Linux 7, whatever the server.
+	// Avoid listing: davfs2 1.6 cannot list on Linux 7 with any server.
 	if got := while("cat d/A.txt; wc -c <'d/e/ü b'; test ! -e gone"); got != "hello\n300000\n" {
 		t.Errorf("by another mount: %q", got)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/webdav"
 )
 
-// meddler does something when the first bytes of an answer are sent.
+// meddler runs a hook when the first bytes of a response are sent.
 type meddler struct {
 	*httptest.ResponseRecorder
 	once func()
@@ -71,7 +71,7 @@ func TestAListingIsOfOneRevision(t *testing.T) {
 	}
 }
 
-// A client that synchronizes would delete its copies of what a short listing lacks.
+// A sync client would delete its copies of files missing from a truncated listing.
 func TestAListingThatFailsNeverLooksWhole(t *testing.T) {
 	body, abort := listWhile(t, func(db *stardust.DB, _ int64) error { return db.Close() })
 	if listed, err := hrefs(body); err == nil || abort != http.ErrAbortHandler {

@@ -46,7 +46,7 @@ func FuzzWellFormed(f *testing.F) {
 		if !wellFormed(xml.Name{Local: name}, value) {
 			return
 		}
-		// Then it is one element of a document with others.
+		// It must then parse as one element among others in a document.
 		var all struct {
 			Inner []struct{ XMLName xml.Name } `xml:",any"`
 		}

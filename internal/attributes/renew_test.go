@@ -6,8 +6,8 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// What a writer does not speak of stays: an import over a file from an archive
-// leaves its owner alone.
+// Attributes that a writer does not cover are kept: importing over a file from an
+// archive leaves its owner alone.
 func TestRenewKeepsWhatIsNotSpokenOf(t *testing.T) {
 	for _, c := range []struct{ name, old, value, want string }{
 		{"nothing else", `{"mode":"0644"}`, `{"mode":"0600"}`, `{"mode":"0600"}`},
@@ -26,7 +26,7 @@ func TestRenewKeepsWhatIsNotSpokenOf(t *testing.T) {
 	}
 }
 
-// Who looked at owners speaks for them, too: one that it does not name is gone.
+// A writer that examined owners is authoritative for them: an owner it omits is dropped.
 func TestRenewDropsWhatItsWriterSpeaksFor(t *testing.T) {
 	const old = `{"owner":{"uid":1,"gid":2},"sparse":true,"link":"1:2"}`
 	speaks := attributes.Basic | attributes.MemberOwner | attributes.MemberLink

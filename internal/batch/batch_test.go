@@ -56,7 +56,7 @@ func example(t testing.TB) (*Batch, []byte) {
 	return b, bytes
 }
 
-// golden compares bytes with those in testdata, which are the format.
+// golden compares bytes with those in testdata, which define the format.
 func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".hex")
@@ -75,7 +75,7 @@ func golden(t *testing.T, name string, got []byte) {
 
 func TestTheBytesOfABatchNeverChange(t *testing.T) {
 	b, _ := example(t)
-	// What a version of the compression library makes of it is not the format.
+	// The output of a particular compression library version is not part of the format.
 	b.Places = []Place{{0, 4, 50, Zstd}, {0, 54, 300, Raw}}
 	b.Packs[0].Size = 500
 	encoded := b.Encode()
@@ -89,7 +89,8 @@ func TestTheBytesOfABatchNeverChange(t *testing.T) {
 	}
 }
 
-// TestABatchCanHaveItsPackWithIt in one object, which nothing else passes for.
+// TestABatchCanHaveItsPackWithIt checks that a batch and its pack can share one object,
+// and that nothing else is mistaken for such an object.
 func TestABatchCanHaveItsPackWithIt(t *testing.T) {
 	b, _ := example(t)
 	var pack Pack
@@ -128,7 +129,7 @@ func TestABatchCanHaveItsPackWithIt(t *testing.T) {
 	}
 }
 
-// TestTheBytesOfAHorizonNeverChange in a batch that has nothing else, as GC writes.
+// TestTheBytesOfAHorizonNeverChange uses an otherwise empty batch, like those GC writes.
 func TestTheBytesOfAHorizonNeverChange(t *testing.T) {
 	b, _ := example(t)
 	b.Packs, b.Places, b.Rows, b.Before, b.Horizon = nil, nil, replica.Rows{}, b.After, 1_700_000_000_123
@@ -156,7 +157,7 @@ func TestTheBytesOfAGenesisNeverChange(t *testing.T) {
 	}
 }
 
-// TestTheBytesOfAKeyNeverChange beside those of its slot, which are the package seal's.
+// TestTheBytesOfAKeyNeverChange excludes the bytes of the slot, which belong to package seal.
 func TestTheBytesOfAKeyNeverChange(t *testing.T) {
 	slot, err := seal.NewPassphraseSlot(seal.Key{1}, "golden", "", seal.Cost{Passes: 1, Memory: 64, Threads: 1})
 	if err != nil {
@@ -186,8 +187,8 @@ func TestTheBytesOfAKeyNeverChange(t *testing.T) {
 	}
 }
 
-// TestAPackOfRawChunksNeverChanges leaves compression out, whose bytes may differ
-// from one version of the library to the next.
+// TestAPackOfRawChunksNeverChanges omits compression, whose output may differ between
+// library versions.
 func TestAPackOfRawChunksNeverChanges(t *testing.T) {
 	var pack Pack
 	pack.Add(digest.Of([]byte("abc")), []byte("abc"), compressor(t))
@@ -241,8 +242,8 @@ func TestEveryFlippedBitIsNoticed(t *testing.T) {
 	}
 }
 
-// other counts a genesis of another identity as noticed: those who have seen the
-// database know its identity.
+// other counts a genesis with a different identity as detected: anyone who has seen the
+// database knows its identity.
 func other(g Genesis, err error) error {
 	if err == nil && g.Identity != (Identity{1}) {
 		return ErrCorrupt
@@ -256,7 +257,7 @@ func FuzzDecode(f *testing.F) {
 	b.Pack, b.Packs[0].Name = pack, LogName(b.Number)
 	f.Add(b.Encode())
 	f.Fuzz(func(t *testing.T, in []byte) {
-		// A checksum that is right lets the fuzzer in.
+		// A valid checksum lets the fuzzer get further.
 		if _, b, err := split(in); err == nil && len(b) > 32 {
 			sum := digest.Of(b[:len(b)-32])
 			copy(b[len(b)-32:], sum[:])
@@ -268,7 +269,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// TestABundleGivesItsBatchesBack to the byte, and nothing that was cut or altered.
+// TestABundleGivesItsBatchesBack checks that batches round-trip byte for byte and that
+// truncated or altered data is never returned.
 func TestABundleGivesItsBatchesBack(t *testing.T) {
 	b, _ := example(t)
 	u := &Bundle{Identity: b.Identity, First: 2, Batches: [][]byte{b.Encode(), []byte("another"), bytes.Repeat([]byte("long "), 5000)}}
@@ -295,14 +297,14 @@ func TestABundleGivesItsBatchesBack(t *testing.T) {
 		if _, err := DecodeBundle(encoded[:n]); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("cut after %d bytes: %v", n, err)
 		}
-		// A flipped bit that the frame's checksum does not notice is one of the header.
+		// A flipped bit that the frame's checksum misses must be in the header.
 		flipped := bytes.Clone(encoded)
 		flipped[n] ^= 4
 		if got, err := DecodeBundle(flipped); err == nil && same(got) {
 			t.Errorf("byte %d altered: nothing is noticed", n)
 		}
 	}
-	golden(t, "bundle", encoded[:bundleHeader]) // a version of the library makes the rest
+	golden(t, "bundle", encoded[:bundleHeader]) // the rest varies by library version
 	large := &Bundle{First: 1, Batches: [][]byte{make([]byte, MaxBundle)}}
 	if encoded, err = large.Encode(); err != nil {
 		t.Fatal(err)
@@ -334,8 +336,8 @@ func FuzzDecodeBundle(f *testing.F) {
 	})
 }
 
-// TestTheBytesOfASnapshotNeverChange but for those that a version of the compression
-// library makes.
+// TestTheBytesOfASnapshotNeverChange excludes the bytes that depend on the compression
+// library version.
 func TestTheBytesOfASnapshotNeverChange(t *testing.T) {
 	b, _ := example(t)
 	b.Places = []Place{{0, 4, 50, Zstd}, {0, 54, 300, Raw}}
@@ -348,7 +350,7 @@ func TestTheBytesOfASnapshotNeverChange(t *testing.T) {
 	golden(t, "stub", AppendStub(nil, b))
 }
 
-// TestStubsAndTransactionsMakeTheBatches to the byte.
+// TestStubsAndTransactionsMakeTheBatches checks that the batches are rebuilt byte for byte.
 func TestStubsAndTransactionsMakeTheBatches(t *testing.T) {
 	b, _ := example(t)
 	var frame bytes.Buffer

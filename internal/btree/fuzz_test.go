@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// leaf makes a page of a table: each record is a header of types and a body, and
-// goes on at page 3 when it is large. SQLite is not needed for that, and fuzzing with
-// it compiled in begins minutes later.
+// leaf builds a table page: each record is a type header and a body, and overflows to
+// page 3 if large. This does not need SQLite, which would delay the start of fuzzing by
+// minutes if compiled in.
 func leaf(kind Kind, records ...[]byte) []byte {
 	page := make([]byte, 4096)
 	page[0] = byte(kind)
@@ -39,8 +39,7 @@ func record(types, body []byte) []byte {
 	return append(append([]byte{byte(len(types) + 1)}, types...), body...)
 }
 
-// FuzzCells reads pages that anybody may have written: none makes it panic, and none
-// makes it read for long.
+// FuzzCells checks that reading an arbitrary page neither panics nor takes long.
 func FuzzCells(f *testing.F) {
 	ints := record([]byte{0, 1, 4, 8, 9}, []byte{7, 0, 0, 1, 0})
 	blob := record([]byte{0, 16, 13}, []byte("abx"))
@@ -70,8 +69,7 @@ func FuzzCells(f *testing.F) {
 	})
 }
 
-// TestCellsOfAPage reads the pages that the fuzzer begins with, and finds what was put
-// there.
+// TestCellsOfAPage reads the fuzzer's seed pages and checks their contents.
 func TestCellsOfAPage(t *testing.T) {
 	large := make([]byte, 2048)
 	large[2047] = 5

@@ -10,14 +10,14 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// older makes new tables those of version 2, as earlier software does.
+// older turns new tables into version 2 tables, as earlier software creates them.
 func older(t *Tx) error {
 	t.tables = 0
 	return t.conn.sq.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;
 		CREATE UNIQUE INDEX chunk_digest ON chunk(digest); CREATE UNIQUE INDEX payload_digest ON payload(digest);` + setRemovedVersion)
 }
 
-// The bytes on the right are in files: they never change.
+// The bytes on the right are stored in files and must never change.
 func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`: "01a40115e13e8b5268ed18",
@@ -42,13 +42,13 @@ func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 	}
 }
 
-// FuzzValuesAreReadAsTheyWere: whatever a value is, its short form is of that value.
+// FuzzValuesAreReadAsTheyWere checks that every value round-trips through its short form.
 func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`))
 	f.Add([]byte(`{"mode":"0644","mtime":"0000-12-02T10:15:30.1Z"}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		if len(value) > 0 && value[0] == modeAndTime {
-			return // no JSON text
+			return // not JSON
 		}
 		if got := appendLong(nil, shortValue(value)); !bytes.Equal(got, value) {
 			t.Errorf("%q became %q", value, got)
@@ -56,8 +56,8 @@ func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	})
 }
 
-// TestTablesOfEarlierSoftwareStayAsItReadsThem: they get no short forms before Shorten,
-// which changes nothing that is read.
+// TestTablesOfEarlierSoftwareStayAsItReadsThem checks that old tables get no short
+// forms until Shorten, which does not change what reads return.
 func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 	c := openTest(t)
 	write(t, c, older)

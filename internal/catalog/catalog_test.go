@@ -257,8 +257,8 @@ func TestFactsThatContradictTheTablesAreRefused(t *testing.T) {
 	}
 }
 
-// TestEveryRowIsCheckedAgainstItsChecksum changes one column of one row of each
-// table behind the catalog's back: who reads the row is told, and so is a check.
+// TestEveryRowIsCheckedAgainstItsChecksum changes one column of one row in each table
+// behind the catalog's back: both a read of the row and a check report it.
 func TestEveryRowIsCheckedAgainstItsChecksum(t *testing.T) {
 	for _, spoil := range []string{
 		`UPDATE chunk SET offset = offset + 64`,

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks: the version moves with the
-// first row that names one, and not when its commit fails.
+// TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks checks that the version is
+// bumped by the first row naming a compressed chunk, but not if that commit fails.
 func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	c := openTest(t)
 	write(t, c, older)
@@ -65,7 +65,7 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	}
 }
 
-// TestSizesThatCannotBeAreDamage: a row's column is taken apart with care.
+// TestSizesThatCannotBeAreDamage checks that a row's column is validated when decoded.
 func TestSizesThatCannotBeAreDamage(t *testing.T) {
 	for _, column := range []int64{0, -1, 5 << 32, 5<<32 | 5, 6<<32 | 5, -5<<32 | 7} {
 		var c Chunk

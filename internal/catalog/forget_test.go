@@ -16,8 +16,8 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// past writes random histories: nodes come, change, move and go, and so do
-// attributes of theirs and of the database.
+// past writes random histories: nodes are created, changed, moved and removed, as are
+// their attributes and the database's.
 type past struct {
 	random *rand.Rand
 	next   int64
@@ -126,10 +126,9 @@ func tables(t *testing.T, c *Catalog) string {
 	return b.String()
 }
 
-// TestWhatIsKeptStaysAsItWas forgets random revisions of random histories, again
-// and again: every kept revision shows what it showed, every other one says that
-// it was forgotten, the rows are clean, and the log that is left, when replayed,
-// makes the same rows.
+// TestWhatIsKeptStaysAsItWas repeatedly forgets random revisions of random histories:
+// kept revisions are unchanged, all others are reported as forgotten, the rows are
+// clean, and replaying the remaining log produces the same rows.
 func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	for seed := range uint64(15) {
 		c := openTest(t)
@@ -172,7 +171,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 				}
 				return err
 			})
-			// Payloads that went are published again for the rounds to come.
+			// Republish removed payloads for later rounds.
 			for i := range f.Payloads {
 				publish(t, c, f.Payloads[i].Digest[0])
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // TestLargeRecordsAreCompressedAndReadAsTheyWere commits many nodes at once: the log
-// takes a fraction of the record, and everybody who reads it sees the record itself.
+// stores a fraction of the record's size, and every reader sees the original record.
 func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 	c := openTest(t)
 	var facts []Fact
@@ -65,7 +65,8 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 	})
 }
 
-// TestThePackerIsMadeByManyAtOnce, of whom some compress and some restore.
+// TestThePackerIsMadeByManyAtOnce runs concurrent callers, some compressing and some
+// decompressing.
 func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}})
 	kept, err := newPacker().packed(record)
@@ -89,7 +90,7 @@ func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	work.Wait()
 }
 
-// FuzzKeptRecord restores what anybody may have written into the log.
+// FuzzKeptRecord restores arbitrary log records.
 func FuzzKeptRecord(f *testing.F) {
 	p := newPacker()
 	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}}

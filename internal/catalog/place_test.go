@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestOnlyWhatHasAPlaceLeavesAFile, whose tables have a version of their own until it has
-// all again.
+// TestOnlyWhatHasAPlaceLeavesAFile also checks that the tables have a distinct version
+// until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
 	c := openTest(t)
 	write := func(fn func(*Tx) error) {
@@ -107,7 +107,7 @@ func problemsOf(t *testing.T, v *View) (problems []error) {
 	return problems
 }
 
-// TestPlacesHaveOneEncoding, which docs/formats-catalog.md describes.
+// TestPlacesHaveOneEncoding checks the encoding described in docs/formats-catalog.md.
 func TestPlacesHaveOneEncoding(t *testing.T) {
 	places := []Place{{300, 4, 1000, 1}, {301, 1004, 1 << 20, 0}, {900, 1049580, 1, 0}}
 	got := encodePlaces(places)
@@ -122,8 +122,8 @@ func TestPlacesHaveOneEncoding(t *testing.T) {
 	}
 }
 
-// FuzzDecodePlaces checks that what decodes is the one encoding of places that lie within
-// their pack.
+// FuzzDecodePlaces checks that any input that decodes is the canonical encoding of
+// places within their pack.
 func FuzzDecodePlaces(f *testing.F) {
 	f.Add(encodePlaces([]Place{{5, 4, 100, 1}, {6, 104, 20, 0}}), int64(5), int64(1000))
 	f.Add([]byte{}, int64(1), int64(0))

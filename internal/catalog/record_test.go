@@ -35,7 +35,7 @@ func goldenRecords() map[string]*Transaction {
 	}
 }
 
-// TestRecordsHaveTheirGoldenBytes holds the encoding: history keeps it for good.
+// TestRecordsHaveTheirGoldenBytes pins the encoding, which history stores permanently.
 func TestRecordsHaveTheirGoldenBytes(t *testing.T) {
 	for name, want := range goldenRecords() {
 		path := filepath.Join("testdata", "record-"+name+".hex")
@@ -102,8 +102,8 @@ func TestRecordsThatAreNoneAreCorrupt(t *testing.T) {
 	}
 }
 
-// FuzzDecodeRecord checks that whatever decodes is the one encoding of what it
-// decodes to, and shares no memory with it.
+// FuzzDecodeRecord checks that any input that decodes is the canonical encoding of the
+// result and shares no memory with it.
 func FuzzDecodeRecord(f *testing.F) {
 	for _, t := range goldenRecords() {
 		f.Add(AppendRecord(nil, t))
@@ -125,8 +125,8 @@ func FuzzDecodeRecord(f *testing.F) {
 	})
 }
 
-// FuzzDecodeEntries checks what decodes of a manifest's row: sizes are positive
-// and add up without overflow.
+// FuzzDecodeEntries checks decoded manifest rows: sizes are positive and add up without
+// overflow.
 func FuzzDecodeEntries(f *testing.F) {
 	f.Add(encodeEntries(nil, []ChunkRef{{1, 1000}, {2, 4 << 20}, {1 << 40, 1}}), int64(0))
 	f.Add(encodeEntries(nil, []ChunkRef{{1, 1 << 61}, {2, 1 << 61}}), int64(1<<61))

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A stream or a cache may still know a row by its id when another row comes.
+// A stream or cache may still refer to a removed row's id when a new row is added.
 func TestIDsOfRemovedRowsAreNotUsedAgain(t *testing.T) {
 	c := openTest(t)
 	put := func(name string) (chunk Chunk, payload Payload) {

@@ -7,8 +7,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// FuzzStream writes a payload that the input describes in sizes that it gives,
-// and wants the cuts of the payload as a whole.
+// FuzzStream derives a payload and write sizes from the input, and expects the same
+// cuts as for the payload as a whole.
 func FuzzStream(f *testing.F) {
 	f.Add([]byte{1, 2, 3}, uint32(chunk.Min+1), uint32(777))
 	f.Add([]byte{0}, uint32(chunk.Max), uint32(chunk.Max))
@@ -18,7 +18,7 @@ func FuzzStream(f *testing.F) {
 			pattern = []byte{0}
 		}
 		data := noise.Bytes(uint64(pattern[0]), int(size%(6<<20)))
-		for i := range pattern { // stretches of one byte between random ones
+		for i := range pattern { // runs of one byte between random ones
 			at := len(data) / len(pattern) * i
 			for j := at; j < min(at+int(pattern[i])*1000, len(data)); j++ {
 				data[j] = pattern[i]

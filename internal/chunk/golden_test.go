@@ -26,7 +26,7 @@ func text(n int) []byte {
 	return []byte(b.String()[:n])
 }
 
-// payloads are what the vectors are made of.
+// payloads are the inputs for the test vectors.
 func payloads() []payload {
 	list := []payload{
 		{"empty", nil},
@@ -140,12 +140,11 @@ func TestCutsDoNotDependOnTheSizesOfWrites(t *testing.T) {
 	}
 }
 
-// split cuts data as a stream does that gets it in writes of size, into a window
-// of buffer bytes.
+// split cuts data as a stream would, given writes of size bytes and a window of buffer bytes.
 func split(t *testing.T, data []byte, size, buffer int) (chunks [][]byte) {
 	t.Helper()
 	window := make([]byte, 0, buffer)
-	searched := 0 // of the window, in vain; again for each byte would take a minute
+	searched := 0 // window bytes with no cut; rescanning them per byte would take a minute
 	for len(data) > 0 || len(window) > 0 {
 		n := min(size, len(data), buffer-len(window))
 		window, data = append(window, data[:n]...), data[n:]

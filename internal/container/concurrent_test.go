@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Readers of this process and, through a Container of their own, as another
-// process would be, read while a writer commits, checkpoints and adds extents.
-// Each snapshot is whole: a first page that is being written is no damage.
+// Readers run while a writer commits, checkpoints and adds extents; some use their own
+// Container, as another process would. Each snapshot is intact: a first page that is
+// being written does not count as damage.
 func TestReadersMeetCheckpoints(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
@@ -51,8 +51,8 @@ func TestReadersMeetCheckpoints(t *testing.T) {
 	}
 }
 
-// readOnce opens a connection, for that is when the first page is read without a
-// lock, and looks at a snapshot.
+// readOnce opens a connection, since that is when the first page is read without a
+// lock, and inspects a snapshot.
 func readOnce(c *Container) (err error) {
 	conn, err := dial(c)
 	if err != nil {

@@ -40,8 +40,7 @@ func dial(c *Container) (*sqlite3.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// As the catalog has it: a connection that opens may hold a lock for a moment, to
-	// recover the log's index.
+	// As in the catalog: a new connection may briefly hold a lock to recover the log's index.
 	err = conn.BusyTimeout(30 * time.Second)
 	if err == nil {
 		err = conn.Exec(strings.Join(Pragmas(), ";"))
@@ -152,7 +151,7 @@ func TestPagesAreCopiedToAnotherFile(t *testing.T) {
 	}
 }
 
-// Settings that would go round the checksums are refused or have no effect.
+// Settings that would bypass the checksums are refused or have no effect.
 func TestTheModeOfTheLogStays(t *testing.T) {
 	c := openTest(t, filepath.Join(t.TempDir(), "db"), Options{Create: true})
 	conn := connect(t, c)

@@ -20,13 +20,13 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// recorder keeps every operation in the order in which they were done.
+// recorder records all operations in order.
 type recorder struct {
 	ops   []container.Op
 	acked []int // commits acknowledged before each operation
 	commits,
 	begun int
-	open container.Options       // what files are made and opened with
+	open container.Options       // for creating and opening files
 	omit func(container.Op) bool // syncs that the disk only claims to have made
 	fail func(container.Op) error
 }
@@ -52,8 +52,7 @@ func (r *recorder) hook(op container.Op, do func() error) error {
 	return nil
 }
 
-// content is what commit number n stores. Every other one gets smaller when it is
-// compressed.
+// content is what commit n stores. Every other one is compressible.
 func content(n int) []byte {
 	data := noise.Bytes(uint64(n), 50+(n*7919)%30_000)
 	if n%2 == 0 {
@@ -90,9 +89,9 @@ func start(path string, o container.Options) (*session, error) {
 
 func (s *session) close() error { return errors.Join(s.conn.Close(), s.c.Close()) }
 
-// store appends the content, makes it durable and commits a row that names it.
-// Each row has a body of its own, so that SQLite's pages grow too. A second commit
-// follows that no sync of records comes before.
+// store appends the content, makes it durable and commits a row that names it. Each row
+// has its own body, so that SQLite's pages grow too. A second commit follows, with no
+// preceding sync of records.
 func (s *session) store(n int) error {
 	data := content(n)
 	digest := sha256.Sum256(data)
@@ -218,8 +217,8 @@ func (p *platter) add(op container.Op) {
 	p.pending = nil
 }
 
-// crash returns the file after a crash in which only those sectors of pending
-// operations got through that keep says.
+// crash returns the file after a crash in which only the pending sectors selected by
+// keep reached the disk.
 func (p *platter) crash(keep func(op, sector int) bool) ([]byte, bool) {
 	const sector = 512
 	data, exists := bytes.Clone(p.durable), p.exists
@@ -282,9 +281,8 @@ func crashes() []crash {
 	}
 }
 
-// crashEverywhere makes the images of crashes after the operations that pick
-// says, opens each, and returns how many there were and what was wrong with up
-// to enough of them.
+// crashEverywhere builds and opens crash images after the operations selected by pick.
+// It returns the number of images and the problems found, limited by enough.
 func crashEverywhere(t *testing.T, before []byte, r *recorder, enough int, pick func(i int) bool) (images int, wrong []error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -326,7 +324,7 @@ func crashEverywhere(t *testing.T, before []byte, r *recorder, enough int, pick 
 	return images, wrong
 }
 
-// unsynced spares the disk what only a power cut would need.
+// unsynced skips the disk work that matters only in a power cut.
 func unsynced(op container.Op, do func() error) error {
 	if op.Kind == container.OpSync || op.Kind == container.OpSyncDir {
 		return nil
@@ -334,8 +332,8 @@ func unsynced(op container.Op, do func() error) error {
 	return do()
 }
 
-// reopen opens an image, wants every commit that was acknowledged and nothing
-// that was not begun, goes on writing, and wants a file at rest.
+// reopen opens an image, checks that it has every acknowledged commit and none that was
+// never started, writes more, and checks that the file ends up at rest.
 func reopen(path string, r *recorder, op int) error {
 	o := r.open
 	o.Hook = unsynced
@@ -365,7 +363,7 @@ func TestEveryCrashKeepsWhatWasAcknowledged(t *testing.T) {
 	t.Run("encrypted", func(t *testing.T) { everyCrashKeepsWhatWasAcknowledged(t, encrypted(t), 21) })
 }
 
-// encrypted returns options that make and open encrypted files, and cost little.
+// encrypted returns cheap options for creating and opening encrypted files.
 func encrypted(t *testing.T) container.Options {
 	t.Helper()
 	key := seal.NewKey()
@@ -406,7 +404,7 @@ func TestLeavingOutASyncIsNoticed(t *testing.T) {
 				return op.Kind == container.OpSync && op.WAL == (why == "") && op.Why == why
 			}}
 			before := workload(t, 26, r)
-			// Harm shows after operations on the file, or else in the log.
+			// Damage shows up after operations on the file, or else on the log.
 			images, wrong := crashEverywhere(t, before, r, 1, func(i int) bool {
 				return r.ops[i].WAL == (why == "" || why == container.SyncLog || why == container.SyncLogEnd) && (why == container.SyncRecords || r.ops[i].Offset < 1<<14 || i%8 == 0)
 			})

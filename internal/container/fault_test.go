@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 )
 
-// An operation fails, once or for a while; then the disk works again. What was
-// acknowledged stays, nothing torn is seen, and the session goes on.
+// An operation fails, once or for a while; then the disk recovers. Acknowledged writes
+// survive, no torn write is visible, and the session continues.
 func TestAfterAFaultTheSessionGoesOn(t *testing.T) {
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
 		for _, kind := range []container.OpKind{container.OpWrite, container.OpSync, container.OpTruncate, container.OpRemove} {
@@ -70,7 +70,7 @@ func fault(t *testing.T, kind container.OpKind, nth, length int, cause error) {
 				t.Fatalf("commit %d: %v", n, err)
 			}
 			found, err := s.verify() // the row may be there, without the second commit
-			for range length {       // it writes too, and may meet the same fault
+			for range length {       // it writes too, and may hit the same fault
 				if err != nil {
 					found, err = s.verify()
 				}
@@ -104,8 +104,8 @@ func fault(t *testing.T, kind container.OpKind, nth, length int, cause error) {
 	}
 }
 
-// TestWhatAKilledCreationLeftIsRemoved finds it beside the file that it was for,
-// and touches nothing else.
+// TestWhatAKilledCreationLeftIsRemoved checks that leftovers next to the target file
+// are removed and nothing else is touched.
 func TestWhatAKilledCreationLeftIsRemoved(t *testing.T) {
 	dir := t.TempDir()
 	old := time.Now().Add(-2 * time.Hour)
@@ -122,7 +122,7 @@ func TestWhatAKilledCreationLeftIsRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	young := filepath.Join(dir, ".db.4123456789abcdef.tmp") // somebody may be at it
+	young := filepath.Join(dir, ".db.4123456789abcdef.tmp") // may still be in use
 	if err := os.WriteFile(young, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -11,9 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// A transaction larger than the cache writes pages of the log over again before
-// their checksums are right; reading them back must work, and so must everything
-// after it.
+// A transaction larger than the cache overwrites log pages before their checksums are
+// correct; reading them back must work, as must everything afterward.
 func TestALargeTransactionReadsItsOwnPages(t *testing.T) { inBothForms(t, largeTransaction) }
 
 func largeTransaction(t *testing.T, o Options) {
@@ -76,7 +75,7 @@ func damagedLogIsNotRead(t *testing.T, o Options) {
 	}
 }
 
-// logPages returns where the first page lies in a log, and how far it is to the next.
+// logPages returns the offset of the first page in a log and the distance to the next.
 func logPages(o Options) (first, step int) {
 	if o.Seal == nil {
 		return logHeader + frameHeader, frameSize

@@ -40,7 +40,7 @@ func asNobody(t *testing.T, what, path string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// passable lets everybody through the directories that lead to a file.
+// passable makes a file's parent directories searchable by everyone.
 func passable(t *testing.T, path string) {
 	t.Helper()
 	for dir := filepath.Dir(path); strings.HasPrefix(dir, os.TempDir()) && dir != os.TempDir(); dir = filepath.Dir(dir) {

@@ -36,7 +36,7 @@ func sampleOf(t testing.TB, o Options) []byte {
 	return data
 }
 
-// resum gives a changed slot its checksum.
+// resum recomputes the checksum of a modified slot.
 func resum(slot []byte) {
 	binary.LittleEndian.PutUint32(slot[sbChecksum:], crc32.Checksum(slot[:sbChecksum], castagnoli()))
 }
@@ -47,7 +47,7 @@ func edit(data []byte, change func(p []byte)) []byte {
 	return p
 }
 
-// secondNote returns where the second note lies.
+// secondNote returns the offset of the second note.
 func secondNote(t testing.TB, data []byte) int64 {
 	t.Helper()
 	s, err := decodeSlot(data[:PageSize])
@@ -57,8 +57,8 @@ func secondNote(t testing.TB, data []byte) int64 {
 	return s.noteOffset()
 }
 
-// TestOneDamagedNoteIsHealed flips a bit in either note: the other one tells what
-// there is to know.
+// TestOneDamagedNoteIsHealed flips a bit in either note: the other has all the
+// information needed.
 func TestOneDamagedNoteIsHealed(t *testing.T) {
 	good := sample(t)
 	for _, at := range []int64{holderOff, secondNote(t, good)} {
@@ -263,7 +263,7 @@ func FuzzNote(f *testing.F) {
 			return
 		}
 		again, kind := decodeNote(n.encode())
-		n.holder.Host, again.holder.Host = "", "" // what is not UTF-8 in it is replaced
+		n.holder.Host, again.holder.Host = "", "" // invalid UTF-8 is replaced
 		if kind != noteWhole || again != n {
 			t.Errorf("%+v became %+v", n, again)
 		}

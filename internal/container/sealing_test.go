@@ -94,8 +94,8 @@ func TestNothingOfAnEncryptedFileCanBeRead(t *testing.T) {
 	wantText(t, conn, `PRAGMA integrity_check`, "ok")
 }
 
-// TestAnEncryptedFileWantsItsKey: without it, a file that was left with a log is
-// refused, and nothing beside it changes.
+// TestAnEncryptedFileWantsItsKey checks that without the key, a file left with a log is
+// refused and the files next to it are unchanged.
 func TestAnEncryptedFileWantsItsKey(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
@@ -129,8 +129,8 @@ func TestAnEncryptedFileWantsItsKey(t *testing.T) {
 	wantText(t, conn, `SELECT count(*) FROM t`, "20")
 }
 
-// killed returns what lies there after a writer was killed, by what is added to the
-// file's name. Some of it is only in the log.
+// killed returns the files left by a killed writer, keyed by file name suffix. Some
+// data is only in the log.
 func killed(t testing.TB, o Options) map[string]string {
 	t.Helper()
 	dir := t.TempDir()
@@ -149,9 +149,9 @@ func killed(t testing.TB, o Options) map[string]string {
 	return left
 }
 
-// TestALogOfAnEncryptedFileIsItsOwn puts other logs beside a file, and frames of its log
-// in other places: what was committed is there, or the file is refused. A
-// stranger's log is kept.
+// TestALogOfAnEncryptedFileIsItsOwn puts foreign logs next to a file and moves frames
+// within its own log: either the committed data is present or the file is refused. A
+// foreign log is kept.
 func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 	o := encrypted(t)
 	mine, same, other, plain := killed(t, o), killed(t, o), killed(t, encrypted(t)), killed(t, Options{})
@@ -183,7 +183,7 @@ func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 			t.Errorf("a log %s did not stay as it was", name)
 		}
 	}
-	// Beside a file at rest a stranger's log is set aside.
+	// A foreign log next to a file at rest is set aside.
 	for name, pair := range map[string][2]string{
 		"of a file with another key, beside an encrypted file": {string(sampleOf(t, o)), other["-wal"]},
 		"of a plain file, beside an encrypted one":             {string(sampleOf(t, o)), plain["-wal"]},
@@ -207,7 +207,7 @@ func TestALogOfAnEncryptedFileIsItsOwn(t *testing.T) {
 	}
 }
 
-// TestWhoLacksTheKeyCannotForge changes what is not encrypted and mends its checksums.
+// TestWhoLacksTheKeyCannotForge modifies the unencrypted parts and fixes up their checksums.
 func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 	o := encrypted(t)
 	good := sampleOf(t, o)
@@ -243,9 +243,9 @@ func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 	}
 }
 
-// TestSlotsSurviveACrash changes the slots and crashes after each operation, with all or
-// none of what was not synced: one set of slots is there, whole, and nothing is
-// left of a removed one once a writer had the file.
+// TestSlotsSurviveACrash changes the slots and crashes after each operation, keeping
+// all or none of the unsynced writes: one set of slots is intact, and no trace of a
+// removed slot remains once a writer has opened the file.
 func TestSlotsSurviveACrash(t *testing.T) {
 	o := encrypted(t)
 	path := filepath.Join(t.TempDir(), "db")
@@ -253,7 +253,7 @@ func TestSlotsSurviveACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	old, added := o.Seal.Slots[0], passphraseSlot(t, o.Seal.Key, 2, "new")
-	images := make(map[string]int) // by content, the step that was done
+	images := make(map[string]int) // completed step, keyed by content
 	step := 0
 	record := o
 	record.Hook = func(op Op, do func() error) error {
@@ -312,8 +312,8 @@ func TestSlotsSurviveACrash(t *testing.T) {
 	}
 }
 
-// FuzzLogReader reads logs that anybody may have written: what does not open is zeros,
-// and no more is there than the file has.
+// FuzzLogReader reads arbitrary logs: data that fails to decrypt reads as zeros, and no
+// more is returned than the file holds.
 func FuzzLogReader(f *testing.F) {
 	o := encrypted(f)
 	log := killed(f, o)["-wal"]

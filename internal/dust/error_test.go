@@ -127,7 +127,7 @@ func TestErrorsNameThePlaceAndWhatWasExpected(t *testing.T) {
 	}
 }
 
-// An error message repeats only a little of the text, whole characters of it.
+// An error message quotes only a short excerpt and never splits a character.
 func TestErrorMessagesAreShort(t *testing.T) {
 	for _, text := range []string{
 		`{"` + strings.Repeat("é", 1<<20) + `" 1}`,

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// seeds are texts of every construct, right and wrong, for both fuzzers.
+// seeds are valid and invalid examples of every construct, for both fuzzers.
 func seeds() []string {
 	return []string{
 		``, ` `, `{}`, `[]`, `null`, `true`, `-0`, `1e400`, `01`, `12345678901234567890`, `""`, `"\u0041\ud83d\ude00"`,
@@ -21,8 +21,8 @@ func seeds() []string {
 	}
 }
 
-// FuzzDUST holds that no text makes Parse panic, that what is accepted prints
-// as text of the same value, and that an error lies within the text.
+// FuzzDUST checks that Parse never panics, that accepted input prints as text with the
+// same value, and that error positions are within the text.
 func FuzzDUST(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add([]byte(s))
@@ -39,9 +39,9 @@ func FuzzDUST(f *testing.F) {
 	})
 }
 
-// FuzzJSON holds that Parse accepts the texts that encoding/json does, but for
-// those the package comment refuses, with the same meaning, and that DUST
-// reads each of them as the same value.
+// FuzzJSON checks that Parse accepts the same texts as encoding/json, with the same
+// meaning, except those the package comment rules out, and that DUST reads each as the
+// same value.
 func FuzzJSON(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add([]byte(s))

@@ -35,8 +35,7 @@ func TestDepthIsLimitedExactly(t *testing.T) {
 	}
 }
 
-// Ten megabytes are read, or refused, and what is allocated for them is bounded
-// by a small multiple.
+// Parsing or rejecting ten megabytes allocates at most a small multiple of that.
 func TestLargeTextsTakeMemoryInProportion(t *testing.T) {
 	const size, part = 10 << 20, 2 << 20 // the latter where the race detector is slow
 	var members strings.Builder
@@ -47,7 +46,7 @@ func TestLargeTextsTakeMemoryInProportion(t *testing.T) {
 	for name, c := range map[string]struct {
 		text  string
 		valid bool
-		times uint64 // how many bytes may be allocated for each of the text
+		times uint64 // bytes that may be allocated per input byte
 	}{
 		"one string":         {`"` + strings.Repeat("x", size) + `"`, true, 3},
 		"one escaped string": {`"` + strings.Repeat(`\n`, size/2) + `"`, true, 8},

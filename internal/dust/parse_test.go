@@ -6,7 +6,7 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// parse is dust.Parse for texts that the test knows to be right.
+// parse is dust.Parse for texts known to be valid.
 func parse(t testing.TB, text string, format dust.Format) dust.Value {
 	t.Helper()
 	v, err := dust.Parse([]byte(text), format)
@@ -55,7 +55,7 @@ func TestDUSTMeansTheSameAsItsJSON(t *testing.T) {
 		{`"a" : 1`, `{"a":1}`, `{a 1}`},
 		{`a{b c}d[e]`, `{"a":{"b":"c"},"d":["e"]}`, `{a {b c} d [e]}`},
 
-		// Words that are values of JSON, and words that only look like one.
+		// Words that are JSON values, and words that only look like them.
 		{`[true false null]`, `[true,false,null]`, `[true false null]`},
 		{`[True FALSE nil none trues nullnull]`, `["True","FALSE","nil","none","trues","nullnull"]`, `[True FALSE nil none trues nullnull]`},
 		{`["true" "false" "null" "1" "-1.5e3"]`, `["true","false","null","1","-1.5e3"]`, `["true" "false" "null" "1" "-1.5e3"]`},

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// values generates values of up to depth containers within each other, rich in
-// what the formats treat specially.
+// values generates values nested up to depth containers deep, favoring what the formats
+// treat specially.
 func values(depth int) *rapid.Generator[dust.Value] {
 	text := rapid.OneOf(
 		rapid.String(),
@@ -87,7 +87,7 @@ func survives(v dust.Value) error {
 	return nil
 }
 
-// An object needs its outer braces only where it has no members to show.
+// An object needs its outer braces only if it is empty.
 func TestTopLevelBracesMayBeLeftOut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[a-z]{1,5}`).Draw(t, "name")

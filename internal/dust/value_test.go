@@ -18,7 +18,7 @@ func TestKindsHaveNames(t *testing.T) {
 	}
 }
 
-// Each accessor answers for its own kind and refuses every other.
+// Each accessor accepts its own kind and rejects all others.
 func TestAccessorsAnswerOnlyForTheirKind(t *testing.T) {
 	for text, kind := range map[string]dust.Kind{
 		`null`: dust.Null, `true`: dust.Bool, `false`: dust.Bool, `0`: dust.Int, `-5`: dust.Int,
@@ -99,7 +99,7 @@ func TestEqualTellsEveryDifference(t *testing.T) {
 	}
 }
 
-// What is not UTF-8 still prints as valid text.
+// Invalid UTF-8 still prints as valid text.
 func TestBrokenStringsPrintReplaced(t *testing.T) {
 	v := dust.NewString("a\xffb\xc3")
 	for _, printed := range [][]byte{dust.AppendJSON(nil, v), dust.AppendDUST(nil, v)} {

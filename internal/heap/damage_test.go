@@ -47,7 +47,7 @@ func wrongLocationsAreDamage(t *testing.T, file func(testing.TB, container.Hook)
 	}
 }
 
-// A disk that writes a record to a wrong place leaves a whole one there.
+// A misdirected disk write leaves an intact record in the wrong place.
 func TestAWholeRecordOfAnotherChunkIsDamage(t *testing.T) {
 	inBothForms(t, aWholeRecordOfAnotherChunkIsDamage)
 }
@@ -91,7 +91,7 @@ func mustFindDamage(t *testing.T, h *heap.Heap, loc heap.Location, data []byte, 
 	}
 }
 
-// Every single bit of a record matters to somebody who reads it.
+// Every bit of a record is checked by some kind of read.
 func TestDamageIsFound(t *testing.T) { inBothForms(t, damageIsFound) }
 
 func damageIsFound(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {

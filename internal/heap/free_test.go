@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A byte is never given out twice, and none gets lost.
+// No byte is allocated twice or leaked.
 func TestFreeRangesAgreeWithAMap(t *testing.T) {
 	const size = 1 << 16
 	f, model := newFree(), make([]bool, size)

@@ -33,7 +33,7 @@ func fileOf(t testing.TB, o container.Options) *container.Container {
 	return c
 }
 
-// encrypted makes a new file an encrypted one.
+// encrypted makes a new file encrypted.
 func encrypted(t testing.TB) *container.Sealing {
 	t.Helper()
 	key := seal.NewKey()
@@ -202,7 +202,7 @@ func aFailedAppendGivesItsSpaceBack(t *testing.T, file func(testing.TB, containe
 	}
 }
 
-// What is free at the file's end goes back to the disk, and nothing else.
+// Only free space at the end of the file is returned to the disk.
 func TestShrinkGivesTheFilesEndBack(t *testing.T) {
 	c := file(t, nil)
 	h := heap.New(c)
@@ -241,8 +241,8 @@ func TestShrinkGivesTheFilesEndBack(t *testing.T) {
 	}
 }
 
-// After a failed sync the kernel may have dropped what was written, and says
-// that all is well the next time. The records are written once more.
+// After a failed sync the kernel may drop the written data and report success the next
+// time, so the records are rewritten.
 func TestRecordsOutliveAFailedSync(t *testing.T) { inBothForms(t, recordsOutliveAFailedSync) }
 
 func recordsOutliveAFailedSync(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
@@ -321,7 +321,7 @@ func scanFindsRecordsWithoutACatalog(t *testing.T, file func(testing.TB, contain
 	}
 }
 
-// What was appended reaches the disk before anybody asks for it.
+// Appended data reaches the disk before a sync is requested.
 func TestTheDiskIsKeptBusy(t *testing.T) {
 	synced := make(chan struct{}, 100)
 	c := file(t, func(op container.Op, do func() error) error {
@@ -341,7 +341,7 @@ func TestTheDiskIsKeptBusy(t *testing.T) {
 	h.Close()
 }
 
-// FuzzRecord reads whatever lies in the file as a record.
+// FuzzRecord reads arbitrary file contents as a record.
 func FuzzRecord(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "db")
 	c, err := container.Open(path, container.Options{Create: true})

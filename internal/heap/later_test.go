@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// TestLiveRecordsAreAskedForBeforeTheFirstAppend: who reads only does not pay for
-// the list, and nothing is written over a record while it is not known.
+// TestLiveRecordsAreAskedForBeforeTheFirstAppend checks that read-only users do not pay
+// for the list, and that no record is overwritten before the list is known.
 func TestLiveRecordsAreAskedForBeforeTheFirstAppend(t *testing.T) {
 	c := file(t, nil)
 	first := heap.New(c)

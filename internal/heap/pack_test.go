@@ -30,7 +30,7 @@ func compressing(t testing.TB, f heap.File) *heap.Heap {
 	return h
 }
 
-// prose is n bytes that get about three times smaller.
+// prose returns n bytes that compress to about a third.
 func prose(seed byte, n int) []byte {
 	rng := rand.New(rand.NewChaCha8([32]byte{seed}))
 	words := make([]string, 100)
@@ -44,7 +44,7 @@ func prose(seed byte, n int) []byte {
 	return p[:n]
 }
 
-// mixed is prose and noise by turns, block by block.
+// mixed returns alternating blocks of prose and noise.
 func mixed(n int) []byte {
 	p := prose(7, n)
 	for at := heap.BlockSize; at < n; at += 2 * heap.BlockSize {
@@ -111,7 +111,8 @@ func compressedChunksComeBack(t *testing.T, file func(testing.TB, container.Hook
 	}
 }
 
-// TestWhatDoesNotGetSmallerStaysAsItIs has nothing to restore at a read.
+// TestWhatDoesNotGetSmallerStaysAsItIs checks that incompressible data needs no
+// decompression when read.
 func TestWhatDoesNotGetSmallerStaysAsItIs(t *testing.T) {
 	inBothForms(t, whatDoesNotGetSmallerStaysAsItIs)
 }
@@ -132,7 +133,8 @@ func whatDoesNotGetSmallerStaysAsItIs(t *testing.T, file func(testing.TB, contai
 	}
 }
 
-// TestLittleScratchMemoryStoresLargeChunksAsTheyAre, and small ones compressed.
+// TestLittleScratchMemoryStoresLargeChunksAsTheyAre also checks that small chunks are
+// still compressed.
 func TestLittleScratchMemoryStoresLargeChunksAsTheyAre(t *testing.T) {
 	h := heap.New(file(t, nil))
 	if err := h.Compress(1, 0); err != nil {
@@ -187,9 +189,9 @@ func damageOfCompressedChunksIsFound(t *testing.T, file func(testing.TB, contain
 	}
 }
 
-// TestAFrameThatClaimsToBeLargeTakesNoMemory writes a block whose frame, with the
-// right checksums, claims a content of a gigabyte, and others that claim less than
-// the block or more.
+// TestAFrameThatClaimsToBeLargeTakesNoMemory writes a block whose frame has valid
+// checksums but claims a gigabyte of content, and others that claim less or more than
+// the block size.
 func TestAFrameThatClaimsToBeLargeTakesNoMemory(t *testing.T) {
 	c := file(t, nil)
 	h := heap.New(c)
@@ -223,8 +225,7 @@ func TestAFrameThatClaimsToBeLargeTakesNoMemory(t *testing.T) {
 	}
 }
 
-// writePacked writes the record of a compressed chunk by hand, as docs/formats.md
-// has it.
+// writePacked writes the record of a compressed chunk by hand, following docs/formats.md.
 func writePacked(t testing.TB, c *container.Container, digest [32]byte, size int, stored [][]byte) heap.Location {
 	t.Helper()
 	crc := func(p []byte) uint32 { return crc32.Checksum(p, crc32.MakeTable(crc32.Castagnoli)) }
@@ -248,8 +249,8 @@ func writePacked(t testing.TB, c *container.Container, digest [32]byte, size int
 	return heap.Location{Offset: at, Size: int64(size), Stored: int64(total)}
 }
 
-// TestCompressedRecordsStayAsTheyAre reads a record that never changes, made of a
-// frame of the reference implementation of Zstandard's format: "abcd" 64 times.
+// TestCompressedRecordsStayAsTheyAre reads a fixed record holding a frame from the
+// Zstandard reference implementation: "abcd" 64 times.
 func TestCompressedRecordsStayAsTheyAre(t *testing.T) {
 	c := file(t, nil)
 	data := bytes.Repeat([]byte("abcd"), 64)
@@ -292,7 +293,7 @@ func scanFindsCompressedChunks(t *testing.T, file func(testing.TB, container.Hoo
 	}
 }
 
-// TestAFailedSyncWritesCompressedChunksAgain, and finds the one that was lost.
+// TestAFailedSyncWritesCompressedChunksAgain also checks that the lost chunk is detected.
 func TestAFailedSyncWritesCompressedChunksAgain(t *testing.T) {
 	inBothForms(t, aFailedSyncWritesCompressedChunksAgain)
 }
@@ -337,8 +338,8 @@ func aFailedSyncWritesCompressedChunksAgain(t *testing.T, file func(testing.TB, 
 	}
 }
 
-// FuzzPackedRecord reads records whose body is anything: what comes back is the
-// chunk of that digest, or damage, in memory that the catalog's row foresees.
+// FuzzPackedRecord reads records with arbitrary bodies: the result is the chunk with
+// that digest or a damage error, and memory use is bounded by the catalog row.
 func FuzzPackedRecord(f *testing.F) {
 	f.Add(uint32(256), []byte("\x28\xb5\x2f\xfd\x60\x00\x00\x5d\x00\x00\x20\x61\x62\x63\x64\x01\x00\xf9\x29\x47\x04"))
 	f.Add(uint32(70_000), []byte{})

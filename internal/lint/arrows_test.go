@@ -13,8 +13,7 @@ import (
 
 const module = "github.com/stardustdb/stardust"
 
-// rule says what the packages under a folder may not import, be it directly or
-// through others.
+// rule lists what the packages under a folder may not import, directly or indirectly.
 type rule struct {
 	folder string // relative to the module; "" is the root package alone
 	banned []string
@@ -49,9 +48,9 @@ var rules = []rule{
 	{"slatedb", []string{module + "/gateway", "github.com/aws/", "net/http"}, "the policy knows neither HTTP nor clouds"},
 }
 
-// license says which folders alone may import some packages themselves.
+// license lists the only folders that may import certain packages directly.
 type license struct {
-	packages []string // beginnings of import paths
+	packages []string // import path prefixes
 	folders  []string
 	why      string
 }
@@ -74,8 +73,8 @@ func checkLicenses(t *testing.T, p *listed, folder string) {
 	}
 }
 
-// importsRoot reports whether the packages of a folder may import the root
-// package, as what is built on the database does.
+// importsRoot reports whether the packages in a folder may import the root package, as
+// code built on the database does.
 func importsRoot(folder string) bool {
 	return strings.HasPrefix(folder, "cmd/") || strings.HasPrefix(folder, "gateway") ||
 		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == ""
@@ -87,7 +86,7 @@ type listed struct {
 	Deps       []string
 }
 
-// TestDependencyArrowsPointDown holds the layout of docs/architecture.md.
+// TestDependencyArrowsPointDown enforces the layout in docs/architecture.md.
 func TestDependencyArrowsPointDown(t *testing.T) {
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,Deps", module+"/...")
 	var problems bytes.Buffer
@@ -133,8 +132,8 @@ func checkArrows(t *testing.T, p *listed) {
 	}
 }
 
-// applies reports whether a rule is about a folder. Drivers and test helpers
-// under objectstore may use SDKs and HTTP.
+// applies reports whether a rule covers a folder. Drivers and test helpers under
+// objectstore may use SDKs and HTTP.
 func applies(rule, folder string) bool {
 	if rule == "" {
 		return folder == ""
@@ -142,7 +141,7 @@ func applies(rule, folder string) bool {
 	return folder == rule || strings.HasPrefix(folder, rule+"/")
 }
 
-// own reports whether a dependency lies in the folder's own subtree.
+// own reports whether a dependency is in the folder's own subtree.
 func own(dep, folder string) bool {
 	top, _, _ := strings.Cut(folder, "/")
 	if top == "internal" {

@@ -29,8 +29,9 @@ func required(t *testing.T, folder string) map[string]string {
 	return versions
 }
 
-// TestServersForTestsShareOurVersions: what was compiled for this module, such as Amazon's
-// SDK, need not be compiled again for them. Azure's stays behind here: see decision 0026.
+// TestServersForTestsShareOurVersions checks that dependencies compiled for this
+// module, such as Amazon's SDK, need not be recompiled for the test servers. Azure's
+// SDK is held back here: see decision 0026.
 func TestServersForTestsShareOurVersions(t *testing.T) {
 	ours := required(t, "")
 	for _, folder := range []string{"tools/versitygw", "tools/fakegcs"} {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestOperationsHaveOneName holds objectstore/op.go's names: logs, metrics and
-// errors of one call would disagree where a package wrote its own.
+// TestOperationsHaveOneName enforces the names in objectstore/op.go: if a package used
+// its own, the logs, metrics and errors for one call would disagree.
 func TestOperationsHaveOneName(t *testing.T) {
 	literal := regexp.MustCompile(`(Error\{Op: |\.fail\(|\.enter\(|\bop = )"(get|head|put|delete|list|copy|rename|create|upload|complete|abort|open|tags|versions)\b`)
 	checked := 0

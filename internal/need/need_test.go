@@ -7,8 +7,8 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// Whatever the machine, every thing is either here or said to be absent by name,
-// and what is left out by the variable is absent.
+// On any machine, each requirement is either present or reported missing by name, and
+// anything the variable excludes is missing.
 func TestEveryAbsenceHasAName(t *testing.T) {
 	var names []string
 	for _, answer := range need.All() {
@@ -31,8 +31,8 @@ func TestEveryAbsenceHasAName(t *testing.T) {
 	}
 }
 
-// "make unit" asks for no program: whatever is installed is left out, and what the
-// machine is like stays as it is.
+// "make unit" needs no programs: all installed ones are excluded, while properties of
+// the machine are unaffected.
 func TestProgramsCanBeLeftOutAtOnce(t *testing.T) {
 	before := need.Here(need.Symlinks)
 	t.Setenv(need.WithoutVariable, "programs")

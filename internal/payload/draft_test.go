@@ -25,8 +25,8 @@ func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
 	}
 }
 
-// TestAnUploadThatFilledTheDiskGivesItBack, also what was written of a chunk when the
-// disk became full.
+// TestAnUploadThatFilledTheDiskGivesItBack checks that the space is released, including
+// that of a partly written chunk.
 func TestAnUploadThatFilledTheDiskGivesItBack(t *testing.T) {
 	full := false
 	p := newPlaceOn(t, 64<<20, func(op container.Op, do func() error) error {
@@ -61,8 +61,8 @@ func TestAnUploadThatFilledTheDiskGivesItBack(t *testing.T) {
 	}
 }
 
-// TestADraftPublishedTwiceKeepsItsRecords publishes a draft in a commit that took
-// place although its caller was told that it failed, and then again.
+// TestADraftPublishedTwiceKeepsItsRecords publishes a draft in a commit that succeeds
+// but reports failure, then publishes it again.
 func TestADraftPublishedTwiceKeepsItsRecords(t *testing.T) {
 	p := newPlace(t, 64<<20)
 	data := noise.Bytes(1, 1000)

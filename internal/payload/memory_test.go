@@ -13,8 +13,8 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// slack is what the tests allow beside the memory budget: for the catalog's
-// connections, stacks and small things.
+// slack is the allowance on top of the memory budget for the catalog's connections,
+// stacks and small objects.
 const slack = 24 << 20
 
 // heapObjects returns the bytes of objects on the heap, dead ones not yet swept
@@ -43,8 +43,8 @@ func TestBufferClasses(t *testing.T) {
 	}
 }
 
-// TestReadersKeepToTheBudget opens readers of chunks just above 256 KiB until there
-// is no room, and looks at the memory that they really take.
+// TestReadersKeepToTheBudget opens readers of chunks just above 256 KiB until there is
+// no room, and measures their actual memory use.
 func TestReadersKeepToTheBudget(t *testing.T) {
 	const budget = 32 << 20
 	p := newPlace(t, budget)
@@ -82,7 +82,7 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 	var peak atomic.Int64
 	watch := func() {
 		now := heapObjects()
-		if now-before > budget+slack { // perhaps with what only waits to be swept
+		if now-before > budget+slack { // may include unswept garbage
 			runtime.GC()
 			now = heapObjects()
 		}
@@ -121,7 +121,7 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 	}
 }
 
-// tryDraft stores a payload by small writes, and tells watch of each.
+// tryDraft stores a payload in small writes, calling watch for each.
 func (p *place) tryDraft(t *testing.T, data []byte, watch func()) (*Draft, error) {
 	u, err := p.NewUpload(t.Context())
 	if err != nil {
@@ -158,8 +158,8 @@ func TestIdleWorkAheadStarvesNobody(t *testing.T) {
 	}
 }
 
-// TestIdleReadAheadStarvesNobody opens readers that have read a byte and hold
-// their chunk. What they have read ahead goes to those who need it.
+// TestIdleReadAheadStarvesNobody opens readers that have read a byte and hold their
+// chunk. Their read-ahead memory is reclaimed when others need it.
 func TestIdleReadAheadStarvesNobody(t *testing.T) {
 	const budget = 16 << 20
 	p := newPlace(t, budget)
@@ -210,8 +210,8 @@ func TestSmallUploadsTakeLittle(t *testing.T) {
 	}
 }
 
-// TestASmallUploadNeedsLittleRoom begins an upload where less is free than a large
-// one's buffer takes.
+// TestASmallUploadNeedsLittleRoom starts an upload with less memory free than a large
+// upload's buffer needs.
 func TestASmallUploadNeedsLittleRoom(t *testing.T) {
 	p := newPlace(t, 2*workingBuffer+mediumBuffer/2)
 	for range 2 {

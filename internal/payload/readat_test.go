@@ -25,7 +25,7 @@ func evicted(t *testing.T, p *place, r *Reader) {
 	}
 }
 
-// record returns where a chunk's record lies in the file, and its bytes.
+// record returns the location and bytes of a chunk's record.
 func record(t *testing.T, file *os.File, data []byte) (offset int64, raw []byte) {
 	t.Helper()
 	all, err := os.ReadFile(file.Name())
@@ -37,9 +37,9 @@ func record(t *testing.T, file *os.File, data []byte) (offset int64, raw []byte)
 	return int64(at - head), all[at-head : at+len(data)]
 }
 
-// TestAReadIsOfTheChunkThatWasAskedFor puts other bytes where a verified chunk lay:
-// a whole record of another chunk of equal size, and a block with checksums that
-// match it. A read from the file must find out.
+// TestAReadIsOfTheChunkThatWasAskedFor overwrites a verified chunk with an intact
+// record of another chunk of equal size, and with a block that has matching checksums.
+// A read from the file must detect both.
 func TestAReadIsOfTheChunkThatWasAskedFor(t *testing.T) {
 	wrong := map[string]func(own, other []byte, blocks int) []byte{
 		"another record": func(_, other []byte, _ int) []byte { return other },

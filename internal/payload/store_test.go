@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// place is a store with the file, the heap and the catalog that it lies in.
+// place is a store with its underlying file, heap and catalog.
 type place struct {
 	*Store
 	file    *container.Container
@@ -20,8 +20,7 @@ type place struct {
 	catalog *catalog.Catalog
 }
 
-// newPlace makes a store in a new file, in memory where the system has such a
-// thing.
+// newPlace creates a store in a new file, in memory if possible.
 func newPlace(t testing.TB, memory int64) *place {
 	t.Helper()
 	return newPlaceOn(t, memory, nil)

@@ -13,8 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// content brings the chunks and payloads of one database, and no transactions, into
-// another.
+// content copies the chunks and payloads of one database into another, without transactions.
 func content(t *testing.T, from, to *stardust.DB) replica.Position {
 	t.Helper()
 	at, rows, data := rowsOf(t, from)
@@ -32,8 +31,8 @@ func content(t *testing.T, from, to *stardust.DB) replica.Position {
 	return at
 }
 
-// TestAnImageMakesTheTablesOfWhomItIs and a database that works: its next write has the
-// next revision.
+// TestAnImageMakesTheTablesOfWhomItIs checks that an image reproduces its source's
+// tables and yields a working database, whose next write gets the next revision.
 func TestAnImageMakesTheTablesOfWhomItIs(t *testing.T) {
 	from, to := filled(t), empty(t)
 	path := filepath.Join(t.TempDir(), "image")
@@ -76,7 +75,7 @@ func TestAnImageMakesTheTablesOfWhomItIs(t *testing.T) {
 	}
 }
 
-// TestADamagedImageChangesNothing whatever byte is another one.
+// TestADamagedImageChangesNothing checks that this holds whichever byte is altered.
 func TestADamagedImageChangesNothing(t *testing.T) {
 	from, to := filled(t), empty(t)
 	path := filepath.Join(t.TempDir(), "image")
@@ -92,7 +91,7 @@ func TestADamagedImageChangesNothing(t *testing.T) {
 	refused := 0
 	for i := 0; i < len(data); i += 61 {
 		if data[i] == 0 {
-			continue // mostly what is not in use
+			continue // mostly unused bytes
 		}
 		data[i] ^= 0x55
 		if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -101,7 +100,7 @@ func TestADamagedImageChangesNothing(t *testing.T) {
 		data[i] ^= 0x55
 		err := to.Replica().LoadImage(t.Context(), path, at)
 		if err == nil {
-			to = empty(t) // a byte that means nothing
+			to = empty(t) // an insignificant byte
 			content(t, from, to)
 			continue
 		}

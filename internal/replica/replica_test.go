@@ -85,8 +85,8 @@ func add(t *testing.T, draft *replica.Draft, rows *replica.Rows, data map[int64]
 	}
 }
 
-// TestRowsMakeAReplica applies a database's rows to an empty one, which then says the
-// same and goes on with ids that neither has used.
+// TestRowsMakeAReplica applies a database's rows to an empty one, which then has the
+// same contents and continues with ids that neither has used.
 func TestRowsMakeAReplica(t *testing.T) {
 	db, other := filled(t), empty(t)
 	at, rows, data := rowsOf(t, db)
@@ -114,8 +114,8 @@ func TestRowsMakeAReplica(t *testing.T) {
 	}
 }
 
-// TestAWrongDraftChangesNothing hands over rows that do not follow, do not fit each
-// other, or lack something.
+// TestAWrongDraftChangesNothing supplies rows that are out of sequence, inconsistent,
+// or incomplete.
 func TestAWrongDraftChangesNothing(t *testing.T) {
 	db, other := filled(t), empty(t)
 	at, rows, data := rowsOf(t, db)
@@ -180,7 +180,7 @@ func TestAWrongDraftChangesNothing(t *testing.T) {
 		t.Error("chunks were applied that nobody added")
 	}
 	draft.Close()
-	// What was added takes no space for good: all of it fits where it lay.
+	// The added data leaks no space: it all fits in the same place again.
 	draft = other.Replica().NewDraft()
 	defer draft.Close()
 	add(t, draft, rows, data)
@@ -192,7 +192,7 @@ func TestAWrongDraftChangesNothing(t *testing.T) {
 	}
 }
 
-// TestRowsComeByThePage in bounded pieces that make up the whole.
+// TestRowsComeByThePage checks that rows arrive in bounded pages that add up to the whole.
 func TestRowsComeByThePage(t *testing.T) {
 	db := filled(t)
 	at, rows, _ := rowsOf(t, db)
@@ -234,7 +234,7 @@ func TestRowsComeByThePage(t *testing.T) {
 	if some, err := r.Chunks(t.Context(), 1, 3, 100); err != nil || len(some) != 2 {
 		t.Errorf("of rows 2 and 3: %v, %v", some, err)
 	}
-	// The rows of exactly one position, and of one where nothing is.
+	// The rows at exactly one position, and at an empty one.
 	record, chunk, payload, err := r.At(t.Context(), at)
 	if err != nil || !bytes.Equal(record, rows.Records[len(rows.Records)-1].Bytes) || chunk != rows.Chunks[len(rows.Chunks)-1].Digest ||
 		payload != rows.Payloads[len(rows.Payloads)-1].Digest {
@@ -247,7 +247,7 @@ func TestRowsComeByThePage(t *testing.T) {
 	}
 }
 
-// TestTheExtentOfTransactionsIsWhatTheyName and no later content.
+// TestTheExtentOfTransactionsIsWhatTheyName checks that the extent excludes later content.
 func TestTheExtentOfTransactionsIsWhatTheyName(t *testing.T) {
 	db := filled(t)
 	_, rows, _ := rowsOf(t, db)
@@ -261,7 +261,7 @@ func TestTheExtentOfTransactionsIsWhatTheyName(t *testing.T) {
 	}
 }
 
-// TestAReplicaNotesWhereItCameFrom for those who open it later.
+// TestAReplicaNotesWhereItCameFrom checks that the origin is recorded for later opens.
 func TestAReplicaNotesWhereItCameFrom(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db := open(t, path, nil)
@@ -280,7 +280,7 @@ func TestAReplicaNotesWhereItCameFrom(t *testing.T) {
 	}
 }
 
-// TestWhoMayOnlyReadCannotApply nor can anybody once the database is closed.
+// TestWhoMayOnlyReadCannotApply also checks that nobody can apply once the database is closed.
 func TestWhoMayOnlyReadCannotApply(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db := open(t, path, nil)
@@ -302,8 +302,8 @@ func TestWhoMayOnlyReadCannotApply(t *testing.T) {
 	}
 }
 
-// TestADraftThatIsNotAppliedGivesTheFilesEndBack, which it may have filled the disk
-// with.
+// TestADraftThatIsNotAppliedGivesTheFilesEndBack matters because the draft may have
+// filled the disk.
 func TestADraftThatIsNotAppliedGivesTheFilesEndBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db := open(t, path, nil)

@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/retain"
 )
 
-// at reads times as "01-31 15:04" of 2026, in UTC.
+// at parses a time like "01-31 15:04" as UTC in 2026.
 func at(t *testing.T, texts ...string) (times []time.Time) {
 	t.Helper()
 	for _, text := range texts {

@@ -41,8 +41,8 @@ func database(t testing.TB) btree.Reader {
 	}
 }
 
-// TestEveryRowIsFoundWithoutItsTable reads pages one by one, and finds the rows
-// that SQLite wrote, also those that reach over several pages.
+// TestEveryRowIsFoundWithoutItsTable reads pages one by one and finds the rows that
+// SQLite wrote, including those that span several pages.
 func TestEveryRowIsFoundWithoutItsTable(t *testing.T) {
 	read := database(t)
 	first, _ := read(1)

@@ -14,16 +14,16 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// cpuTime returns what the process has taken of the processors.
+// cpuTime returns the CPU time used by the process.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkCiphers compares what could encrypt a block or a page, in turns so that
-// a machine with other work is fair to each, by processor time. What else happens
-// to a chunk, SHA-256, is the measure.
+// BenchmarkCiphers compares the CPU time of candidate ciphers for blocks and pages,
+// interleaving them so that background load affects each equally. The baseline is
+// SHA-256, which every chunk also goes through.
 func BenchmarkCiphers(b *testing.B) {
 	key := make([]byte, KeySize)
 	xaes := newCipher(key, nil)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestItIsXAES256GCM holds the cipher against the vectors of its specification,
+// TestItIsXAES256GCM checks the cipher against the test vectors in its specification,
 // c2sp.org/XAES-256-GCM.
 func TestItIsXAES256GCM(t *testing.T) {
 	for _, v := range []struct {

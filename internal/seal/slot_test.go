@@ -26,7 +26,7 @@ func identity(t testing.TB) *age.X25519Identity {
 	return i
 }
 
-// newSlots returns a slot of each kind, as they come back from their bytes.
+// newSlots returns a slot of each kind, encoded and decoded again.
 func newSlots(t testing.TB, key Key, to *age.X25519Identity) []Slot {
 	t.Helper()
 	a, err := NewPassphraseSlot(key, "correct horse", "at home", cheap())
@@ -45,7 +45,8 @@ func newSlots(t testing.TB, key Key, to *age.X25519Identity) []Slot {
 	return list
 }
 
-// TestAnySlotOpensTheFile: each by itself, and nothing else does.
+// TestAnySlotOpensTheFile checks that each slot opens the file on its own and that
+// nothing else does.
 func TestAnySlotOpensTheFile(t *testing.T) {
 	key, mine, other := NewKey(), identity(t), identity(t)
 	slots := newSlots(t, key, mine)
@@ -74,7 +75,7 @@ func TestAnySlotOpensTheFile(t *testing.T) {
 	}
 }
 
-// TestLabelsAreForWhoHasTheKey: they are not readable in the slot.
+// TestLabelsAreForWhoHasTheKey checks that labels cannot be read from the slot without the key.
 func TestLabelsAreForWhoHasTheKey(t *testing.T) {
 	key, mine := NewKey(), identity(t)
 	slots := newSlots(t, key, mine)
@@ -90,8 +91,7 @@ func TestLabelsAreForWhoHasTheKey(t *testing.T) {
 	}
 }
 
-// TestSlotsAreReadForGood: these bytes must open as long as the format has its
-// version.
+// TestSlotsAreReadForGood pins bytes that must open as long as the format version is unchanged.
 func TestSlotsAreReadForGood(t *testing.T) {
 	const secret = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33"
 	identities, err := ParseIdentities("# a comment\n" + secret + "\n")
@@ -117,7 +117,7 @@ func TestSlotsAreReadForGood(t *testing.T) {
 	}
 }
 
-// golden returns a slot for the passphrase "golden" and one for an identity of age.
+// golden returns a slot for the passphrase "golden" and one for an age identity.
 func golden() []string {
 	return []string{
 		"01010000d1e6c30032644a499ed4bf110389a3b82d29344767636ef1f6cea7bb04b3355701000000400000000200000000000000000000000000000000000000" +
@@ -131,8 +131,8 @@ func golden() []string {
 	}
 }
 
-// TestAFileMayAskForSoMuch: a stranger's file must not take a machine's memory for
-// its passphrase.
+// TestAFileMayAskForSoMuch checks that an untrusted file cannot exhaust memory through
+// its passphrase settings.
 func TestAFileMayAskForSoMuch(t *testing.T) {
 	for _, c := range []Cost{{}, {1, 64, 0}, {0, 64, 1}, {1, 1 << 30, 1}, {1 << 30, 64, 1}, {1, 64, 256}, {64, 1 << 20, 1}, {1, 8, 2}} {
 		if _, err := NewPassphraseSlot(Key{}, "x", "", c); !errors.Is(err, ErrSlot) {
@@ -144,8 +144,8 @@ func TestAFileMayAskForSoMuch(t *testing.T) {
 	}
 }
 
-// FuzzSlot reads what anybody may have written where a slot should be. What is one
-// comes back from its bytes as it was, and costs no more than it may.
+// FuzzSlot parses arbitrary bytes as a slot. A valid slot round-trips and stays within
+// the cost limits.
 func FuzzSlot(f *testing.F) {
 	for _, s := range newSlots(f, NewKey(), identity(f)) {
 		f.Add(s.Encode())

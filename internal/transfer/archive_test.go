@@ -11,8 +11,8 @@ import (
 	"testing/iotest"
 )
 
-// TestACutArchiveIsNoticedWhereverItIsCut, also between two entries, where nothing
-// of an entry is missing.
+// TestACutArchiveIsNoticedWhereverItIsCut includes cuts between two entries, which
+// leave no entry incomplete.
 func TestACutArchiveIsNoticedWhereverItIsCut(t *testing.T) {
 	var whole bytes.Buffer
 	w := tar.NewWriter(&whole)

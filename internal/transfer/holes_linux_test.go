@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 )
 
-// countedFile counts the bytes that are read of a file.
+// countedFile counts the bytes read from a file.
 type countedFile struct {
 	*os.File
 	read int64
@@ -22,8 +22,8 @@ func (c *countedFile) ReadAt(p []byte, at int64) (int, error) {
 	return n, err
 }
 
-// TestHolesAreNotRead reads files with data in some places: every byte is right,
-// and hardly more than the data is read.
+// TestHolesAreNotRead reads sparse files: every byte is correct, and little more than
+// the data is read.
 func TestHolesAreNotRead(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for round := range 20 {
@@ -40,7 +40,7 @@ func TestHolesAreNotRead(t *testing.T) {
 		for i := range data {
 			data[i] = byte(r.Uint32())
 		}
-		for range round % 4 { // without any at first
+		for range round % 4 { // none at first
 			if _, err := file.WriteAt(data, r.Int64N(size-int64(len(data)))); err != nil {
 				t.Fatal(err)
 			}

@@ -17,8 +17,8 @@ import (
 
 var errStored = errors.New("stored")
 
-// swapTarget changes what has a name when that is checked: after it was looked at,
-// and before it is opened.
+// swapTarget replaces a file when its name is checked: after it is examined and before
+// it is opened.
 type swapTarget struct {
 	Target
 	swap func() error
@@ -44,13 +44,13 @@ func (s *swapTarget) Store(_ context.Context, from io.Reader) (Content, error) {
 	return nil, errors.Join(errStored, err)
 }
 
-// TestWhatTookThePlaceOfAFileIsNotWaitedFor puts something in the place of what an
-// import has looked at and not yet opened.
+// TestWhatTookThePlaceOfAFileIsNotWaitedFor replaces an entry that an import has
+// examined but not yet opened.
 func TestWhatTookThePlaceOfAFileIsNotWaitedFor(t *testing.T) {
 	pipe := func(path string) error { return syscall.Mkfifo(path, 0o600) }
 	for _, c := range []struct {
 		what      string
-		directory bool // in whose place it is put
+		directory bool // whether a directory is replaced
 		put       func(path string) error
 		says      string // empty when it is stored
 	}{
@@ -113,7 +113,7 @@ func TestWhatTookThePlaceOfAFileIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// TestATagOfCachesIsAFile has an import look for the tag where a pipe has its name.
+// TestATagOfCachesIsAFile imports a directory in which a pipe has the cache tag's name.
 func TestATagOfCachesIsAFile(t *testing.T) {
 	dir := t.TempDir()
 	if err := syscall.Mkfifo(filepath.Join(dir, cacheTag), 0o600); err != nil {

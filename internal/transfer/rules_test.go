@@ -57,12 +57,12 @@ func TestRulesMatchAsGitignoreDoes(t *testing.T) {
 	}
 }
 
-// quirk is a literal before two asterisks, which git 2.39 takes off first, so that
-// what its manual calls a regular asterisk crosses directories.
+// quirk matches a literal before two asterisks. git 2.39 strips the literal first, so
+// what its manual calls a regular asterisk matches across directories.
 var quirk = regexp.MustCompile(`[^/!]\*\*`)
 
-// TestRulesAgreeWithGit compares with the program itself, on random patterns and
-// paths of few letters.
+// TestRulesAgreeWithGit compares against git itself, using random patterns and paths
+// over a small alphabet.
 func TestRulesAgreeWithGit(t *testing.T) {
 	git, err := exec.LookPath("git")
 	if err != nil {

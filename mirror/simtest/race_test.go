@@ -2,6 +2,6 @@
 
 package simtest_test
 
-// raced tells that the race detector is on: it makes everything slower, and
-// the order of goroutines random.
+// raced reports whether the race detector is on. It slows everything down and randomizes
+// goroutine order.
 const raced = true

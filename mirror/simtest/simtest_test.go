@@ -66,7 +66,7 @@ func TestEverySeedKeepsTheGuarantees(t *testing.T) {
 		ran, *from, time.Since(start).Round(time.Second), sum.Operations, sum.Steps, sum.Faults, sum.Crashes, sum.Restarts)
 }
 
-// report prints a failure, cut to the fewest operations that show it.
+// report prints a failure, reduced to the fewest operations that reproduce it.
 func report(t *testing.T, r simtest.Result) {
 	t.Helper()
 	t.Errorf("seed %d: %s", r.Seed, r.Failure)
@@ -104,8 +104,8 @@ func TestASeedReproducesItsTrace(t *testing.T) {
 		if slices.Equal(first.Trace, second.Trace) {
 			continue
 		}
-		// On a busy machine the system may stop a goroutine so long that
-		// another overtakes it; then one of the two was as it always is.
+		// On a busy machine one goroutine may stall long enough for another to overtake it.
+		// One of the two runs should still have the usual trace.
 		disturbed++
 		third := simtest.Run(t, simtest.Options{Seed: seed})
 		if !slices.Equal(third.Trace, first.Trace) && !slices.Equal(third.Trace, second.Trace) || disturbed > 1+count/500 {

@@ -13,8 +13,8 @@ import (
 )
 
 func TestAnUploadWhosePartsAnotherWriteDiscardedFails(t *testing.T) {
-	// What the service does when an object is written under an upload of it; its
-	// emulator keeps the blocks.
+	// Mimic the service when an object is written during an upload to it. The emulator
+	// keeps the blocks instead.
 	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		switch {
@@ -47,7 +47,7 @@ func TestAnUploadWhosePartsAnotherWriteDiscardedFails(t *testing.T) {
 	}
 }
 
-// fake returns the store of a server that answers as handle does.
+// fake returns a store backed by a server that responds with handle.
 func fake(t *testing.T, handle http.HandlerFunc) *azure.Store {
 	t.Helper()
 	server := httptest.NewServer(handle)

@@ -66,7 +66,7 @@ func TestETagsAreNeverUsedTwice(t *testing.T) {
 	s := open(t, t.TempDir(), &file.Options{NoSync: true, Now: func() time.Time { return time.Unix(1, 0) }})
 	seen := map[string]bool{}
 	for i := range 1000 {
-		// Of one size, at one time, on inodes that the file system reuses.
+		// Same size, same time, and inodes that the file system reuses.
 		etag := put(t, s, "object", "same", nil)
 		if seen[etag] {
 			t.Fatalf("write %d has ETag %q again", i, etag)
@@ -109,7 +109,7 @@ func TestFailedWritesLeaveNoFiles(t *testing.T) {
 	}
 }
 
-// tree returns all files with their sizes, but for locks, which stay.
+// tree returns all files and their sizes, except lock files, which persist.
 func tree(t *testing.T, dir string) map[string]int64 {
 	t.Helper()
 	files := map[string]int64{}

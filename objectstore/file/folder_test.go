@@ -8,7 +8,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// TestAFolderIsAnObjectOfItsOwn: s3fs and "create folder" of many tools put one.
+// TestAFolderIsAnObjectOfItsOwn covers the folder objects written by s3fs and by "create
+// folder" in many tools.
 func TestAFolderIsAnObjectOfItsOwn(t *testing.T) {
 	s := open(t, t.TempDir(), nil)
 	put := func(path objectstore.Path, data string) error {
@@ -52,7 +53,7 @@ func TestAFolderIsAnObjectOfItsOwn(t *testing.T) {
 	if result, err = s.ListWithDelimiter(t.Context(), nil); err != nil || !slices.Equal(result.CommonPrefixes, []string{"a/", "z/"}) {
 		t.Errorf("an empty folder shows as a prefix: %+v, %v", result, err)
 	}
-	// The folder stays when what is in it goes, and goes itself like any object.
+	// The folder outlives its contents and is deleted like any other object.
 	for _, path := range []objectstore.Path{"a/b/c", "a/!"} {
 		if err := s.Delete(t.Context(), path); err != nil {
 			t.Fatal(err)
@@ -77,7 +78,7 @@ func TestAFolderIsAnObjectOfItsOwn(t *testing.T) {
 	if got := list(objectstore.ListOptions{}); !slices.Equal(got, []string{"copied/", "renamed/deep/"}) {
 		t.Errorf("at the end: %q", got)
 	}
-	// What a file cannot be is refused.
+	// Paths that cannot be files are refused.
 	for _, path := range []objectstore.Path{"/", "a//", "x/.stardust-folder", ".stardust/", "../"} {
 		if err := put(path, ""); !errors.Is(err, objectstore.ErrInvalidPath) {
 			t.Errorf("%q: %v, want ErrInvalidPath", path, err)

@@ -116,7 +116,7 @@ func TestReservedFolderIsNoObject(t *testing.T) {
 			t.Errorf("delete %q: %v", path, err)
 		}
 	}
-	// Only the root's is reserved.
+	// The name is reserved only at the root.
 	put(t, s, "sub/.stardust", "ordinary", nil)
 	level, err := s.ListWithDelimiter(t.Context(), &objectstore.ListOptions{Prefix: ".stardust/"})
 	if err != nil || len(level.Objects)+len(level.CommonPrefixes) > 0 {

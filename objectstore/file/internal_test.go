@@ -72,7 +72,7 @@ func TestTimesAscendAndTellWhetherThereAreDetails(t *testing.T) {
 		}
 		last = now
 	}
-	// What a coarse file system, or another program, says counts for nothing.
+	// Times set by a coarse file system or another program are ignored.
 	for _, ns := range []int64{0, 100, 12_000, 7} {
 		if isPlain(time.Unix(5, ns)) {
 			t.Errorf("%d ns says that there are no details", ns)

@@ -17,7 +17,7 @@ func TestSpecialFilesAreNoObjects(t *testing.T) {
 	}
 	s := open(t, dir, nil)
 	for _, head := range []bool{false, true} {
-		// A read of a pipe without a writer would wait for ever.
+		// Reading a pipe with no writer would block forever.
 		if _, err := s.Get(t.Context(), "pipe", &objectstore.GetOptions{Head: head}); !errors.Is(err, objectstore.ErrNotFound) {
 			t.Errorf("head %v: %v", head, err)
 		}

@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 // increments is how often each process increments the counter.
 const increments = 40
 
-// work increments a counter by conditional updates, and tries to create each
-// of some objects, which the other processes try as well.
+// work increments a counter with conditional updates, and races the other processes to
+// create a set of objects.
 func work(dir string) error {
 	s, err := file.Open(dir, &file.Options{NoSync: true})
 	if err != nil {

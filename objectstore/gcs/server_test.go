@@ -108,7 +108,7 @@ func TestErrorsOfTheServiceAreTold(t *testing.T) {
 	}
 }
 
-// fake returns the store of a server that answers as handle does.
+// fake returns a store backed by a server that responds with handle.
 func fake(t *testing.T, handle http.HandlerFunc) *gcs.Store {
 	t.Helper()
 	server := httptest.NewServer(handle)

@@ -18,7 +18,7 @@ func TestStoreConforms(t *testing.T) {
 	outside := map[objectstore.Store]objectstore.Store{}
 	storetest.Run(t, func(t *testing.T) objectstore.Store {
 		inner := memory.New(nil)
-		// What lies around the prefix must never show.
+		// Objects outside the prefix must never be visible.
 		for _, path := range []objectstore.Path{"a", "p", "p/q", "p/q-", "p/q0/x", "z", "p/q/r0", "p/q/"} {
 			if _, err := inner.Put(t.Context(), path, objectstore.Bytes([]byte("outside")), nil); err != nil {
 				t.Fatal(err)
@@ -33,8 +33,8 @@ func TestStoreConforms(t *testing.T) {
 	})
 }
 
-// resolving is a store that resolves dots in paths, as servers do that keep
-// objects as files.
+// resolving is a store that resolves dots in paths, like servers that keep objects as
+// files.
 type resolving struct{ objectstore.MultipartStore }
 
 func resolve(p objectstore.Path) objectstore.Path {

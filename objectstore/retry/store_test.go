@@ -28,8 +28,8 @@ func TestStoreConforms(t *testing.T) {
 	}, storetest.Features{ListKeys: 50})
 }
 
-// TestStoreConformsOverFaults runs the suite over a store half of whose calls
-// fail, and most of whose bodies break off: nothing of it may show.
+// TestStoreConformsOverFaults runs the suite over a store where half the calls fail and
+// most bodies are truncated. Retries must hide all of it.
 func TestStoreConformsOverFaults(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -58,7 +58,7 @@ func buffered(inner objectstore.Store) objectstore.Store {
 	}), inner)
 }
 
-// failing is a store over inner whose calls of op fail the first times.
+// failing wraps inner so that calls of op fail the given number of times.
 func failing(inner objectstore.Store, op string, times int, fault storetest.Fault) objectstore.Store {
 	calls := 0
 	return storetest.Faulty(inner, storetest.FaultyOptions{Script: func(o string, _ objectstore.Path) storetest.Fault {
@@ -260,7 +260,7 @@ func TestListGoesOnAfterWhatItYielded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A list breaks off after every third object.
+	// A listing fails after every third object.
 	s := retry.New(&breaking{inner}, &retry.Options{Sleep: noSleep, MaxRetries: 1})
 	for meta, err := range s.List(t.Context(), nil) {
 		if err != nil {

@@ -44,7 +44,7 @@ func TestFailuresOfTheNetworkAreTransient(t *testing.T) {
 
 func TestServersThatAreNotTheOneAskedForAreNotTriedAgain(t *testing.T) {
 	data := []byte("object")
-	endpoint, _ := s3test.Breakages()[7].Start(t, data) // of TLS, by a certificate that nobody knows
+	endpoint, _ := s3test.Breakages()[7].Start(t, data) // TLS, untrusted certificate
 	_, _, err := objectstore.ReadAll(t.Context(), openClient(t, endpoint, &http.Client{Transport: &http.Transport{}}), "object")
 	if err == nil || objectstore.IsTransient(err) {
 		t.Errorf("an unknown certificate: %v", err)

@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
-// answer is the error that the SDK makes of an answer.
+// answer returns the SDK's error for a response.
 func answer(status int, code string, header http.Header) error {
 	err := errors.New("no code")
 	if code != "" {
@@ -137,8 +137,8 @@ func testSigner(t *testing.T) *chunkSigner {
 	return signer
 }
 
-// TestChunksAreSignedAsDocumented has the example of Amazon's documentation of
-// signature version 4 for chunked uploads: 65 KiB of "a" after that request.
+// TestChunksAreSignedAsDocumented uses the example from Amazon's Signature Version 4
+// documentation for chunked uploads: that request, followed by 65 KiB of "a".
 func TestChunksAreSignedAsDocumented(t *testing.T) {
 	encoded, err := io.ReadAll(&chunkReader{
 		source: strings.NewReader(strings.Repeat("a", 66560)), signer: testSigner(t), chunk: make([]byte, chunkSize),

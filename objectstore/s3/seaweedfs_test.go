@@ -12,9 +12,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-// TestStoreConformsOnASecondServer that shares no code with the first, but for what it
-// does otherwise than S3. It takes a minute or two, most of it waiting, so it runs with
-// STARDUST_LONG=1.
+// TestStoreConformsOnASecondServer runs the suite on a server that shares no code with the
+// first, except where it deviates from S3. It takes a minute or two, mostly waiting, so it
+// needs STARDUST_LONG=1.
 func TestStoreConformsOnASecondServer(t *testing.T) {
 	if os.Getenv("STARDUST_LONG") == "" {
 		t.Skip("set STARDUST_LONG=1")
@@ -23,7 +23,7 @@ func TestStoreConformsOnASecondServer(t *testing.T) {
 	const order = "it lists a directory's objects where the directory is, not in the order of their bytes"
 	var tests atomic.Int64
 	storetest.Run(t, func(*testing.T) objectstore.Store {
-		// A bucket is dear there: each has volumes of its own.
+		// Buckets are expensive there: each has its own volumes.
 		return prefix.New(bucket, objectstore.Path(fmt.Sprintf("test-%d", tests.Add(1))))
 	}, storetest.Features{
 		LooseDelete: true, MinPartSize: 5 << 20, ListKeys: 30, LooseKeyPaths: true, NoDotPaths: true, LooseUploads: true,

@@ -108,7 +108,7 @@ func TestErrorsOfTheServerAreTold(t *testing.T) {
 	}
 }
 
-// fake returns the store of a server that answers as handle does.
+// fake returns a store backed by a server that responds with handle.
 func fake(t *testing.T, handle http.HandlerFunc) *s3.Store {
 	t.Helper()
 	server := httptest.NewServer(handle)

@@ -33,7 +33,7 @@ func TestStoreConforms(t *testing.T) {
 		LooseDelete: true,
 		// What the server's file system cannot hold.
 		NoNesting: true, MaxSegment: 255, LooseKeyPaths: true, NoDotPaths: true,
-		// It takes the completion of an aborted upload for a repeated one.
+		// It treats completing an aborted upload as a repeated completion.
 		LooseUploads: true,
 		MinPartSize:  5 << 20,
 	})

@@ -21,7 +21,7 @@ func TestFaultyWithoutScriptConforms(t *testing.T) {
 	}, storetest.Features{ListKeys: 10})
 }
 
-// once is a script that does fault to calls of op.
+// once returns a script that injects fault into calls of op.
 func once(op string, fault storetest.Fault) storetest.Script {
 	return func(o string, _ objectstore.Path) storetest.Fault {
 		if o == op {

@@ -22,7 +22,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storeurl"
 )
 
-// registry returns one of all drivers.
+// registry returns a registry with all drivers.
 func registry() *storeurl.Registry {
 	r := &storeurl.Registry{}
 	r.Register("s3", s3.Opener(nil))

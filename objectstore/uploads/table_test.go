@@ -37,8 +37,8 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
-// TestTableEndsOnce: of racing Complete and Abort one wins, and parts in
-// transit are waited for.
+// TestTableEndsOnce checks that only one of a racing Complete and Abort wins, and that it
+// waits for parts in flight.
 func TestTableEndsOnce(t *testing.T) {
 	for range 50 {
 		table := NewTable(memory.New(nil), nil)

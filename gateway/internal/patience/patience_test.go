@@ -35,7 +35,7 @@ func random(size int) []byte {
 	return p
 }
 
-// Far more than the budget has room for is under way at once, and all of it succeeds.
+// Concurrent uploads far exceed the budget, and all succeed.
 func TestManyBodiesShareASmallBudget(t *testing.T) {
 	db := open(t, 12<<20)
 	var lanes Lanes
@@ -67,7 +67,7 @@ func TestManyBodiesShareASmallBudget(t *testing.T) {
 	}
 }
 
-// Bodies that have stopped coming give their lanes to one that comes.
+// Stalled bodies yield their lanes to an active one.
 func TestSlowBodiesGiveWay(t *testing.T) {
 	db := open(t, 0)
 	lanes := Lanes{grace: 40 * time.Millisecond}
@@ -85,7 +85,7 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A small body needs no lane, and a large one gets that of a slow one.
+	// A small body needs no lane, and a large one takes a slow one's lane.
 	if _, err := lanes.Put(t.Context(), db.Tree(), "small", bytes.NewReader(begun[:1000]), nil, nil); err != nil {
 		t.Errorf("a small body: %v", err)
 	}
@@ -109,7 +109,7 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 	}
 }
 
-// Whoever waits gives up with its client.
+// A request stops waiting when its client gives up.
 func TestWaitingEndsWithTheClient(t *testing.T) {
 	lanes := Lanes{}
 	for range most {

@@ -66,7 +66,7 @@ func compareWithServeContent(t *testing.T, lanes *Lanes) {
 		if got.Code != want.Code || got.Header().Get("Content-Range") != want.Header().Get("Content-Range") || got.Body.Len() != want.Body.Len() {
 			t.Errorf("%v: %d %v with %d bytes, want %d %v with %d", header, got.Code, got.Header(), got.Body.Len(), want.Code, want.Header(), want.Body.Len())
 		}
-		// Several ranges come with a boundary made up for each answer.
+		// Each multi-range response has its own generated boundary.
 		if got.Header().Get("Content-Range") != "" && !bytes.Equal(got.Body.Bytes(), want.Body.Bytes()) {
 			t.Errorf("%v: other bytes", header)
 		}

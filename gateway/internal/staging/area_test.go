@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// clock is one that a test turns.
+// clock is a fake clock that the test advances.
 type clock struct{ now time.Time }
 
 func (c *clock) Now() time.Time { return c.now }
@@ -48,7 +48,7 @@ func TestAnUploadGoesOnAfterABreakAndARestart(t *testing.T) {
 	if n, err := a.Append(id, 0, broken); n != 300_000 || err == nil {
 		t.Fatalf("a broken body: %d, %v", n, err)
 	}
-	// What was written but never made safe does not count, whatever it is.
+	// Data that was written but never made durable does not count.
 	part, err := os.OpenFile(filepath.Join(dir, id+content), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestAnUploadThatNobodyContinuesEndsAndLeavesNothing(t *testing.T) {
 	if list := a.List(); len(list) != 1 || list[0].ID != young {
 		t.Errorf("listed: %+v", list)
 	}
-	// A restart ends what expired meanwhile.
+	// A restart removes whatever expired in the meantime.
 	c.now = c.now.Add(time.Hour)
 	a = open(t, dir, options)
 	if len(a.List()) != 0 {

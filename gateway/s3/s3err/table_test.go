@@ -47,8 +47,8 @@ func TestAFailureTellsItsCauseToTheLogAlone(t *testing.T) {
 	}
 }
 
-// TestRowsGetWhatTheirMessagesName reads all of the gateways' calls of New and Wrap:
-// the compiler does not compare arguments with the verbs of a message.
+// TestRowsGetWhatTheirMessagesName checks every call to New and Wrap in the gateways, since
+// the compiler does not match arguments to a message's verbs.
 func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 	verb := regexp.MustCompile(`%[a-z]`)
 	verbs := make(map[string]int)
@@ -92,7 +92,7 @@ func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 	}
 }
 
-// TestCodesStandInTheTableAlone finds the literals of codes that belong here.
+// TestCodesStandInTheTableAlone looks for error code literals outside the table.
 func TestCodesStandInTheTableAlone(t *testing.T) {
 	codes := make(map[string]bool)
 	for r := Row(1); r < end; r++ {
@@ -110,7 +110,7 @@ func TestCodesStandInTheTableAlone(t *testing.T) {
 	})
 }
 
-// rowOf returns the name of the row that an expression is.
+// rowOf returns the name of the row that an expression refers to.
 func rowOf(n ast.Node) (string, bool) {
 	selector, ok := n.(*ast.SelectorExpr)
 	if !ok {
@@ -143,7 +143,7 @@ func rowsByName(t *testing.T) map[string]Row {
 	return rows
 }
 
-// eachFile parses the files of the gateways, but for this package and tests.
+// eachFile parses the gateways' files, excluding this package and tests.
 func eachFile(t *testing.T, visit func(path string, file *ast.File, set *token.FileSet)) {
 	t.Helper()
 	count := 0

@@ -83,7 +83,7 @@ func TestAnIndexReturnsWhatWasAdded(t *testing.T) {
 	if got, _ := next.Directory("d"); len(got) != 0 {
 		t.Error("a directory was kept that nobody asked for")
 	}
-	// One that says the same leaves the old one alone.
+	// An identical index leaves the old file untouched.
 	before, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// paths are changes that a test makes, in place of a directory's.
+// paths supplies a test's changes in place of a real directory's.
 type paths struct {
 	out     chan change
 	renewed int
@@ -31,13 +31,13 @@ func (p *paths) renew() error { p.renewed++; return nil }
 
 func (p *paths) mark() bool { return false }
 
-// handled is a batch that came, and when.
+// handled is a received batch and its arrival time.
 type handled struct {
 	Batch
 	at time.Duration
 }
 
-// looped runs a loop with a test's changes in a bubble of time. Handle may be nil.
+// looped runs a loop over a test's changes in a synctest bubble. Handle may be nil.
 func looped(t *testing.T, test func(p *paths, batches <-chan handled, end func() error), handle func(context.Context, *paths, Batch) ([]string, error)) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -21,10 +21,10 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// model is what one who handles batches knows of a directory: its files' contents.
+// model is a batch handler's view of a directory: the contents of its files.
 type model map[string]string
 
-// apply looks at what a batch names, and at nothing else.
+// apply examines only the paths that a batch names.
 func (m model) apply(t *testing.T, dir string, b Batch) {
 	if b.All {
 		clear(m)
@@ -45,7 +45,7 @@ func (m model) apply(t *testing.T, dir string, b Batch) {
 			}
 			text, err := os.ReadFile(at)
 			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-				return nil // its end is a change, too
+				return nil // its removal is a change, too
 			}
 			rel, _ := filepath.Rel(dir, at)
 			m[rel] = string(text)
@@ -64,7 +64,7 @@ type running struct {
 	marks  chan string // each mark that was handled
 	end    context.CancelFunc
 	result chan error
-	all    int // batches of everything
+	all    int // batches that cover everything
 }
 
 func start(t *testing.T, dir string) *running {
@@ -90,7 +90,7 @@ func start(t *testing.T, dir string) *running {
 	return r
 }
 
-// reach makes a last change and waits until it was handled, and so all before it.
+// reach makes a final change and waits until it, and thus every earlier one, has been handled.
 func (r *running) reach(t *testing.T, mark string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(r.dir, mark), []byte(mark), 0o666); err != nil {
@@ -110,9 +110,9 @@ func (r *running) reach(t *testing.T, mark string) {
 	}
 }
 
-// TestNothingThatChangesIsMissed makes, changes, moves and removes files and
-// directories as fast as it can; one who looks only at what the batches name knows
-// everything in the end.
+// TestNothingThatChangesIsMissed creates, changes, moves and removes files and
+// directories as fast as it can; a handler that examines only the paths in the batches
+// must end up with the full state.
 func TestNothingThatChangesIsMissed(t *testing.T) {
 	for seed := range uint64(2) {
 		dir := t.TempDir()
@@ -128,7 +128,7 @@ func TestNothingThatChangesIsMissed(t *testing.T) {
 		}
 		for i := range 150 {
 			switch path := name(); random.IntN(8) {
-			case 0, 1, 2, 3: // whatever does not work is no change
+			case 0, 1, 2, 3: // a failed operation changes nothing
 				_ = os.MkdirAll(filepath.Dir(path), 0o777)
 				_ = os.WriteFile(path, []byte(strconv.Itoa(i)), 0o666)
 			case 4, 5:
@@ -152,7 +152,8 @@ func TestNothingThatChangesIsMissed(t *testing.T) {
 	}
 }
 
-// TestADirectoryThatMovedIsStillWatched changes a file far inside it afterwards.
+// TestADirectoryThatMovedIsStillWatched moves a directory and then changes a file deep
+// inside it.
 func TestADirectoryThatMovedIsStillWatched(t *testing.T) {
 	dir := t.TempDir()
 	inner := filepath.Join(dir, "z", "s", "t")
@@ -177,8 +178,8 @@ func TestADirectoryThatMovedIsStillWatched(t *testing.T) {
 	}
 }
 
-// TestTheEndBringsWhatChangedJustBefore makes a change and ends the watch at once, when
-// nobody can have told it of the change yet.
+// TestTheEndBringsWhatChangedJustBefore makes a change and stops the watch immediately,
+// before it can have been notified.
 func TestTheEndBringsWhatChangedJustBefore(t *testing.T) {
 	for range 20 {
 		dir := t.TempDir()
@@ -194,8 +195,8 @@ func TestTheEndBringsWhatChangedJustBefore(t *testing.T) {
 	}
 }
 
-// TestAQueueThatRunsOverIsNoLoss makes more changes than the system keeps while
-// nobody takes them.
+// TestAQueueThatRunsOverIsNoLoss makes more changes than the system can queue while
+// nothing consumes them.
 func TestAQueueThatRunsOverIsNoLoss(t *testing.T) {
 	text, err := os.ReadFile("/proc/sys/fs/inotify/max_queued_events")
 	limit, bad := strconv.Atoi(strings.TrimSpace(string(text)))
@@ -229,7 +230,7 @@ func TestAQueueThatRunsOverIsNoLoss(t *testing.T) {
 	}
 }
 
-// TestTheEndOfTheDirectoryEndsTheWatch moves it away, with everything still in it.
+// TestTheEndOfTheDirectoryEndsTheWatch moves the directory away with its contents.
 func TestTheEndOfTheDirectoryEndsTheWatch(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "watched")
 	if err := os.Mkdir(dir, 0o777); err != nil {
@@ -250,7 +251,7 @@ func TestTheEndOfTheDirectoryEndsTheWatch(t *testing.T) {
 
 const limitedEnv = "STARDUST_TEST_LIMITED"
 
-// TestTheLimitOfWatchesIsTold runs in a namespace of its own whose limit is low.
+// TestTheLimitOfWatchesIsTold runs in its own namespace with a low watch limit.
 func TestTheLimitOfWatchesIsTold(t *testing.T) {
 	if dir := os.Getenv(limitedEnv); dir != "" {
 		if err := os.WriteFile("/proc/sys/user/max_inotify_watches", []byte("2"), 0); err != nil {

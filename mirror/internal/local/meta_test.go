@@ -92,8 +92,7 @@ func FuzzDecodeMeta(f *testing.F) {
 	f.Add([]byte(`{"format":1,"path":"a","size":70000,"block_size":65536,"block_crc32c":"AAAA"`))
 	f.Add([]byte(`{"format":2,"path":"a"`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		// As it is, and with a right checksum, so that what lies behind is
-		// reached.
+		// Decode it as is, then with a valid checksum to reach the code after that check.
 		_, _, _ = DecodeMeta(data)
 		sealed := sealMeta(bytes.Clone(data))
 		path, md, err := DecodeMeta(sealed)
@@ -108,7 +107,7 @@ func FuzzDecodeMeta(f *testing.F) {
 		}
 		again, err := encodeMeta(path, md)
 		if err != nil {
-			return // a time that JSON does not have
+			return // a time that JSON cannot represent
 		}
 		if back, md2, err := DecodeMeta(again); err != nil || back != path || !sameMetadata(md, md2) {
 			t.Errorf("%q %+v came back as %q %+v, %v", path, md, back, md2, err)

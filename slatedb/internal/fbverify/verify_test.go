@@ -108,8 +108,8 @@ func TestErrorsNameTheFieldAndTheReason(t *testing.T) {
 	requireError(t, fbverify.Verify(b.FinishedBytes(), tree()), "Tree.child", "missing")
 }
 
-// Vectors whose elements are all one table whose vector's elements are all one
-// table multiply: the buffer is small and what it describes is not.
+// Nested vectors whose elements all point to one table multiply, so a small buffer can
+// describe a huge structure.
 func TestSharedTablesCannotMultiply(t *testing.T) {
 	const width, levels = 1000, 4
 	b := flatbuffers.NewBuilder(0)
@@ -157,8 +157,8 @@ func TestSharedBytesCannotMultiply(t *testing.T) {
 	}
 }
 
-// A table's reference to its vtable is signed, and every sum of a position and
-// an offset must not wrap around.
+// A table's vtable offset is signed, and no sum of a position and an offset may wrap
+// around.
 func TestExtremeOffsetsStayInside(t *testing.T) {
 	for _, value := range []uint32{0, 1, 3, 4, 0x7fffffff, 0x80000000, 0xfffffffc, 0xffffffff} {
 		good := buildTree("text", 1)

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 )
 
-// wantFailure fails unless err is one of this package's, so that a client is
-// told something better than InternalError.
+// wantFailure fails unless err is one of this package's errors, so that clients get
+// something better than InternalError.
 func wantFailure(t *testing.T, err error) {
 	t.Helper()
 	var failure *s3err.Failure
@@ -62,8 +62,8 @@ func FuzzParsePresigned(f *testing.F) {
 	})
 }
 
-// FuzzChunkedReader: whatever the framing, a body that ends well has the bytes
-// and the checksum that it says, and no other end is a good one.
+// FuzzChunkedReader checks that a body ends without error only if it has the declared bytes
+// and checksum, whatever the framing.
 func FuzzChunkedReader(f *testing.F) {
 	sum := func(s string) string {
 		b := crc32.ChecksumIEEE([]byte(s))

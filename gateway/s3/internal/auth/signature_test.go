@@ -40,7 +40,7 @@ func authenticateRequest(v *Verifier, r *http.Request) (Identity, error) {
 	return v.Verify(r, q)
 }
 
-// codeOf returns S3's code of an error, "" for another one.
+// codeOf returns an error's S3 code, or "" if it has none.
 func codeOf(err error) string {
 	if failure, ok := errors.AsType[*s3err.Failure](err); ok {
 		return failure.Code()

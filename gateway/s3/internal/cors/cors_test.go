@@ -78,8 +78,8 @@ func TestConfigurationsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzHeaders: whatever a browser and a configuration say, no header of the answer
-// holds a line end, and no page gets more than a rule has.
+// FuzzHeaders checks that no response header contains a line break and no page gets more
+// than a rule allows, for any request and configuration.
 func FuzzHeaders(f *testing.F) {
 	f.Add("https://a.example", "GET", "x-amz-date,b", "https://*.example", "x-*")
 	f.Add("*", "get", "a b", "*", "*")

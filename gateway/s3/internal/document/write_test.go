@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// FuzzNames: whatever a key is, the document that lists it can be read, and shows it
-// as it is where Holds says so.
+// FuzzNames checks that the listing of any key can be parsed, and shows the key unchanged
+// if Holds reports true.
 func FuzzNames(f *testing.F) {
 	for _, seed := range []string{"a", "\x00", "\x01\n\t\r", "&#34;<>\"'", "\ufffd", "\ufffe\uffff", "\xff", "]]>", "é\U0010ffff"} {
 		f.Add(seed)
