@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -29,8 +30,8 @@ type ExportOptions struct {
 	Change func(TransferChange)
 	// Delete makes the directory equal to the tree: local files and directories that
 	// the tree does not have are removed at the end, and those of another kind are
-	// replaced. It implies Replace. The database itself is kept if it is in the
-	// directory.
+	// replaced. It implies Replace. If the database is in the directory, it is kept,
+	// and so are the files beside it whose names continue its name with "." or "-".
 	Delete bool
 	// Exclude lists gitignore patterns for paths that are neither exported nor removed.
 	// The last matching pattern wins.
@@ -126,7 +127,7 @@ func (s exportSource) Walk(entity int64) iter.Seq2[transfer.Node, error] {
 		for entry, err := range s.tree.Walk(entity) {
 			r := &entry.Record
 			node := transfer.Node{
-				Path: entry.Path, Entity: r.Entity, Name: r.Name,
+				Path: entry.Path, Entity: r.Entity, Revision: r.Revision, Name: r.Name,
 				File: r.Kind == KindFile, Size: r.Size, Digest: r.Digest,
 			}
 			if err == nil {
@@ -151,6 +152,14 @@ func (s exportSource) Names(ctx context.Context, directory int64) iter.Seq2[stri
 			}
 		}
 	}
+}
+
+func (s exportSource) Committed(n *transfer.Node) (time.Time, error) {
+	at, err := s.tree.db.RevisionTime(n.Revision)
+	if errors.Is(err, StatusNotFound) { // its transaction is forgotten or lost
+		return time.Unix(0, 0), nil
+	}
+	return at, err
 }
 
 // Owns reports whether a file is the database itself.

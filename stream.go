@@ -216,7 +216,8 @@ func (s *PluginStream) Seek(offset int64, whence int) (position int64, err error
 }
 
 // ReadAt reads len(p) bytes at an offset, without moving the position, as io.ReaderAt
-// specifies. Any number may run at once on one stream.
+// specifies. Any number may run at once on one stream. Calls that follow each other through
+// the payload are read ahead for, but hold no memory in between.
 func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
 	const op = "objects.open.read"
 	if err := s.begin(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,13 +27,17 @@ const away = 50 * time.Millisecond
 // far is a bucket that takes its time, and counts what is asked of it.
 type far struct {
 	objectstore.Store
-	mu     sync.Mutex
-	counts map[string]int
+	batches atomic.Int64 // read from the log
+	mu      sync.Mutex
+	counts  map[string]int
 }
 
 func newFar(inner objectstore.Store) *far {
 	f := &far{counts: make(map[string]int)}
-	f.Store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
+	f.Store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op == objectstore.OpGet && strings.HasPrefix(string(path), "log/") {
+			f.batches.Add(1)
+		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.counts[op]++

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"strconv"
@@ -17,10 +18,10 @@ import (
 )
 
 // bucketLog clones a bucket that is 50 ms away and has a long log, with the snapshots that
-// its writer made and without them.
-func bucketLog(b *bench) error {
+// its writer made and without them. With one caller, each commit is a batch of its own.
+func (b *bench) bucketLog(callers int) error {
 	inner := memstore.New(nil)
-	if err := b.writeLog(inner); err != nil {
+	if err := b.writeLog(inner, callers); err != nil {
 		return err
 	}
 	batches, err := pathsIn(b.ctx, inner, "log/")
@@ -36,12 +37,14 @@ func bucketLog(b *bench) error {
 	}
 	store := newFar(inner)
 	clone := func(name string) (cost, error) {
+		defer os.Remove(filepath.Join(b.dir, name))
 		return timed(func() error { _, err := bucketdb.Clone(b.ctx, store, filepath.Join(b.dir, name), nil); return err })
 	}
 	with, err := clone("by-snapshot")
 	if err != nil {
 		return err
 	}
+	single := store.batches.Load()
 	writes, reads := store.taken()
 	for _, snapshot := range snapshots {
 		if err := inner.Delete(b.ctx, snapshot); err != nil {
@@ -57,14 +60,19 @@ func bucketLog(b *bench) error {
 		details: fmt.Sprintf("%d commits in %d batches; %.1f and %.1f s; %d requests", b.objects, len(batches), with.wall.Seconds(), without.wall.Seconds(), writes+reads),
 	})
 	last, err := strconv.Atoi(path.Base(snapshots[len(snapshots)-1].String()))
-	b.add(row{what: "bucket: batches replayed after the snapshot", ratio: float64(len(batches) - last), bar: 1024, atMost: true})
+	b.add(row{
+		what: "bucket: batches that such a clone reads one by one", ratio: float64(single), bar: 1024, atMost: true,
+		details: fmt.Sprintf("%d follow the snapshot; bundles have the rest", len(batches)-last),
+	})
 	return err
 }
 
-// writeLog has 512 callers of a live database make directories, one a commit.
-func (b *bench) writeLog(store objectstore.Store) error {
-	const callers = 512
-	db, err := b.openLive(newFar(store), "long-log")
+// writeLog has the callers of a live database make directories, one a commit.
+func (b *bench) writeLog(store objectstore.Store, callers int) error {
+	if callers > 1 {
+		store = newFar(store) // the latency makes them share batches
+	}
+	db, err := b.openLive(store, fmt.Sprint("long-log-", callers))
 	if err != nil {
 		return err
 	}

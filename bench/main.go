@@ -118,7 +118,11 @@ func run() error {
 	return b.print()
 }
 
-func (b *bench) add(r row) { b.rows = append(b.rows, r) }
+// add adds a row to the table, and shows it at once: a long run may be interrupted.
+func (b *bench) add(r row) {
+	b.rows = append(b.rows, r)
+	fmt.Fprintf(os.Stderr, "  %s: %.2f  %s\n", r.what, r.ratio, r.details)
+}
 
 func (b *bench) print() error {
 	fmt.Printf("%s/%s, %d cores, %s of data, %d rounds\n\n", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), bytesText(b.size), b.rounds)
@@ -159,7 +163,8 @@ func cases() []benchCase {
 		{"bucket-commits", bucketCommits},
 		{"bucket-reads", bucketReads},
 		{"bucket-clone", bucketClone},
-		{"bucket-log", bucketLog},
+		{"bucket-log-shared", func(b *bench) error { return b.bucketLog(512) }},
+		{"bucket-log-single", func(b *bench) error { return b.bucketLog(1) }},
 		{"slatedb-reads", slateReads},
 		{"slatedb-writes", slateWrites},
 		{"slatedb-observe", slateObserve},

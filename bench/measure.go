@@ -43,11 +43,8 @@ func timedCommand(cmd *exec.Cmd) (cost, error) {
 	return cost{time.Since(start), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}, nil
 }
 
-// median of values; it sorts them.
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return values[len(values)/2]
-}
+// median leaves the values in their order, so that they still pair with another series.
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // rate in MB/s.
 func rate(size int64, d time.Duration) float64 {

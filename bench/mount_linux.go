@@ -1,8 +1,9 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,41 +21,51 @@ func mountCases() []benchCase {
 	}
 }
 
-// mountRead compares reading a large file on the mount with the library's verified
-// read of it. Each read of the mount is of a file that was just opened, whose pages
-// the kernel has not.
+// mountRead compares cat of a large file on the mount with the library's verified read of it.
+// Each step opens the database again, so that every chunk is hashed.
 func mountRead(b *bench) error {
-	db, err := openDB(filepath.Join(b.dir, "mount-read.stardust"))
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	record, err := db.Tree().Put("big", io.LimitReader(noise.Reader(5), b.size), nil)
-	if err != nil {
-		return err
-	}
-	dir, unmount, err := b.mount(db, nil)
-	if err != nil {
-		return err
-	}
-	defer unmount()
-	plain := filepath.Join(b.dir, "mount-read.plain")
-	if err := copyFile(filepath.Join(dir, "big"), plain); err != nil {
+	path, plain := filepath.Join(b.dir, "mount-read.stardust"), filepath.Join(b.dir, "mount-read.plain")
+	data := noise.Bytes(5, int(b.size))
+	if err := os.WriteFile(plain, data, 0o600); err != nil {
 		return err
 	}
 	defer os.Remove(plain)
-	took, err := turns(b.ctx, b.rounds,
-		step{work: func() error { return drain(db, record.Digest) }},
-		step{work: func() error { return readFile(filepath.Join(dir, "big")) }},
-		step{work: func() error { return readFile(plain) }})
+	db, err := openDB(path)
 	if err != nil {
 		return err
 	}
+	record, err := db.Tree().Put("big", bytes.NewReader(data), nil)
+	if err := errors.Join(err, db.Close()); err != nil {
+		return err
+	}
+	var dir string
+	var unmount func()
+	mounted := func(work func() error) step {
+		return step{
+			before: func() (err error) {
+				if db, err = openDB(path); err == nil {
+					dir, unmount, err = b.mount(db, nil)
+				}
+				return err
+			},
+			work:  work,
+			after: func() error { unmount(); return db.Close() },
+		}
+	}
+	cat := func(file string) error { return b.command("cat", file).Run() }
+	took, err := turns(b.ctx, b.rounds,
+		mounted(func() error { return drain(db, record.Digest) }),
+		mounted(func() error { return cat(filepath.Join(dir, "big")) }),
+		step{work: func() error { return cat(plain) }})
+	if err != nil {
+		return err
+	}
+	rate := func(s series) float64 { return float64(b.size) / 1e6 / median(s.wall) }
 	b.add(row{
 		what: "sequential read of the mount, rate of the library's verified read", ratio: median(ratios(took[0].wall, took[1].wall)), bar: 0.7,
-		details: fmt.Sprintf("%.0f and %.0f MB/s; a cached file %.0f", float64(b.size)/1e6/median(took[1].wall), float64(b.size)/1e6/median(took[0].wall), float64(b.size)/1e6/median(took[2].wall)),
+		details: fmt.Sprintf("%.0f and %.0f MB/s; a cached file %.0f", rate(took[1]), rate(took[0]), rate(took[2])),
 	})
-	b.add(row{what: "the same, CPU time", ratio: median(ratios(took[1].cpu, took[0].cpu)), details: "of the process that mounts, reading included"})
+	b.add(row{what: "the same, CPU time", ratio: median(ratios(took[1].cpu, took[0].cpu)), details: "of the process that mounts"})
 	return nil
 }
 
@@ -72,39 +83,6 @@ func (b *bench) mount(db *stardust.DB, options *mount.Options) (dir string, unmo
 			fmt.Fprintln(os.Stderr, "unmount:", err)
 		}
 	}, nil
-}
-
-func readFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	buffer := make([]byte, 1<<20)
-	for {
-		if _, err := f.Read(buffer); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
-}
-
-func copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	if closed := out.Close(); err == nil {
-		err = closed
-	}
-	return err
 }
 
 // script runs a script of the shell and returns what it prints.

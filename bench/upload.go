@@ -76,7 +76,7 @@ func appendLimit(path string, data []byte) error {
 
 func upload(b *bench) error {
 	data := noise.Bytes(1, int(b.size))
-	var ratios, cpus, hashes, appends, ours []float64
+	var ratios, hashes, appends, ours []float64
 	for round := range b.rounds {
 		hash, err := timed(func() error { return hashLimit(data) })
 		if err != nil {
@@ -95,17 +95,15 @@ func upload(b *bench) error {
 			return err
 		}
 		ratios = append(ratios, max(hash.wall, written.wall).Seconds()/took.wall.Seconds())
-		cpus = append(cpus, took.cpu.Seconds())
 		hashes = append(hashes, rate(b.size, hash.wall))
 		appends = append(appends, rate(b.size, written.wall))
 		ours = append(ours, rate(b.size, took.wall))
 	}
-	cpu := median(cpus)
 	b.add(row{
 		what: "upload, of the lower limit", ratio: median(ratios), bar: 0.8,
 		details: fmt.Sprintf("%.0f MB/s; hashing and cutting %.0f, append and fsync %.0f", median(ours), median(hashes), median(appends)),
 	})
-	return b.uploadPeers(data, cpu)
+	return b.uploadPeers(data)
 }
 
 // uploadOnce uploads to a new database and, in the last round, measures what an
@@ -153,7 +151,7 @@ func (b *bench) uploadOnce(data []byte, insert bool) (took cost, err error) {
 }
 
 // uploadPeers stores the same bytes with borg and restic and compares CPU time.
-func (b *bench) uploadPeers(data []byte, cpu float64) error {
+func (b *bench) uploadPeers(data []byte) error {
 	file := filepath.Join(b.dir, "payload")
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		return err
@@ -163,19 +161,36 @@ func (b *bench) uploadPeers(data []byte, cpu float64) error {
 		peer peer
 		bar  float64
 	}{{borg, 0.6}, {restic, 0.25}} {
-		s, err := p.peer.store(b, file)
+		if err := b.uploadPeer(p.peer, p.bar, file, data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// uploadPeer takes turns with one peer, if it is installed.
+func (b *bench) uploadPeer(p peer, bar float64, file string, data []byte) error {
+	var ours, theirs, least []float64
+	for range b.rounds {
+		s, err := p.store(b, file)
+		if err != nil || s == nil {
+			return err
+		}
+		s.remove()
+		took, err := b.uploadOnce(data, false)
 		if err != nil {
 			return err
 		}
-		if s == nil {
-			continue
+		hash, err := timed(func() error { return hashLimit(data) })
+		if err != nil {
+			return err
 		}
-		s.remove()
-		b.add(row{
-			what: "upload, CPU of " + p.peer.name, ratio: cpu / s.took.cpu.Seconds(), bar: p.bar, atMost: true,
-			details: fmt.Sprintf("%.1f s and %.1f s", cpu, s.took.cpu.Seconds()),
-		})
+		ours, theirs, least = append(ours, took.cpu.Seconds()), append(theirs, s.took.cpu.Seconds()), append(least, hash.cpu.Seconds())
 	}
+	b.add(row{
+		what: "upload, CPU of " + p.name, ratio: median(ratios(ours, theirs)), bar: bar, atMost: true,
+		details: fmt.Sprintf("%.2f s and %.2f s; hashing and cutting alone %.2f s", median(ours), median(theirs), median(least)),
+	})
 	return nil
 }
 

@@ -39,6 +39,19 @@ func (b *bucket) batches(ctx context.Context, first, last int64) iter.Seq2[*link
 	}
 }
 
+// everyBatch yields each batch up to last, or the error of reading it, from the log itself.
+func (b *bucket) everyBatch(ctx context.Context, last int64) iter.Seq2[*link, error] {
+	return func(yield func(*link, error) bool) {
+		for next := int64(1); next <= last; {
+			for l, err := range b.stretches(ctx, next, last, nil) {
+				if next++; !yield(l, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // stretches is batches, given the bundles.
 func (b *bucket) stretches(ctx context.Context, first, last int64, spans []span) iter.Seq2[*link, error] {
 	type result struct {
@@ -54,7 +67,7 @@ func (b *bucket) stretches(ctx context.Context, first, last int64, spans []span)
 		var work sync.WaitGroup
 		defer work.Wait()
 		defer cancel()
-		var under []reading // way, in order
+		var under []reading // in order
 		weight := 0
 		next := first
 		for len(under) > 0 || next <= last {

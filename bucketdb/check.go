@@ -156,8 +156,9 @@ func (c *check) log(ctx context.Context, last int64, read func(*link, int)) erro
 	var previous *link
 	chunks := make(chunkRows)
 	whole := true // there was no gap before
-	for n := int64(1); n <= last; n++ {
-		l, err := c.bucket.mustGet(ctx, n)
+	n := int64(0)
+	for l, err := range c.bucket.everyBatch(ctx, last) {
+		n++
 		c.sums, c.objects = append(c.sums, digest.Digest{}), append(c.objects, digest.Digest{})
 		if errors.Is(err, ErrNewer) {
 			return err

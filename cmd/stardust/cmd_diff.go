@@ -18,8 +18,8 @@ func newDiffCommand(e *env) *cobra.Command {
 		Use:   "diff FILE REVISION1 REVISION2 [PATH]",
 		Short: "Show what changed between two revisions, or in a local directory",
 		Long: `Show how PATH (the root by default) changed from REVISION1 to REVISION2, which may
-be the word latest: + created, - removed, > moved, ~ changed content. The contents
-of a moved directory are not listed.
+be the word latest: + created, - removed, > moved, ~ changed content, = changed
+permissions or other attributes. The contents of a moved directory are not listed.
 
 With a local directory instead of both revisions, show what stardust import --delete
 would change. Files unchanged since an import are not read.`,
@@ -102,32 +102,35 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 // diff compares a part of the tree at two revisions. It walks both at once and
 // keeps only what differs.
 func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]difference, error) {
-	before, missing1, err := s.walkAt(ctx, from, path)
+	old, err := from.view(s.db)
 	if err != nil {
 		return nil, err
 	}
-	after, missing2, err := s.walkAt(ctx, to, path)
+	now, err := to.view(s.db)
+	if err != nil {
+		return nil, err
+	}
+	c := comparison{path: path, before: old.Tree().WithContext(ctx), after: now.Tree().WithContext(ctx)}
+	before, missing1, err := walkIfThere(c.before, path)
+	if err != nil {
+		return nil, err
+	}
+	after, missing2, err := walkIfThere(c.after, path)
 	if err != nil {
 		return nil, err
 	}
 	if missing1 != nil && missing2 != nil {
 		return nil, missing2
 	}
-	c := comparison{path: path}
 	if err := c.merge(before, after); err != nil {
 		return nil, err
 	}
 	return c.result(), nil
 }
 
-// walkAt walks a path at a revision. If nothing is there the walk is empty; the
+// walkIfThere walks a path. If nothing is there the walk is empty; the
 // error is shown if nothing is there at the other revision either.
-func (s *session) walkAt(ctx context.Context, at *revision, path string) (walk iter.Seq2[stardust.Entry, error], missing, err error) {
-	view, err := at.view(s.db)
-	if err != nil {
-		return nil, nil, err
-	}
-	tree := view.Tree().WithContext(ctx)
+func walkIfThere(tree stardust.Tree, path string) (walk iter.Seq2[stardust.Entry, error], missing, err error) {
 	top, err := tree.Resolve(path)
 	if isMissing(err) {
 		return func(func(stardust.Entry, error) bool) {}, err, nil

@@ -33,6 +33,9 @@ index to find the files that hold a payload.`,
 			if err := c.check(); err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("since") && !c.since.set {
+				return usagef("--since latest: nothing is newer than that")
+			}
 			ctx := cmd.Context()
 			return e.read(ctx, args[0], &at, func(s *session) error {
 				return runFind(ctx, e, s, cleanPath(argument(args, 1)), &c, &l)
@@ -49,6 +52,9 @@ index to find the files that hold a payload.`,
 func runFind(ctx context.Context, e *env, s *session, path string, c *conditions, l *listing) error {
 	top, err := s.tree.Resolve(path)
 	if err != nil {
+		return err
+	}
+	if c.since.number, err = c.since.of(s.db); err != nil {
 		return err
 	}
 	if c.digest != "" {

@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 )
 
 // forget holds the flags of the command.
 type forget struct {
 	stardust.ForgetOptions
 	within string
+	detach bool
 	json   bool
 	sizes
 }
@@ -71,6 +73,7 @@ forgotten.`,
 	flags.StringVar(&f.within, "keep-within", "", "keep all revisions within this duration of the latest")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVar(&f.DryRun, "dry-run", false, "only list what would be kept and forgotten")
+	flags.BoolVar(&f.detach, "detach", false, "forget even if the file is a clone, which can then no longer push or pull")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd
@@ -123,6 +126,13 @@ func parseSpan(text string) (time.Duration, error) {
 }
 
 func (f *forget) run(ctx context.Context, e *env, s *session) error {
+	origin, err := bucketdb.Origin(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	if origin != "" && !f.detach && !f.DryRun && e.upstream == "" {
+		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", quote(origin))
+	}
 	report, err := s.db.Forget(ctx, &f.ForgetOptions)
 	if err != nil {
 		return stopped(ctx, err, "nothing was forgotten")

@@ -65,7 +65,7 @@ capabilities).`,
 	flags.BoolVar(&im.excluded, "delete-excluded", false, "like --delete, but also remove excluded files from PATH")
 	flags.BoolVarP(&im.dryRun, "dry-run", "n", false, "print what would change without changing anything")
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
-	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name")
+	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name, if nothing failed")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
 	return cmd
 }
@@ -152,7 +152,11 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	if im.dryRun {
 		verb = "Would import"
 	}
-	if err == nil && im.tag != "" && !im.dryRun {
+	switch {
+	case err != nil || im.tag == "" || im.dryRun:
+	case report.Failed > 0:
+		e.notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
+	default:
 		err = s.db.SetTag(ctx, im.tag, report.Revision)
 	}
 	err = im.finish(ctx, e, verb, "into "+absolute(into), report, err)

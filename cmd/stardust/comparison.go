@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"iter"
+	"reflect"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -11,6 +13,7 @@ import (
 // tree.
 type comparison struct {
 	path           string
+	before, after  stardust.Tree
 	removed, added []stardust.Entry
 	changed        []difference
 }
@@ -46,7 +49,9 @@ func (c *comparison) merge(before, after iter.Seq2[stardust.Entry, error]) error
 		case order > 0:
 			c.added = append(c.added, now)
 		default:
-			c.compare(&old, &now)
+			if err := c.compare(&old, &now); err != nil {
+				return err
+			}
 		}
 		if order <= 0 {
 			old, errOld, moreOld = nextOld()
@@ -59,15 +64,23 @@ func (c *comparison) merge(before, after iter.Seq2[stardust.Entry, error]) error
 }
 
 // compare looks at two nodes of the same path.
-func (c *comparison) compare(old, now *stardust.Entry) {
-	if old.Record.Kind != now.Record.Kind {
+func (c *comparison) compare(old, now *stardust.Entry) error {
+	switch {
+	case old.Record.Kind != now.Record.Kind:
 		c.removed = append(c.removed, *old)
 		c.added = append(c.added, *now)
-		return
-	}
-	if old.Record.Digest != now.Record.Digest {
+	case old.Record.Digest != now.Record.Digest:
 		c.changed = append(c.changed, c.difference(actionChanged, old, now))
+	case old.Record.Revision != now.Record.Revision:
+		was, errOld := c.before.FileAttributes(old.Record.Entity)
+		is, errNew := c.after.FileAttributes(now.Record.Entity)
+		was.ModTime = is.ModTime // or every directory with a change in it would be listed
+		if !reflect.DeepEqual(was, is) {
+			c.changed = append(c.changed, c.difference(actionPatched, old, now))
+		}
+		return cmp.Or(errOld, errNew)
 	}
+	return nil
 }
 
 // result pairs what was removed in one place and added in another, and returns

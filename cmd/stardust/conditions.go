@@ -17,7 +17,7 @@ type conditions struct {
 	kind              string
 	size              string
 	digest            string
-	since             int64
+	since             revision
 
 	// Derived by check.
 	lower string // iname in lower case
@@ -32,7 +32,7 @@ func (c *conditions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.kind, "type", "", "only files (f) or directories (d)")
 	cmd.Flags().StringVar(&c.size, "size", "", "only files of this size; + larger, - smaller")
 	cmd.Flags().StringVar(&c.digest, "digest", "", "only files that hold the payload with this SHA-256")
-	cmd.Flags().Int64Var(&c.since, "since", 0, "only entries changed after this revision")
+	cmd.Flags().Var(&c.since, "since", "only entries changed after this revision, tag or time")
 }
 
 // check refuses conditions that make no sense.
@@ -52,9 +52,6 @@ func (c *conditions) check() error {
 		if _, err := stardust.ParseDigest(c.digest); err != nil {
 			return usagef("--digest %s: it must be 64 hexadecimal digits", c.digest)
 		}
-	}
-	if c.since < 0 {
-		return usagef("--since cannot be negative")
 	}
 	return c.parseSize()
 }
@@ -86,7 +83,7 @@ func (c *conditions) parseSize() error {
 
 // match reports whether a node at a path meets the conditions.
 func (c *conditions) match(path string, r *stardust.Record) bool {
-	if c.kind != "" && (c.kind[0] == 'd') != isDirectory(*r) || r.Revision <= c.since {
+	if c.kind != "" && (c.kind[0] == 'd') != isDirectory(*r) || r.Revision <= c.since.number {
 		return false
 	}
 	if c.size != "" && (isDirectory(*r) || cmp.Compare(r.Size, c.bytes) != c.order) {

@@ -65,8 +65,8 @@ func TestFindNeedsEveryCondition(t *testing.T) {
 		{conditions{size: "+2K"}, false, false},
 		{conditions{size: "-1M"}, true, false},
 		{conditions{size: "-1M", name: "x"}, false, false},
-		{conditions{since: 3}, true, false},
-		{conditions{since: 7}, false, false},
+		{conditions{since: revision{number: 3}}, true, false},
+		{conditions{since: revision{number: 7}}, false, false},
 	} {
 		if err := test.c.check(); err != nil {
 			t.Fatal(err)

@@ -52,7 +52,6 @@ type server struct {
 	t    *testing.T
 	cmd  *exec.Cmd
 	base string // its address, with a slash at the end
-	db   string
 
 	mu   sync.Mutex
 	most int64 // peak memory, in bytes
@@ -61,10 +60,15 @@ type server struct {
 }
 
 // start builds the program and serves a new database.
-func start(t *testing.T, args ...string) *server {
+func start(t *testing.T) *server {
 	t.Helper()
-	s := &server{t: t, db: filepath.Join(t.TempDir(), "db"), stop: make(chan struct{})}
-	s.cmd = exec.Command(peertest.Program(t), append([]string{"serve", s.db, "--listen", "127.0.0.1:0", "--max-connections", "1000"}, args...)...)
+	return serve(t, filepath.Join(t.TempDir(), "db"))
+}
+
+func serve(t *testing.T, db string) *server {
+	t.Helper()
+	s := &server{t: t, stop: make(chan struct{})}
+	s.cmd = exec.Command(peertest.Program(t), "serve", db, "--listen", "127.0.0.1:0", "--max-connections", "1000")
 	s.cmd.Env = append(os.Environ(), "STARDUST_ACCESS_KEY_ID="+accessKey, "STARDUST_SECRET_ACCESS_KEY="+secretKey)
 	said, err := s.cmd.StderrPipe()
 	if err != nil {

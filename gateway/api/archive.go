@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/attributes"
 )
 
 // archive streams everything beneath a directory as it is at one revision.
@@ -109,14 +110,11 @@ func (h *Handler) writeTree(ctx context.Context, tree stardust.Tree, node stardu
 	return nil
 }
 
-// maxTarget is the length of the longest target of a symbolic link, in bytes.
-const maxTarget = 4096
-
 // writeEntry writes one node with its permissions and time.
 func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
 	kept, err := tree.FileAttributes(entry.Record.Entity)
-	if err == nil && kept.ModTime.IsZero() {
-		kept.ModTime, err = h.times.Of(h.db, entry.Record.Revision)
+	if err == nil {
+		kept.ModTime, err = h.times.Modified(h.db, &kept, entry.Record.Revision)
 	}
 	if err != nil {
 		return err
@@ -137,7 +135,7 @@ func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry star
 		return err
 	}
 	defer func() { _ = content.Close() }() // always nil
-	if kept.Symlink && e.size <= maxTarget {
+	if kept.Symlink && e.size <= attributes.MaxTarget {
 		target, err := io.ReadAll(content)
 		if err != nil {
 			return err

@@ -12,7 +12,7 @@ type body struct {
 	*io.SectionReader
 	payload *patience.Reader
 	db      *stardust.DB
-	digest  stardust.Digest
+	of      original
 }
 
 // WriteN writes up to n bytes to w without a buffer of the caller's; the S3 endpoint looks
@@ -28,19 +28,19 @@ func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
 
 func (b *body) Close() error { return b.payload.Close() }
 
-// published returns the payload that a body to be written is, if it is all of what a Get
+// published returns the file that a body to be written is, if it is all of what a Get
 // returned from this database. Such a copy moves no bytes, also between buckets.
-func (s *Store) published(content io.Reader) (d stardust.Digest, ok bool) {
+func (s *Store) published(content io.Reader) (from original, ok bool) {
 	section, ok := content.(interface {
 		Outer() (io.ReaderAt, int64, int64)
 	})
 	if !ok {
-		return d, false
+		return from, false
 	}
 	outer, offset, size := section.Outer()
 	b, ok := outer.(*body)
 	if !ok || b.db != s.db || offset != 0 || size != b.Size() || size != b.payload.Size() {
-		return d, false
+		return from, false
 	}
-	return b.digest, true
+	return b.of, true
 }

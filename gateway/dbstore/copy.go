@@ -44,10 +44,27 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 		_, err = s.Put(ctx, to, objectstore.Bytes(nil), &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes, Tags: w.tags})
 		return err
 	}
-	_, err = s.write(ctx, w, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
-		return tree.PutPublished(in, record.Digest, o)
-	}, record.Size)
+	_, err = s.write(ctx, w, original{tree, record}.put, record.Size)
 	return err
+}
+
+// original is a file to be copied, and the state of the tree that it was found in.
+type original struct {
+	tree   stardust.Tree
+	record stardust.Record
+}
+
+// put writes the copy. It has the original's permissions and time, since S3 clients rename
+// by copying.
+func (from original) put(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
+	file, err := from.tree.FileAttributes(from.record.Entity)
+	if err != nil {
+		return stardust.Record{}, err
+	}
+	if file.HasMode || file.Symlink || !file.ModTime.IsZero() {
+		o.File = &file
+	}
+	return tree.PutPublished(in, from.record.Digest, o)
 }
 
 // Rename implements objectstore.Store: a Copy and a Delete.

@@ -54,7 +54,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 		if err != nil {
 			return nil, err
 		}
-		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, record.Digest}
+		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, original{tree, record}}
 	}
 	return result, nil
 }

@@ -467,3 +467,21 @@ func TestContentFromAnotherProgramHasNoOldEncodingOrChecksum(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyIsNoMoreReadableThanItsOriginal(t *testing.T) {
+	db := openDB(t)
+	private := &stardust.FileAttributes{HasMode: true, Mode: 0o600}
+	if _, err := db.Tree().Put("data/key", strings.NewReader("secret"), &stardust.PutOptions{Parents: true, File: private}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := serve(t, db, s3.Options{}).CopyObject(t.Context(), &awss3.CopyObjectInput{Bucket: new("data"), Key: new("copy"), CopySource: new("data/key")}); err != nil {
+		t.Fatal(err)
+	}
+	copied, err := db.Tree().Resolve("data/copy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if kept, err := db.Tree().FileAttributes(copied.Entity); err != nil || kept.Mode != private.Mode {
+		t.Errorf("%+v, %v", kept, err)
+	}
+}

@@ -25,8 +25,8 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := s.write(ctx, write, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
 		content := body.Open()
-		if digest, ok := s.published(content); ok {
-			return tree.PutPublished(in, digest, o)
+		if from, ok := s.published(content); ok {
+			return from.put(tree, in, o)
 		}
 		return s.lanes.Put(ctx, tree, in, &exact{r: content, left: body.Size()}, o, nil)
 	}, body.Size())

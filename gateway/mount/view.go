@@ -66,13 +66,9 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	return m
 }
 
-// modTime returns the time that is kept of a node, or else that of its revision, so that
-// programs that go by times notice a change.
+// modTime returns a node's modification time.
 func (v *view) modTime(kept *stardust.FileAttributes, revision int64) time.Time {
-	if !kept.ModTime.IsZero() {
-		return kept.ModTime
-	}
-	at, _ := v.times.Of(v.db, revision) // a damaged log need not hide the node
+	at, _ := v.times.Modified(v.db, kept, revision) // a damaged log need not hide the node
 	return cmp.Or(at, v.started)
 }
 

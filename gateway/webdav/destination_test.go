@@ -2,9 +2,13 @@ package webdav_test
 
 import (
 	"fmt"
+	"io/fs"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/stardustdb/stardust"
 )
 
 // A directory is never copied endlessly into itself, nor removed to make way for one of its
@@ -95,6 +99,27 @@ func TestOfCopiesThatMayNotOverwriteOneWins(t *testing.T) {
 		group.Wait()
 		if slices.Sort(statuses); !slices.Equal(statuses, []int{201, 412, 412, 412}) {
 			t.Errorf("%v", statuses)
+		}
+	}
+}
+
+func TestCopiedDirectoriesKeepTheirPermissions(t *testing.T) {
+	w := run(t, nil, nil)
+	tree := w.db.Tree()
+	_, err := tree.Create(
+		stardust.NewNode{Name: "a", File: &stardust.FileAttributes{HasMode: true, Mode: 0o750}},
+		stardust.NewNode{Name: "inner", Under: 1, File: &stardust.FileAttributes{HasMode: true, Mode: 0o700}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.want(http.StatusCreated, "COPY", "/a", "", "Destination", w.base+"/b")
+	for path, want := range map[string]fs.FileMode{"b": 0o750, "b/inner": 0o700} {
+		record, err := tree.Resolve(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if kept, err := tree.FileAttributes(record.Entity); err != nil || kept.Mode != want {
+			t.Errorf("%s has mode %v, want %v: %v", path, kept.Mode, want, err)
 		}
 	}
 }

@@ -205,10 +205,7 @@ func (f *files) info(record stardust.Record) (os.FileInfo, error) {
 
 // modifiedAt returns a node's stored modification time, or else its commit time.
 func (f *files) modifiedAt(node *stardust.Described) (time.Time, error) {
-	if !node.File.ModTime.IsZero() {
-		return node.File.ModTime, nil
-	}
-	return f.handler.times.Of(f.handler.db, node.Revision)
+	return f.handler.times.Modified(f.handler.db, &node.File, node.Revision)
 }
 
 func (i *info) Name() string {

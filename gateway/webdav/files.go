@@ -33,6 +33,9 @@ type files struct {
 	// replaced is the path of a node that the request has removed to put another
 	// there, and that is still there: the new one replaces it in one commit.
 	replaced string
+	// opened is the node that was last opened for reading: in a COPY, the source of the
+	// next Mkdir.
+	opened int64
 	// failed is the HTTP status of what went wrong, zero when it has none.
 	failed int
 }
@@ -100,13 +103,17 @@ func (f *files) parent(name string) (stardust.Record, string, error) {
 // Mkdir implements webdav.FileSystem.
 func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 	parent, base, err := f.parent(name)
+	node := stardust.NewNode{Name: base, Parent: parent.Entity}
+	if err == nil && f.method == "COPY" {
+		node.Attributes, err = f.tree.AttributesToCopy(f.opened, false)
+	}
 	if err == nil && f.replaced == clean(name) {
 		err = f.removeReplaced()
 	}
 	if err != nil {
 		return f.fail("mkdir", name, err)
 	}
-	_, err = f.tree.Create(stardust.NewNode{Name: base, Parent: parent.Entity})
+	_, err = f.tree.Create(node)
 	if errors.Is(err, stardust.StatusConflict) {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrExist} // 405, as RFC 4918 says
 	}
@@ -126,6 +133,7 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 	if err != nil {
 		return nil, f.fail("open", name, err)
 	}
+	f.opened = record.Entity
 	return &file{files: f, record: record}, nil
 }
 

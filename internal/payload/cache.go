@@ -41,6 +41,23 @@ func (c *cache[V]) get(row int64) (v V, ok bool) {
 	return v, true
 }
 
+// has reports whether anything is kept for a row. That does not count as a use.
+func (c *cache[V]) has(row int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.items[row] != nil
+}
+
+// take is evict for the value of a row.
+func (c *cache[V]) take(row int64) (old V, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e, ok := c.items[row]; ok {
+		return c.remove(e), true
+	}
+	return old, false
+}
+
 // put takes over a value, with the memory reserved for it. It returns the row's
 // previous value, if any.
 func (c *cache[V]) put(row int64, v V) (old V, replaced bool) {

@@ -198,13 +198,31 @@ func (m *memory) working(ctx context.Context, size int64, what string) (*buffer,
 // whole returns a buffer outside any slab, or nil when there is no room. m.mu
 // is held.
 func (m *memory) whole(size int64) *buffer {
-	if b := m.idle.take(size); b != nil {
+	if b := m.reuse(size); b != nil {
 		return b
 	}
 	if m.fits(classSize(size)) {
 		return newBuffer(size)
 	}
 	return nil
+}
+
+// reuse returns an idle buffer for size bytes, or nil. While the cache fills the budget, a
+// few of its chunks are evicted in search of one: otherwise each chunk that is read would
+// allocate a buffer and leave another to the collector. m.mu is held, but released in between.
+func (m *memory) reuse(size int64) *buffer {
+	b := m.idle.take(size)
+	for more := size >= leastIdle; b == nil && more; b = m.idle.take(size) {
+		if m.used+classSize(size) <= m.limit || m.kept < m.limit/4 || m.idle.bytes >= min(m.limit/8, idleKept-chunk.Max) {
+			break
+		}
+		before := m.idle.bytes
+		m.mu.Unlock()
+		more = m.reclaim()
+		m.mu.Lock()
+		more = more && m.idle.bytes > before
+	}
+	return b
 }
 
 // piece returns a piece of a slab, existing or new, or nil. m.mu is held.
@@ -265,7 +283,7 @@ func (m *memory) getAhead(size int64) *buffer {
 	if m.waiting > 0 {
 		return nil
 	}
-	b := m.idle.take(size)
+	b := m.reuse(size)
 	if b == nil {
 		if n := classSize(size); m.used+m.dropped-m.idle.bytes-m.kept+n > m.limit || !m.fits(n) {
 			return nil

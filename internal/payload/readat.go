@@ -35,25 +35,48 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 
 // readSpan fills p from an offset within one chunk.
 func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) error {
-	if err := ctx.Err(); err != nil {
-		return err
+	if offset == 0 {
+		r.reach(ctx, at)
 	}
 	s := r.store
+	for ctx.Err() == nil {
+		if done, err := s.readKnown(p, at, offset); done || err != nil {
+			return err
+		}
+		other := s.loads.begin(at.row)
+		if other == nil {
+			return s.readFirst(ctx, p, at, offset)
+		}
+		select {
+		case <-other:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// readKnown fills p from a chunk that was verified before, and reports whether it could.
+func (s *Store) readKnown(p []byte, at span, offset int64) (bool, error) {
 	if b, err := s.cachedChunk(at); b != nil || err != nil {
 		if b != nil {
 			copy(p, b.data[offset:])
 			s.drop(b)
 		}
-		return err
+		return b != nil, err
 	}
-	if v, ok := s.vouched.get(at.row); ok && v.location.Size == at.size {
-		s.used(at.row)
-		// A block that does not match is not final: the chunk may have been healed,
-		// at another place.
-		if done, err := s.readBlocks(p, v, offset); done || err != nil {
-			return err
-		}
+	v, ok := s.vouched.get(at.row)
+	if !ok || v.location.Size != at.size {
+		return false, nil
 	}
+	s.used(at.row)
+	// A block that does not match is not final: the chunk may have been healed, at
+	// another place.
+	return s.readBlocks(p, v, offset)
+}
+
+// readFirst fills p from a chunk whose load the caller began, and ends the load.
+func (s *Store) readFirst(ctx context.Context, p []byte, at span, offset int64) error {
+	defer s.loads.end(at.row)
 	if err := at.check(); err != nil {
 		return err
 	}
@@ -61,20 +84,55 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 	if err != nil {
 		return err
 	}
-	b.refs.Store(1)
 	defer s.drop(b)
-	b.data = b.data[:at.size]
-	if r.reached.Swap(at.end()) == at.start && at.start > 0 {
-		s.expect(ctx, at)
-	}
-	row, err := s.readChunk(ctx, at, b.data)
-	if err != nil {
+	if err := s.load(ctx, at, b); err != nil {
 		return err
 	}
 	copy(p, b.data[offset:])
-	if row.Local() {
-		s.vouch(&row, b.data)
-	}
-	s.keepChunk(at.row, b)
 	return nil
+}
+
+// reach notes that ReadAt is at the first byte of a chunk. If it came from the chunk before,
+// it reads in sequence, as the programs on a mount do. The next chunks are then loaded in
+// the background, and the last one leaves the cache, so that a scan reuses a few buffers
+// and evicts nothing else. Between calls the reader holds no memory.
+func (r *Reader) reach(ctx context.Context, at span) {
+	s := r.store
+	r.mu.Lock()
+	last := r.reached
+	r.reached = at
+	r.mu.Unlock()
+	if at.start == 0 || last.end() != at.start {
+		return
+	}
+	if last.row != at.row && s.vouched.has(last.row) {
+		if b, ok := s.cache.take(last.row); ok {
+			s.uncached(b)
+		}
+	}
+	s.expect(ctx, at)
+	for _, next := range at.next[:min(len(at.next), readAheadChunks+1)] {
+		r.prefetch(ctx, span{row: next.Chunk, size: next.Size})
+	}
+}
+
+// prefetch loads a chunk in the background, unless it is known or memory is short.
+func (r *Reader) prefetch(ctx context.Context, at span) {
+	s := r.store
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed.Load() || at.check() != nil || s.cache.has(at.row) || s.vouched.has(at.row) || s.loads.begin(at.row) != nil {
+		return
+	}
+	b := s.memory.getAhead(at.size)
+	if b == nil {
+		s.loads.end(at.row)
+		return
+	}
+	r.prefetches.Go(func() {
+		defer s.loads.end(at.row)
+		defer s.memory.settle(b.size())
+		defer s.drop(b)
+		_ = s.load(ctx, at, b) // the read itself will come across the error
+	})
 }

@@ -2,11 +2,14 @@ package payload
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"hash/crc32"
 	"os"
+	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/noise"
 )
@@ -100,5 +103,77 @@ func TestBlocksOfAVerifiedChunkAreRead(t *testing.T) {
 	}
 	if p.cache.size() != 0 {
 		t.Error("the whole chunk was read")
+	}
+}
+
+// hashed counts the chunks that a store reads from its file.
+type hashed struct {
+	Remote
+	chunks atomic.Int64
+}
+
+func (*hashed) Expect(context.Context, []catalog.ChunkRef) {}
+func (h *hashed) Used(int64)                               { h.chunks.Add(1) }
+
+func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
+	p := newPlace(t, 256<<20)
+	data := noise.Bytes(1, 24<<20)
+	r := p.open(t, p.upload(t, data))
+	count := new(hashed)
+	p.SetRemote(count)
+	got, chunks := make([]byte, 128<<10), r.segment.Entries
+	for at := 0; at < len(data); at += len(got) {
+		if _, err := r.ReadAt(t.Context(), got, int64(at)); err != nil || !bytes.Equal(got, data[at:][:len(got)]) {
+			t.Fatalf("wrong bytes at %d: %v", at, err)
+		}
+		r.prefetches.Wait()
+		if next := r.reached.next; r.reached.start > 0 && len(next) > 0 && !p.cache.has(next[0].Chunk) {
+			t.Fatalf("at %d the next chunk was not read ahead", at)
+		}
+		if n := len(p.cache.items); n > readAheadChunks+2 || p.Held() != 0 {
+			t.Fatalf("at %d the cache has %d chunks, and the reader holds %d bytes", at, n, p.Held())
+		}
+	}
+	if n := count.chunks.Load(); n != int64(len(chunks)) {
+		t.Errorf("%d chunks were read %d times", len(chunks), n)
+	}
+}
+
+func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
+	p := newPlace(t, 64<<20)
+	data := noise.Bytes(1, 8<<20)
+	r := p.open(t, p.upload(t, data))
+	chunks := r.segment.Entries
+	good := chunks[0].Size + chunks[1].Size + chunks[2].Size
+	row, err := p.chunkRow(t.Context(), span{row: chunks[3].Chunk, size: chunks[3].Size})
+	if err == nil {
+		err = p.file.WriteAt(row.Offset+4096, []byte("damage"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, len(data))
+	if n, err := r.ReadAt(t.Context(), got, 0); int64(n) != good || !IsDamage(err) || !bytes.Equal(got[:n], data[:n]) {
+		t.Errorf("%d bytes, %v; want %d and damage", n, err, good)
+	}
+	if r.Close(); p.Held() != 0 {
+		t.Errorf("a closed reader holds %d bytes", p.Held())
+	}
+}
+
+func TestAFullCacheReusesItsBuffers(t *testing.T) {
+	p := newPlace(t, 8<<20)
+	buffers := make(map[*buffer]bool)
+	const chunks, size = 200, 200 << 10
+	for row := range int64(chunks) {
+		b, err := p.memory.get(t.Context(), size, "a chunk")
+		if err != nil {
+			t.Fatal(err)
+		}
+		buffers[b] = true
+		p.keepChunk(row, b)
+	}
+	if len(buffers) > 8<<20/size {
+		t.Errorf("%d buffers were allocated for %d chunks", len(buffers), chunks)
 	}
 }

@@ -20,11 +20,12 @@ type Reader struct {
 	ahead    readAhead
 	writing  bool // a caller's writer has the current chunk
 	closed   atomic.Bool
-	reached  atomic.Int64 // end of the last chunk that ReadAt read in full
 
 	// mu guards what ReadAt shares with others.
-	mu      sync.Mutex
-	segment *catalog.Segment // the run of the manifest that was used last
+	mu         sync.Mutex
+	segment    *catalog.Segment // the run of the manifest that was used last
+	reached    span             // the last chunk whose first byte ReadAt read
+	prefetches sync.WaitGroup   // begun with mu held, and only while the reader is open
 }
 
 // NewReader opens a payload, as the view has it. The reader may outlive the view.
@@ -186,6 +187,9 @@ func (r *Reader) Close() {
 	if !r.closed.CompareAndSwap(false, true) {
 		return
 	}
+	r.mu.Lock()
+	r.prefetches.Wait()
+	r.mu.Unlock()
 	r.store.departed.leave(r.payload.ID)
 	if r.writing {
 		r.ahead.closeNext(r.store)

@@ -22,6 +22,7 @@ type Store struct {
 	seed     maphash.Seed // of the hashes of vouched blocks
 	scratch  sync.Pool    // of *[blockSize]byte
 	aheads   aheads
+	loads    loads
 	departed departed
 	remote   atomic.Pointer[attached]
 }
@@ -33,6 +34,7 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 		catalog: c, heap: h, log: log, seed: maphash.MakeSeed(),
 		cache:   newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
 		vouched: newCache((*vouched).cost, func(*vouched) {}),
+		loads:   loads{ended: make(map[int64]chan struct{})},
 	}
 	s.scratch.New = func() any { return new([blockSize]byte) }
 	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || s.aheads.reclaim(s) })

@@ -204,6 +204,9 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		defer path.close()
 	}
 	for node, err := range ex.from.Walk(entity) {
+		if node.Path == "" && node.File {
+			node.Path = node.Name
+		}
 		if ex.excluded(&node) {
 			continue
 		}
@@ -214,14 +217,11 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if err != nil {
 			return err
 		}
-		if node.Path == "" && !node.File {
+		if node.Path == "" {
 			if ex.delete {
 				ex.directories = append(ex.directories, node)
 			}
 			continue
-		}
-		if node.Path == "" {
-			node.Path = node.Name
 		}
 		ex.preserve.Filter(&node.Attributes)
 		var group *linkedNames

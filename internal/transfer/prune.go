@@ -163,6 +163,11 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		p.skip(join(p.base, s.path), errors.New("is the database that is exported; it stays"))
 		return nil, nil
 	}
+	if p.besideDatabase(in, baseOf(s.path)) {
+		s.stays = true
+		p.skip(join(p.base, s.path), errors.New("is named after the database that is exported; it stays"))
+		return nil, nil
+	}
 	s.directory = info.IsDir()
 	if !p.deleteExcluded && p.rules.Match(join(p.base, s.path), s.directory) {
 		s.stays = true
@@ -172,6 +177,19 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		return nil, nil
 	}
 	return p.names(s.path)
+}
+
+// besideDatabase reports whether a name is the database's with a suffix, as are those of its
+// unfinished uploads and of logs that were set aside.
+func (p *pruner) besideDatabase(in *openDir, name string) bool {
+	for i, c := range name {
+		if i > 0 && (c == '.' || c == '-') {
+			if info, err := in.root.Lstat(name[:i]); err == nil && p.from.Owns(info) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // remove removes one name, and reports it.

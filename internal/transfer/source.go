@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -17,6 +18,8 @@ type Source interface {
 	Walk(entity int64) iter.Seq2[Node, error]
 	// Names yields the names in a directory.
 	Names(ctx context.Context, directory int64) iter.Seq2[string, error]
+	// Committed returns when a node was last changed in the database.
+	Committed(n *Node) (time.Time, error)
 	// Owns reports whether a file is the database itself.
 	Owns(info fs.FileInfo) bool
 	// WriteContent writes a file's content, verified. It returns an *EndError for a
@@ -28,12 +31,13 @@ type Source interface {
 type Node struct {
 	// Path is relative to the start of the walk and slash-separated; empty for the
 	// start itself.
-	Path   string
-	Entity int64
-	Name   string
-	File   bool
-	Size   int64         // of a file, in bytes
-	Digest digest.Digest // of a file
+	Path     string
+	Entity   int64
+	Revision int64
+	Name     string
+	File     bool
+	Size     int64         // of a file, in bytes
+	Digest   digest.Digest // of a file
 	// Attributes is its stored metadata.
 	Attributes attributes.File
 }

@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"context"
 	"io"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 )
@@ -53,12 +52,16 @@ func (w *tarWriter) node(node *Node) error {
 }
 
 // header describes a node as tar does. Unknown permissions become those that a
-// umask of 022 gives.
+// umask of 022 gives, and an unknown time that of the commit.
 func (w *tarWriter) header(node *Node) (*tar.Header, error) {
 	kept := &node.Attributes
 	h := &tar.Header{Name: node.Path, ModTime: kept.MTime, Format: tar.FormatPAX}
 	if h.ModTime.IsZero() {
-		h.ModTime = time.Unix(0, 0)
+		committed, err := w.from.Committed(node)
+		if err != nil {
+			return nil, err
+		}
+		h.ModTime = committed
 	}
 	switch {
 	case !node.File:

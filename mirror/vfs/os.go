@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"sync"
 )
 
 // OS is the operating system's file system. The zero value is ready to use.
@@ -54,22 +55,14 @@ func (OS) List(dir string) iter.Seq2[DirEntry, error] {
 			return
 		}
 		defer d.Close()
-		stat := newStatter(d)
+		stat, batch := newStatter(d), make([]described, listBatch)
 		for {
 			names, err := d.ReadDir(listBatch)
-			for _, name := range names {
-				entry := DirEntry{Name: name.Name(), Regular: name.Type().IsRegular()}
-				if entry.Regular {
-					switch entry.Info, err = stat(name); {
-					case errors.Is(err, fs.ErrNotExist):
-						err = nil
-						continue // removed since
-					case err != nil:
-						yield(DirEntry{}, err)
-						return
-					}
+			for _, e := range describe(names, stat, batch) {
+				if errors.Is(e.err, fs.ErrNotExist) {
+					continue // removed since
 				}
-				if !yield(entry, nil) {
+				if !yield(e.DirEntry, e.err) || e.err != nil {
 					return
 				}
 			}
@@ -82,6 +75,32 @@ func (OS) List(dir string) iter.Seq2[DirEntry, error] {
 			}
 		}
 	}
+}
+
+// described is an entry of a directory, or the error of its stat.
+type described struct {
+	DirEntry
+	err error
+}
+
+// describe fills a batch with the entries of names. The stats are most of a mirror's startup,
+// so several goroutines share them.
+func describe(names []fs.DirEntry, stat func(fs.DirEntry) (Info, error), batch []described) []described {
+	const share = listBatch / 8
+	var work sync.WaitGroup
+	for from := 0; from < len(names); from += share {
+		work.Go(func() {
+			for i, name := range names[from:min(from+share, len(names))] {
+				e := described{DirEntry: DirEntry{Name: name.Name(), Regular: name.Type().IsRegular()}}
+				if e.Regular {
+					e.Info, e.err = stat(name)
+				}
+				batch[from+i] = e
+			}
+		})
+	}
+	work.Wait()
+	return batch[:len(names)]
 }
 
 // osFile is an OSFile.

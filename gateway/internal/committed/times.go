@@ -44,3 +44,12 @@ func (t *Times) Of(db *stardust.DB, revision int64) (time.Time, error) {
 	t.known[revision] = at
 	return at, nil
 }
+
+// Modified returns the time that is kept of a node, or else that of its revision, so that
+// programs that go by times notice a change. The errors are those of [Times.Of].
+func (t *Times) Modified(db *stardust.DB, kept *stardust.FileAttributes, revision int64) (time.Time, error) {
+	if !kept.ModTime.IsZero() {
+		return kept.ModTime, nil
+	}
+	return t.Of(db, revision)
+}
