@@ -99,6 +99,9 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 	if c.bucket, err = open(ctx, store); err != nil {
 		return c.found(err)
 	}
+	if err := c.keys(ctx, store); err != nil {
+		return err
+	}
 	// The log first: a push that comes between the two lists has its packs in the second.
 	last, err := c.lastNumber(ctx)
 	if err != nil {
@@ -130,6 +133,19 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 		err = c.snapshots(ctx)
 	}
 	c.report.Unnamed = int64(len(c.packs))
+	return err
+}
+
+// keys checks the objects that open an encrypted database.
+func (c *check) keys(ctx context.Context, store objectstore.Store) error {
+	encrypted, ok := store.(*EncryptedStore)
+	if !ok {
+		return nil
+	}
+	_, problems, err := encrypted.inspectKeys(ctx)
+	for _, problem := range problems {
+		_ = c.found(problem) // what is no damage is a later version's key
+	}
 	return err
 }
 

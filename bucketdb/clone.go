@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -35,10 +36,13 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 	if _, err := open(ctx, store); err != nil {
 		return err
 	}
-	if e, ok := store.(*EncryptedStore); ok && p.options.Encryption == nil && !p.options.Plain {
-		p.options.Encryption = &stardust.Encryption{Like: e}
+	var keys *container.Sealing
+	if e, ok := store.(*EncryptedStore); ok {
+		if keys = e.Sealing(); p.options.Encryption == nil && !p.options.Plain {
+			p.options.Encryption = &stardust.Encryption{Like: e}
+		}
 	}
-	return p.makeFile(path, func(partial string) error {
+	return p.makeFile(path, keys, func(partial string) error {
 		if err := p.checkPartial(ctx, partial); err != nil {
 			return err
 		}
@@ -61,8 +65,8 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 }
 
 // makeFile makes a new file or continues an interrupted one, calls fill, and
-// gives the file its name.
-func (p *puller) makeFile(path string, fill func(partial string) error) error {
+// gives the file its name. source has the keys of what is cloned, or is nil.
+func (p *puller) makeFile(path string, source *container.Sealing, fill func(partial string) error) error {
 	if err := checkNew(path); err != nil {
 		return err
 	}
@@ -71,6 +75,9 @@ func (p *puller) makeFile(path string, fill func(partial string) error) error {
 	db, err := stardust.Open(partial, &stardust.Options{Encryption: p.options.Encryption})
 	if err != nil {
 		return err
+	}
+	if with := p.options.Encryption; source != nil && with.Required() && with.Like == nil && db.Sealing().Key == source.Key {
+		return errors.Join(fmt.Errorf("%s is an interrupted clone with the keys of its source, not with new ones; remove it", partial), db.Close())
 	}
 	p.db, p.cloning = rowsOfFile(db), true
 	err = fill(partial)

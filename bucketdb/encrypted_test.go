@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
@@ -420,5 +421,32 @@ func TestEncryptedObjectsAreReadForGood(t *testing.T) {
 	got, _, err := objectstore.ReadAll(t.Context(), &EncryptedStore{store: store, objects: key.Objects(id)}, "packs/golden")
 	if err != nil || string(got) != "golden" {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestStrayObjectsAmongKeysLockNobodyOutAndAreReported(t *testing.T) {
+	store, with := memory.New(nil), newIdentity(t)
+	encrypted := mustEncrypt(t, store, with)
+	mustPush(t, newDB(t), encrypted)
+	first := keyPath(encrypted.genesis.Key, 1)
+	for path, data := range map[objectstore.Path][]byte{first + ".bak": objects(t, store)[first], keyPath(encrypted.genesis.Key, 2): []byte("SDk")} {
+		if _, err := store.Put(t.Context(), path, objectstore.Bytes(data), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if report, err := Check(t.Context(), mustEncrypt(t, store, with), nil); err != nil || report.Damaged != 2 {
+		t.Errorf("%v, %v", report.Problems, err)
+	}
+}
+
+func TestACloneWithNewKeysDoesNotResumeOneWithTheOld(t *testing.T) {
+	with, path := newIdentity(t), filepath.Join(fastDir(t), "db")
+	store := mustEncrypt(t, memory.New(nil), with)
+	mustPush(t, newDB(t), store)
+	if _, err := Clone(t.Context(), store, path+".clone", nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Clone(t.Context(), store, path, &PullOptions{Encryption: with}); err == nil {
+		t.Error("the clone has the keys of its source")
 	}
 }

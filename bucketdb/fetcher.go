@@ -27,7 +27,7 @@ type Fetcher struct {
 	keeper  *replica.Keeper // nil when read-only
 	timeout time.Duration
 
-	bucket func() (*bucket, error)
+	bucket func(ctx context.Context) (*bucket, error)
 
 	ctx  context.Context //nolint:containedctx // of the requests, which serve several reads; ends with Close
 	stop context.CancelFunc
@@ -57,7 +57,7 @@ type FetchOptions struct {
 }
 
 // Fetch starts a Fetcher for an open database and the bucket that it replicates. It
-// opens the store and makes requests only once something is missing.
+// opens the store and makes requests only once something is missing, or is to be evicted.
 func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *FetchOptions) (*Fetcher, error) {
 	var o FetchOptions
 	if options != nil {
@@ -65,17 +65,17 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 	}
 	file := rowsOfFile(db)
 	f := &Fetcher{file: file, timeout: o.Timeout}
-	f.bucket = once(func() (*bucket, error) {
-		store, err := from(f.ctx)
+	f.bucket = once(func(ctx context.Context) (*bucket, error) {
+		store, err := from(ctx)
 		if err == nil {
-			store, err = withKeysOf(f.ctx, store, db, true)
+			store, err = withKeysOf(ctx, store, db, true)
 		}
 		if err != nil {
 			return nil, err
 		}
-		b, err := open(f.ctx, store)
+		b, err := open(ctx, store)
 		if err == nil {
-			err = checkOrigin(f.ctx, file, b)
+			err = checkOrigin(ctx, file, b)
 		}
 		return b, err
 	})
@@ -88,21 +88,21 @@ func (l *live) fetch(ctx context.Context) error {
 	if !ok {
 		return nil // rows in memory have all content
 	}
-	l.content = &Fetcher{file: file, timeout: l.options.Timeout, bucket: func() (*bucket, error) { return l.bucket, nil }}
+	l.content = &Fetcher{file: file, timeout: l.options.Timeout, bucket: func(context.Context) (*bucket, error) { return l.bucket, nil }}
 	return l.content.begin(ctx, l.bucket.tell)
 }
 
 // once remembers the first success of fn.
-func once(fn func() (*bucket, error)) func() (*bucket, error) {
+func once(fn func(ctx context.Context) (*bucket, error)) func(ctx context.Context) (*bucket, error) {
 	var mu sync.Mutex
 	var known *bucket
-	return func() (*bucket, error) {
+	return func(ctx context.Context) (*bucket, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if known != nil {
 			return known, nil
 		}
-		b, err := fn()
+		b, err := fn(ctx)
 		if err == nil {
 			known = b
 		}
@@ -121,7 +121,7 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 	f.gets = make(chan struct{}, getsTogether)
 	f.flights = make(map[int64]*flight)
 	var mu sync.Mutex
-	f.keeper = f.file.NewKeeper(f.keep > 0, func(err error) {
+	f.keeper = f.file.NewKeeper(f.keep.evictsBy(f.confirm), func(err error) {
 		if problem != nil {
 			mu.Lock()
 			defer mu.Unlock()
@@ -130,6 +130,17 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 	})
 	f.file.SetRemote(remote{f})
 	return nil
+}
+
+// confirm implements replica.Confirm. It also runs within Close.
+func (f *Fetcher) confirm(ctx context.Context, w replica.Whereabouts) error {
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	b, err := f.bucket(ctx)
+	if err != nil {
+		return err
+	}
+	return b.confirm(ctx, w)
 }
 
 // Close cancels requests in progress and stores the fetched content. After that, reads
@@ -230,7 +241,7 @@ func (r remote) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 // search finds out from the log where a chunk is: only partial files record chunk
 // locations.
 func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places, error) {
-	b, err := f.bucket()
+	b, err := f.bucket(f.ctx)
 	if err != nil {
 		return nil, err
 	}

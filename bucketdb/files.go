@@ -34,7 +34,7 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}
-	return c.report, c.makeFile(path, func(partial string) error {
+	return c.report, c.makeFile(path, from.Sealing(), func(partial string) error {
 		if err := c.checkPartial(ctx, partial); err != nil {
 			return err
 		}

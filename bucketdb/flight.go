@@ -136,7 +136,7 @@ func (f *Fetcher) try(all *packFetch, flights []*flight) error {
 	case <-f.ctx.Done():
 		return f.ctx.Err()
 	}
-	b, err := f.bucket()
+	b, err := f.bucket(f.ctx)
 	if err != nil {
 		return err
 	}

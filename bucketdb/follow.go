@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -45,7 +46,7 @@ type Status struct {
 // Follow pushes a file's commits until ctx ends, and returns ctx's error. The file may
 // be open read-only while another process writes it. Follow retries after transient
 // failures, mainly network errors. It returns permanent ones: the two have diverged,
-// somebody else pushed, an object is damaged, or the store refuses.
+// somebody else pushed, an object is damaged, the store refuses, or the file was replaced.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
 	var o FollowOptions
 	if options != nil {
@@ -94,6 +95,9 @@ func (f *follower) look(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	if f.began && local == f.pushed {
+		if err := f.db.Replica().Placed(); err != nil {
+			return 0, fmt.Errorf("%w, or follow the file that is there now", err)
+		}
 		return f.options.Every, nil
 	}
 	if f.since.IsZero() {

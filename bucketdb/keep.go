@@ -34,6 +34,14 @@ func (k Keep) setting() string {
 	return keepRead
 }
 
+// evictsBy returns confirm if content is to be evicted, and otherwise nil.
+func (k Keep) evictsBy(confirm replica.Confirm) replica.Confirm {
+	if k > 0 {
+		return confirm
+	}
+	return nil
+}
+
 // keepOf returns a file's Keep setting.
 func keepOf(ctx context.Context, file partialRows) (Keep, error) {
 	setting, partial, err := file.Keep(ctx)
@@ -58,7 +66,7 @@ type partialRows interface {
 	PutPlaces(ctx context.Context, places []replica.Places) error
 	Missing(ctx context.Context, after int64, limit int) ([]replica.ChunkRef, error)
 	Whereabouts(ctx context.Context, chunks []replica.ChunkRef) ([]replica.Whereabouts, error)
-	NewKeeper(bounded bool, problem func(error)) *replica.Keeper
+	NewKeeper(confirm replica.Confirm, problem func(error)) *replica.Keeper
 	Add(ctx context.Context, k *replica.Keeper, c *catalog.Chunk, data []byte) error
 }
 
@@ -104,7 +112,7 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 	if err := p.setKeep(ctx, file); err != nil {
 		return err
 	}
-	placed, err := file.LastPlaced(ctx)
+	placed, err := p.placed(ctx, file, r.end().Chunk)
 	if err != nil || r.head == nil || min(r.local.Chunk, r.head.After.Chunk) <= placed {
 		return err
 	}
@@ -136,6 +144,23 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 	return file.PutPlaces(ctx, placesOf(g.packs))
 }
 
+// placed returns the last chunk whose place is known. That is none if the bucket was restored
+// from an older copy and has been sent the chunk again, in another pack.
+func (p *puller) placed(ctx context.Context, file partialRows, inBucket int64) (int64, error) {
+	last, err := file.LastPlaced(ctx)
+	if err != nil || last == 0 || last > inBucket {
+		return last, err
+	}
+	there, err := file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: last}})
+	if err == nil {
+		err = p.bucket.confirm(ctx, there[0])
+	}
+	if errors.Is(err, replica.ErrNotThere) {
+		return 0, nil
+	}
+	return last, err
+}
+
 // placesOf returns the locations of the chunks that would be fetched.
 func placesOf(packs []packFetch) []replica.Places {
 	all := make([]replica.Places, len(packs))
@@ -157,7 +182,13 @@ func (p *puller) content(ctx context.Context) error {
 	}
 	file := p.db.(partialRows) // or it would not be partial
 	var problems []error
-	keeper := file.NewKeeper(p.keep > 0, func(err error) { problems = append(problems, err) })
+	keeper := file.NewKeeper(p.keep.evictsBy(p.bucket.confirm), func(err error) {
+		if errors.Is(err, replica.ErrNotThere) {
+			p.bucket.tell(err) // a push may follow, and mend that
+		} else {
+			problems = append(problems, err)
+		}
+	})
 	var err error
 	if p.keep == KeepAll {
 		err = p.fill(ctx, file, keeper)

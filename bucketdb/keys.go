@@ -19,30 +19,42 @@ func keyPath(of batch.KeyName, number byte) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%s/%03d", keyPrefix, of, number))
 }
 
-// readKeys reads the database's key slots.
-func (s *EncryptedStore) readKeys(ctx context.Context) (slots stardust.Slots, err error) {
+// readKeys reads the database's key slots. One that is damaged does not lock out the others.
+func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
+	slots, problems, err := s.inspectKeys(ctx)
+	if err == nil && len(slots) == 0 {
+		err = problems[0]
+	}
+	return slots, err
+}
+
+// inspectKeys returns the key slots, and what is wrong with the other objects among them.
+func (s *EncryptedStore) inspectKeys(ctx context.Context) (slots stardust.Slots, problems []error, err error) {
 	prefix := keyPrefix + s.genesis.Key.String() + "/"
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		data, _, err := objectstore.ReadAll(ctx, s.store, meta.Path)
 		if errors.Is(err, objectstore.ErrNotFound) {
 			continue // it has just been removed
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		slot, err := batch.DecodeKey(data)
-		if err != nil {
-			return nil, objectError(s.store, meta.Path, err)
+		switch slot, err := batch.DecodeKey(data); {
+		case err != nil:
+			problems = append(problems, objectError(s.store, meta.Path, err))
+		case meta.Path != keyPath(s.genesis.Key, slot.Number):
+			problems = append(problems, damaged("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
+		default:
+			slots = append(slots, slot)
 		}
-		slots = append(slots, slot)
 	}
 	if len(slots) == 0 {
-		return nil, damaged("%s is encrypted, and has no object under %q that opens it: somebody deleted them", s.store, prefix)
+		problems = append(problems, damaged("%s is encrypted, and has no object under %q that opens it: somebody deleted them", s.store, prefix))
 	}
-	return slots, nil
+	return slots, problems, nil
 }
 
 // writeKeys writes the key slots of a database that is about to be created.

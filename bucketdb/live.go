@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,7 +89,8 @@ type DB struct {
 
 // Open opens the database in a store for reading and writing, using the file at path as
 // its replica. A missing file is cloned; if the store has no database, the file starts
-// one. Open first syncs the file and the bucket. The file is an ordinary database that
+// one, unless it is a replica of another (ErrNoDatabase).
+// Open first syncs the file and the bucket. The file is an ordinary database that
 // also opens without the bucket; the next Open pushes any writes made that way, unless
 // others have written in the meantime.
 //
@@ -194,12 +196,13 @@ type live struct {
 	pull    PullOptions
 	writer  batch.Nonce
 	content *Fetcher
+	witness witness
 
 	last    *link            // the last batch that the file has; the queue's goroutine uses it
 	number  atomic.Int64     // of that
 	bundled int64            // bundles are handled up to here; used only by poll
 	at      replica.Position // likewise for snapshots; used only by keepSnapshots
-	looked  chan struct{}    // poll has
+	looked  chan struct{}    // holds a token after each poll
 
 	// These say when to write; the queue's goroutine uses them.
 	turns turns
@@ -216,8 +219,10 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	_, _ = io.ReadFull(l.push.random, l.writer[:]) // it never fails
 	for {
 		pull := &puller{db: l.file, options: l.pull, report: new(Report)}
-		if err := advise(pull.run(ctx, store), pullRights); err != nil && !errors.Is(err, ErrNoDatabase) {
-			return err
+		if err := advise(pull.run(ctx, store), pullRights); err != nil {
+			if err = l.mayBegin(ctx, err); err != nil {
+				return err
+			}
 		}
 		push := &pusher{db: l.file, options: l.push, report: new(Report)}
 		err := advise(push.run(ctx, store), pushRights)
@@ -236,7 +241,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 			return err
 		}
 		l.bundled, l.at = l.number.Load(), l.end()
-		l.bucket.again = again
+		l.bucket.again, l.witness.watched = again, l.witness.latest.Load()
 		if err := l.fetch(ctx); err != nil {
 			return err
 		}
@@ -245,6 +250,19 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		}
 		return l.file.Follow(ctx)
 	}
+}
+
+// mayBegin returns nil if a pull failed only because the file is to start the database. A
+// replica starts none: more likely the URL is wrong, or a disk is not mounted.
+func (l *live) mayBegin(ctx context.Context, pulled error) error {
+	if !errors.Is(pulled, ErrNoDatabase) {
+		return pulled
+	}
+	origin, _, err := l.file.Origin(ctx)
+	if err == nil && origin.Identity != [16]byte{} {
+		err = fmt.Errorf("%w, and the file is a replica of %s; to move the database here, push the file and clone it", pulled, cmp.Or(origin.URL, "another bucket"))
+	}
+	return err
 }
 
 // again waits before a batch is sent again, until the caller's context ends.
@@ -311,6 +329,9 @@ func (l *live) snapshot(ctx context.Context) error {
 // look follows the bucket when there is something new, and writes the bundles that
 // are due.
 func (l *live) look(ctx context.Context) (came bool, err error) {
+	if err := l.witness.look(ctx, l.bucket); err != nil {
+		return false, err
+	}
 	n := l.number.Load()
 	if size := l.bucket.sizes[0]; n/size > l.bundled/size {
 		if err := l.bucket.bundle(ctx, n); err != nil {

@@ -18,6 +18,9 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	// Every caller of the group waits, each with a context of its own.
 	ctx, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
 	defer cancel()
+	if lost := l.witness.lost.Load(); lost != nil {
+		return notWritten(*lost)
+	}
 	if before != l.end() {
 		return commit.ErrUpstreamAhead // a commit failed here that the bucket has
 	}
@@ -56,6 +59,7 @@ func (l *live) reached(last *link) {
 		last.data, last.Pack = nil, nil // nobody needs them any more
 		l.last = last
 		l.number.Store(last.Number)
+		l.witness.latest.Store(&mark{last.Number, last.sum})
 		l.turns.wrote(last.Writer)
 	}
 }

@@ -79,14 +79,20 @@ func (s *session) heal(ctx context.Context, e *env, from string, damaged []stard
 	if err != nil || len(damaged) == 0 {
 		return damaged, err
 	}
-	if info.IsDir() {
-		return s.healFromFiles(ctx, from, damaged)
+	if !info.IsDir() {
+		err = e.readBeside(ctx, from, func(db *stardust.DB) (err error) {
+			damaged, err = s.healFromDatabase(ctx, db, damaged)
+			return err
+		})
+		return damaged, err
 	}
-	db, err := e.open(from, e.options(true))
-	if err != nil {
-		return nil, openFailure(from, err)
+	if exists(filepath.Join(from, genesisName)) {
+		e.notice("%s looks like a bucket, whose packs are not searched; check --repair --upstream reads from one", quote(from))
 	}
-	defer db.Close()
+	return s.healFromFiles(ctx, from+string(filepath.Separator), damaged) // which follows a link to it
+}
+
+func (s *session) healFromDatabase(ctx context.Context, db *stardust.DB, damaged []stardust.DamagedPayload) ([]stardust.DamagedPayload, error) {
 	var lost []stardust.DamagedPayload
 	for _, p := range damaged {
 		in, err := db.Tree().WithContext(ctx).Open(p.Digest)

@@ -58,8 +58,17 @@ func (f *mirrorFlags) check() error {
 		return usagef("--dir is missing: the directory of the local copies")
 	case f.downloads < 1 || f.downloads > maxDownloads:
 		return usagef("--downloads %d: it can be 1 to %d", f.downloads, maxDownloads)
+	case f.nested():
+		return usagef("--dir %s lies in --upstream, and would mirror itself", quote(f.dir))
 	}
 	return nil
+}
+
+// nested reports whether the directory lies in an upstream that is a local directory.
+func (f *mirrorFlags) nested() bool {
+	l, _ := locate(f.upstream, false) // opening it reports what is wrong
+	dir, _ := filepath.Abs(f.dir)
+	return l.directory() != "" && lies(filepath.ToSlash(dir), filepath.ToSlash(l.directory()))
 }
 
 // maxDownloads bounds --downloads: each is a connection.

@@ -50,8 +50,12 @@ func verifyMirror(ctx context.Context, e *env, m *mirror.Mirror, repair bool) er
 		}
 		repaired++
 	}
-	e.printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad, repaired)
+	startup := m.Handle().Stats().Startup
+	dropped := int64(startup.Invalid + startup.Unreadable)
+	e.printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
 	switch {
+	case dropped > 0:
+		return fmt.Errorf("%s had a wrong size or bad metadata and ceased to be local; mirror warm downloads what is missing", objects(dropped))
 	case bad > repaired && repair:
 		return fmt.Errorf("%s could not be downloaded again; what was damaged is no longer local", objects(bad-repaired))
 	case bad > repaired:

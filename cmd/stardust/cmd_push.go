@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
@@ -36,15 +37,16 @@ whether or not FILE is encrypted.`,
 		Args:    arguments(1, 2),
 		GroupID: groupRemote,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := e.read(cmd.Context(), args[0], nil, func(s *session) error {
-				to, err := otherPlace(cmd.Context(), s.db, args)
+			p.toOrigin = len(args) < 2
+			err := e.readBeside(cmd.Context(), args[0], func(db *stardust.DB) error {
+				to, err := otherPlace(cmd.Context(), db, args)
 				if err != nil {
 					return err
 				}
-				if p.at, err = at.of(s.db); err != nil {
+				if p.at, err = at.of(db); err != nil {
 					return err
 				}
-				return p.run(cmd.Context(), args[0], s.db, to)
+				return p.run(cmd.Context(), args[0], db, to)
 			})
 			return stopped(cmd.Context(), err, "what was pushed by then stays; run the same command again to continue")
 		},
@@ -91,6 +93,8 @@ type pushing struct {
 	metrics string
 	json    bool
 	plain   bool
+	// toOrigin says that nobody named the place, so it must have the database already.
+	toOrigin bool
 }
 
 func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to place) error {
@@ -101,6 +105,9 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 		return p.toFile(ctx, file, db, to)
 	}
 	return to.inStore(ctx, p.env, true, func(store objectstore.Store) error {
+		if p.toOrigin && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+			return errors.New("the file came from here, but the database is gone; name the URL to start a new one")
+		}
 		store, err := p.env.unlockNew(ctx, store, db)
 		if err != nil {
 			return err

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
+	"net/url"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 
@@ -57,12 +60,19 @@ func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
 			if lies(to.String(), from.String()) {
 				return usagef("%s lies in %s: the copy would never end", redacted(toURL), redacted(fromURL))
 			}
+			if err := checkOverlap(ctx, from, to); err != nil {
+				return err
+			}
 			b := e.newBar("copy", 0)
 			count, err := copier{from, fromURL, to, toURL, b}.copyAll(ctx)
 			size := b.current.Load()
 			b.done(size)
 			if err == nil {
 				e.printf("%s copied (%s).\n", objects(count), humanSize(size))
+				err = e.reportUnlisted(fromURL)
+			}
+			if err == nil && count == 0 {
+				err = aboutStore(fromURL, errors.New("there is nothing under it; without --recursive one object is copied"))
 			}
 			return stopped(ctx, err, objects(count)+" copied; the same command copies everything again")
 		})
@@ -74,6 +84,49 @@ func lies(inner, outer string) bool {
 	innerPath, innerEndpoint, _ := strings.Cut(inner, "?endpoint=")
 	outerPath, outerEndpoint, _ := strings.Cut(outer, "?endpoint=")
 	return innerEndpoint == outerEndpoint && strings.HasPrefix(innerPath+"/", outerPath+"/")
+}
+
+// checkOverlap refuses a copy into an enclosing place if it would write into its own source,
+// as that of a/a/x from a/ to the top does.
+func checkOverlap(ctx context.Context, from, to objectstore.Store) error {
+	if !lies(from.String(), to.String()) {
+		return nil
+	}
+	below := strings.TrimPrefix(withoutQuery(from.String()), withoutQuery(to.String())+"/")
+	for meta, err := range listed(ctx, from) {
+		if err != nil {
+			return err
+		}
+		// The name of a local store is escaped.
+		if path := meta.Path.String(); strings.HasPrefix(path, below+"/") || strings.HasPrefix((&url.URL{Path: path}).EscapedPath(), below+"/") {
+			return usagef("the copy of %s would land in the source; copy to another place", quote(path))
+		}
+	}
+	return nil
+}
+
+// reportUnlisted names the files of a local directory whose names no object can have.
+func (e *env) reportUnlisted(rawURL string) error {
+	l, err := locate(rawURL, false)
+	if err != nil || l.directory() == "" {
+		return err
+	}
+	var count int64
+	top := l.directory() + string(filepath.Separator)
+	err = filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		if _, err := objectstore.ParsePath(filepath.ToSlash(strings.TrimPrefix(path, top))); err != nil {
+			count++
+			e.notice("not copied: %v", err)
+		}
+		return nil
+	})
+	if err == nil && count > 0 {
+		err = errors.New(plural(count, "file has a name", "files have names") + " that no object can have")
+	}
+	return aboutStore(rawURL, err)
 }
 
 // copier copies objects from one store to another and tells a bar.

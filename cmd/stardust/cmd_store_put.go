@@ -61,7 +61,12 @@ func (e *env) upload(ctx context.Context, local, rawURL string, create bool) err
 	}
 	return e.withObject(ctx, rawURL, filepath.Base(local), true, func(store objectstore.Store, path objectstore.Path) error {
 		w := partWriter{store: store, path: path, mode: mode, bar: e.newBar("put", info.Size())}
-		err := w.file(ctx, file, info.Size())
+		var err error
+		if info.Size() == 0 { // as the files of /proc claim
+			err = w.unknown(ctx, file)
+		} else {
+			err = w.file(ctx, file, info.Size())
+		}
 		w.bar.done(w.bar.current.Load())
 		return stopped(ctx, err, "nothing was stored")
 	})

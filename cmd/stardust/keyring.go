@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -30,6 +29,9 @@ func (e *env) withKeyring(ctx context.Context, text string, write bool, fn func(
 			}
 			return fn(s.db)
 		}
+		if write && e.upstream != "" {
+			e.notice("only the file's keys change; for those of the bucket, name its URL instead of the file")
+		}
 		if write {
 			return e.write(ctx, text, false, use)
 		}
@@ -45,8 +47,8 @@ func (e *env) withKeyring(ctx context.Context, text string, write bool, fn func(
 		} else if encrypted, ok := unlocked.(*bucketdb.EncryptedStore); ok {
 			return fn(bucketKeys{ctx, encrypted})
 		}
-		if _, err := objectstore.Head(ctx, store, "stardust.json"); errors.Is(err, objectstore.ErrNotFound) {
-			return bucketdb.ErrNoDatabase
+		if err := checkDatabase(ctx, store); err != nil {
+			return err
 		}
 		return fn(nil)
 	})

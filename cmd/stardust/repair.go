@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // repairedName is what check --repair calls the new file until it replaces the
@@ -64,6 +65,11 @@ func (e *env) refetch(ctx context.Context, file string) (whole bool, err error) 
 	}
 	if e.read(ctx, file, nil, check) != nil || report == nil || len(report.DamagedPayloads) == 0 {
 		return false, ctx.Err() // what cannot be read is left to salvage
+	}
+	if from, err := findPlace(url); err == nil && from.file == "" {
+		if err := from.inStore(ctx, e, false, func(store objectstore.Store) error { return checkDatabase(ctx, store) }); err != nil {
+			return false, fmt.Errorf("the bucket may have what is damaged, so nothing was changed (stardust salvage does without it): %s", explain(err))
+		}
 	}
 	options := e.options(false)
 	if err := e.giveKeys(options); err != nil {

@@ -35,6 +35,9 @@ func locate(rawURL string, object bool) (location, error) {
 		}
 		return location{}, usagef("not a URL: %w", err)
 	}
+	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // it would name another object
+		return location{}, usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", redacted(rawURL))
+	}
 	file := u.Path
 	if u.Opaque != "" {
 		if file, err = url.PathUnescape(u.Opaque); err != nil {
@@ -153,14 +156,22 @@ func (l location) prefix() (objectstore.Path, error) {
 	return path, nil
 }
 
+// directory returns the location as a local path, or "" if it is elsewhere.
+func (l location) directory() string {
+	u, err := url.Parse(l.store)
+	if err != nil || u.Scheme != "file" {
+		return ""
+	}
+	return filepath.Join(filepath.FromSlash(u.Path), filepath.FromSlash(l.path))
+}
+
 // checkDirectory returns an error when the location is a local directory that is
 // missing: a listing would show nothing, as if it were empty.
 func (l location) checkDirectory() error {
-	u, err := url.Parse(l.store)
-	if err != nil || u.Scheme != "file" {
+	if l.directory() == "" {
 		return nil
 	}
-	info, err := os.Stat(filepath.Join(filepath.FromSlash(u.Path), filepath.FromSlash(l.path)))
+	info, err := os.Stat(l.directory())
 	if err == nil && !info.IsDir() {
 		err = errNotDirectory
 	}

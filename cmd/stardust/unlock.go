@@ -48,3 +48,15 @@ func isKeyError(err error) bool {
 	coded, ok := errors.AsType[*stardust.Error](err)
 	return ok && (coded.Code == stardust.CodeKeyRequired || coded.Code == stardust.CodeWrongKey)
 }
+
+// checkDatabase returns bucketdb.ErrNoDatabase if a store has none.
+func checkDatabase(ctx context.Context, store objectstore.Store) error {
+	_, err := objectstore.Head(ctx, store, genesisName)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return bucketdb.ErrNoDatabase
+	}
+	return err
+}
+
+// genesisName is the object that marks a database in a bucket; see docs/formats-bucket.md.
+const genesisName = "stardust.json"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,6 +94,23 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 		return nil, errors.Join(err, db.close())
 	}
 	return db, nil
+}
+
+// readBeside calls fn with a database that others can write meanwhile. Nothing is pulled, and
+// content that is fetched from a bucket is not kept.
+func (e *env) readBeside(ctx context.Context, file string, fn func(*stardust.DB) error) error {
+	options := e.options(true)
+	if err := e.giveKeys(options); err != nil {
+		return err
+	}
+	db, err := openFile(file, options)
+	if err != nil {
+		return err
+	}
+	if err = e.fetchFor(ctx, db); err == nil {
+		err = fn(db.DB)
+	}
+	return cmp.Or(err, db.close())
 }
 
 func exists(file string) bool {
@@ -253,6 +271,9 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 		return nil, aboutStore(e.upstream, err)
 	}
 	if !exists(file) {
+		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && options.Encryption.Required() && checkDatabase(ctx, store) == nil {
+			return nil, aboutStore(e.upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
+		}
 		// Writing one file should not wait for all the others to download.
 		_, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{URL: url, Keep: bucketdb.KeepRead, Problem: e.problem})
 		switch {
@@ -262,7 +283,7 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 			return nil, aboutStore(e.upstream, err)
 		}
 	}
-	log := e.logger()
+	log := e.serviceLogger()
 	db, err := bucketdb.Open(ctx, store, file, &bucketdb.LiveOptions{
 		Database: options, URL: url, Now: e.now,
 		Problem: func(err error) { log.Warn("bucket", "error", err) },

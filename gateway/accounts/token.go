@@ -70,7 +70,9 @@ func (f *File) Key(access string, now time.Time) (secret string, g *grant.Grant,
 	return "", nil, false
 }
 
-func (t *Token) grant() *grant.Grant { return &grant.Grant{Name: t.Name, Write: t.Write, Root: t.Root} }
+func (t *Token) grant() *grant.Grant {
+	return &grant.Grant{Name: t.Name, Account: "/" + digest(t.SHA256)[:16], Write: t.Write, Root: t.Root}
+}
 
 func digest(secret string) string {
 	sum := sha256.Sum256([]byte(secret))

@@ -12,6 +12,7 @@ import (
 	"github.com/tus/tusd/v2/pkg/memorylocker"
 	"golang.org/x/exp/slog" // which tusd asks for
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/staging"
 )
@@ -76,6 +77,11 @@ func (h *Handler) addResumable(area *staging.Area) error {
 		inner := protocol.Middleware(serve)
 		one := http.StripPrefix(uploadsPath+"/", inner)
 		return func(w http.ResponseWriter, r *http.Request) {
+			// Before the protocol's handler takes the upload's lock, which interrupts its holder.
+			if u, err := area.Get(r.PathValue("id")); err == nil && !owns(grant.From(r.Context()), &u) {
+				writeProblem(w, r, newProblem(stardust.StatusNotFound, "", staging.ErrNotFound.Error(), http.StatusNotFound))
+				return
+			}
 			answer := &tusAnswer{ResponseWriter: w, r: r, area: area}
 			defer answer.end()
 			if r.PathValue("id") != "" {
@@ -158,7 +164,7 @@ func (s *tusStore) list(g *grant.Grant) []Unfinished {
 
 // owns reports whether the caller has this upload.
 func owns(g *grant.Grant, u *staging.Upload) bool {
-	return g.Write && g.At == 0 && u.Owner == g.Name && u.Root == trim(g.Root)
+	return g.Write && g.At == 0 && u.Owner == g.Name+g.Account && u.Root == trim(g.Root)
 }
 
 // safe is the offset reported to a client. The last byte counts only once the file

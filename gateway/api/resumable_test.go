@@ -192,6 +192,9 @@ func TestConditionsOfAnUploadHoldAtItsEnd(t *testing.T) {
 			t.Errorf("%s: %s %s", at, resp.Status, text)
 		}
 	}
+	if resp, _ := tus(t, "HEAD", promised, nil, nil); resp.StatusCode != http.StatusNotFound {
+		t.Errorf("an upload with wrong bytes is kept: %s", resp.Status)
+	}
 	for name, want := range map[string]int64{"a": 6, "b": 5} {
 		if got, err := db.Tree().Resolve(name); err != nil || got.Size != want {
 			t.Errorf("%s: %+v, %v", name, got, err)

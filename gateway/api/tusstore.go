@@ -50,7 +50,9 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 			return err
 		}
 		header := event.HTTPRequest.Header
-		if header.Get("If-None-Match") == "*" {
+		if isNew, err := mustBeNew(header); err != nil {
+			return err
+		} else if isNew {
 			changes.Storage[storedNew] = "*"
 		}
 		if match := header.Get("If-Match"); match != "" {
@@ -98,7 +100,7 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 	}
 	g := grant.From(ctx)
 	u, err := s.area.Create(staging.Upload{
-		Owner: g.Name, Root: trim(g.Root), Path: path, Size: info.Size, Metadata: info.MetaData,
+		Owner: g.Name + g.Account, Root: trim(g.Root), Path: path, Size: info.Size, Metadata: info.MetaData,
 		New: info.Storage[storedNew] != "", Replaces: info.Storage[storedReplaces], Promised: info.Storage[storedPromised],
 	})
 	if err != nil {
@@ -177,7 +179,7 @@ func (u *tusUpload) Terminate(context.Context) error { return tusError(u.store.a
 func (u *tusUpload) FinishUpload(ctx context.Context) error {
 	// All bytes are here: a client that disconnects now need not send any again.
 	tree := u.store.h.now(context.WithoutCancel(ctx))
-	return tusError(u.store.area.Finish(u.id, func(whole *staging.Upload, from io.Reader) error {
+	err := u.store.area.Finish(u.id, func(whole *staging.Upload, from io.Reader) error {
 		options, err := tusOptions(tree, whole)
 		if err == nil && whole.Promised != "" {
 			var want []byte
@@ -189,7 +191,11 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 			_, err = u.store.h.lanes.Put(context.WithoutCancel(ctx), tree, whole.Path, from, options, nil)
 		}
 		return tusCondition(whole, err)
-	}))
+	})
+	if p, ok := errors.AsType[*Problem](err); ok && p.Code == codeBody {
+		_ = u.store.area.Remove(u.id) // wrong bytes cannot be continued; at worst they expire
+	}
+	return tusError(err)
 }
 
 // tusOptions are those of the write that an upload becomes.

@@ -39,13 +39,25 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 		return record, false, err
 	}
 	tree := h.now(r.Context())
-	options := &stardust.PutOptions{Parents: true, New: r.Header.Get("If-None-Match") == "*"}
+	options := &stardust.PutOptions{Parents: true}
+	if options.New, err = mustBeNew(r.Header); err != nil {
+		return record, false, err
+	}
 	if options.ExpectedRevision, err = expected(tree, r); err != nil {
 		return record, false, err
 	}
 	_, missing := tree.Resolve(pathOf(r))
 	record, err = h.lanes.Put(r.Context(), tree, pathOf(r), body, options, patience.Interrupt(w))
 	return record, missing != nil, preconditionFailed(r, bodyError(err))
+}
+
+// mustBeNew reads the If-None-Match of a write.
+func mustBeNew(header http.Header) (bool, error) {
+	value := header.Get("If-None-Match")
+	if value != "" && value != "*" {
+		return false, badRequest("If-None-Match: a write takes only *")
+	}
+	return value == "*", nil
 }
 
 // body returns the bytes of a request: at most as many as the handler accepts,

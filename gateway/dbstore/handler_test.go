@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 
@@ -483,5 +484,16 @@ func TestACopyIsNoMoreReadableThanItsOriginal(t *testing.T) {
 	}
 	if kept, err := db.Tree().FileAttributes(copied.Entity); err != nil || kept.Mode != private.Mode {
 		t.Errorf("%+v, %v", kept, err)
+	}
+}
+
+func TestAKeyThatIsRevokedDuringItsUploadWritesNothing(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	var revoked atomic.Bool
+	c := serve(t, db, s3.Options{Authorize: func(context.Context, s3.Access) bool { return !revoked.Swap(true) }})
+	_, err := c.PutObject(t.Context(), &awss3.PutObjectInput{Bucket: new("data"), Key: new("key"), Body: strings.NewReader("late")})
+	if _, missing := db.Tree().Resolve("data/key"); codeOf(err) != "AccessDenied" || missing == nil {
+		t.Errorf("%v, %v", err, missing)
 	}
 }

@@ -11,6 +11,9 @@ import (
 type Grant struct {
 	// Name identifies the requester in the log; it is empty if unknown.
 	Name string
+	// Account tells apart requesters of one Name, such as a user and a token, or a token and
+	// its successor. It may be empty.
+	Account string
 	// Write allows changes.
 	Write bool
 	// Root confines the request to a directory or file, to which its paths are

@@ -37,12 +37,33 @@ func (x *exchange) openPayloadWith(limit int64, lookup func(string) (string, boo
 	return p, nil
 }
 
-// raw returns the request's body as it comes; the client may not stall.
+// raw returns the request's body as it comes; the client may not stall, or lose its right to
+// write.
 func (x *exchange) raw() io.Reader {
-	if x.options.StallTimeout <= 0 {
-		return x.r.Body
+	body := io.Reader(x.r.Body)
+	if x.options.StallTimeout > 0 {
+		body = &stallingBody{Reader: body, control: http.NewResponseController(x.w), limit: x.options.StallTimeout}
 	}
-	return &stallingBody{Reader: x.r.Body, control: http.NewResponseController(x.w), limit: x.options.StallTimeout}
+	if x.options.Authorize != nil {
+		body = allowedBody{body, x}
+	}
+	return body
+}
+
+// allowedBody fails once its sender may no longer write the object.
+type allowedBody struct {
+	io.Reader
+	x *exchange
+}
+
+func (b allowedBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if b.x.key != "" { // a form names it later
+		if denied := b.x.allow(b.x.bucketName, b.x.key, true); denied != nil {
+			return 0, denied
+		}
+	}
+	return n, err
 }
 
 // expectsNothing reports whether the client waits for 100 Continue before it

@@ -3,7 +3,10 @@ package s3
 import (
 	"encoding/xml"
 	"errors"
+	"net"
 	"net/http"
+	"net/url"
+	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/cors"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
@@ -85,6 +88,23 @@ func (x *exchange) allowPage() error {
 	}
 	if grant, ok := c.Grant(q); ok {
 		grant.Answer(x.w.Header(), q)
+	}
+	return nil
+}
+
+// allowUnsigned refuses an unsigned request that a stranger's page may have made a browser
+// send: one from an origin that CORS does not allow, or one that reached loopback by a name
+// that anybody can point there. It follows allowPage.
+func (x *exchange) allowUnsigned() error {
+	if x.identity.AccessKey != "" {
+		return nil
+	}
+	host := (&url.URL{Host: x.r.Host}).Hostname()
+	local, _ := x.context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	known := local == nil || !local.IP.IsLoopback() || net.ParseIP(host) != nil || strings.HasSuffix("."+host, ".localhost") ||
+		x.options.Domain != "" && strings.HasSuffix("."+host, "."+x.options.Domain)
+	if !known || x.r.Header.Get("Origin") != "" && x.w.Header().Get("Access-Control-Allow-Origin") == "" {
+		return s3err.UnsignedFromElsewhere.New()
 	}
 	return nil
 }

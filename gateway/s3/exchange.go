@@ -54,6 +54,9 @@ func (x *exchange) serve() error {
 	if x.identity, err = x.h.auth.Verify(x.r, x.query); err != nil {
 		return err
 	}
+	if err := x.allowUnsigned(); err != nil {
+		return err
+	}
 	if owner := x.header("X-Amz-Expected-Bucket-Owner"); owner != "" && owner != x.owner() {
 		return s3err.AccessDenied.New()
 	}

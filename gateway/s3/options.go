@@ -56,9 +56,10 @@ type Options struct {
 	// write a bucket or an object in it. The bucket is "" when listing buckets, and the
 	// key is "" for operations on a bucket; for a listing, the key is the prefix. A
 	// refused request gets AccessDenied. Nil allows everything to every key. It may be
-	// called concurrently.
+	// called concurrently, and is asked again while an object's body arrives.
 	Authorize func(ctx context.Context, access Access) bool
-	// Anonymous serves requests without a signature as well.
+	// Anonymous serves requests without a signature as well, except from web pages that CORS
+	// does not allow and, on loopback, for host names other than localhost and Domain.
 	Anonymous bool
 	// Region is the region that signatures must name; the default is "us-east-1".
 	Region string

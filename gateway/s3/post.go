@@ -48,6 +48,9 @@ func (x forms) post() error {
 	if x.identity, err = x.h.auth.VerifyForm(f.fields); err != nil {
 		return err
 	}
+	if err := x.allowUnsigned(); err != nil {
+		return err
+	}
 	if err := x.checkPolicy(&f); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -58,6 +59,7 @@ var (
 	errNoCredential = errors.New("log in, or send a token: Authorization: Bearer TOKEN")
 	errPassword     = errors.New("there is no such user with this password")
 	errToken        = errors.New("there is no such token")
+	errRevoked      = errors.New("the user, token or session has ended")
 	errGuessing     = errors.New("too many wrong passwords or tokens came from this address: try again in a minute")
 )
 
@@ -110,6 +112,21 @@ func (s *Site) password(r *http.Request, name, password string, now time.Time) (
 		return nil, s.failures.judge(client(r), now, errPassword)
 	}
 	return c, nil
+}
+
+// revocableBody fails once its sender has lost the grant. Otherwise a slow upload could be
+// kept open, and commit long after the revocation.
+type revocableBody struct {
+	io.ReadCloser
+	holds func() bool
+}
+
+func (b revocableBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if !b.holds() {
+		return 0, errRevoked
+	}
+	return n, err
 }
 
 // client returns the address that a request comes from.

@@ -157,3 +157,48 @@ func TestForgettingShowsALinkNothingOlder(t *testing.T) {
 		}
 	}
 }
+
+// late is a body that does something when the server asks for it.
+type late struct {
+	io.Reader
+	first func()
+}
+
+func (l late) Read(p []byte) (int, error) {
+	l.first()
+	return l.Reader.Read(p)
+}
+
+func TestAnUploadDoesNotOutliveItsToken(t *testing.T) {
+	w := run(t, false, server.Options{Uploads: t.TempDir()}, server.ServerOptions{})
+	patient := &http.Transport{ExpectContinueTimeout: time.Minute, DisableKeepAlives: true}
+	var upload string
+	for _, path := range []string{"/v1/files/a", "/dav/a", "tus"} {
+		token, err := w.people.AddToken(accounts.Token{Name: "ann", Write: true}, false)
+		w.must(err)
+		method := "PUT"
+		if path == "tus" {
+			resp, _ := w.want(201, "POST", "/v1/uploads", "", "Authorization", "Bearer "+token, "Tus-Resumable", "1.0.0", "Upload-Length", "4", "Upload-Metadata", "path YQ==")
+			location, err := resp.Location()
+			w.must(err)
+			method, path, upload = "PATCH", location.Path, location.Path
+		}
+		r, err := http.NewRequestWithContext(t.Context(), method, w.base+path, late{strings.NewReader("late"), sync.OnceFunc(func() { _ = w.people.RemoveToken("ann") })})
+		w.must(err)
+		r.ContentLength, r.Header = 4, http.Header{
+			"Authorization": {"Bearer " + token}, "Expect": {"100-continue"},
+			"Tus-Resumable": {"1.0.0"}, "Upload-Offset": {"0"}, "Content-Type": {"application/offset+octet-stream"},
+		}
+		resp, err := patient.RoundTrip(r)
+		w.must(err)
+		w.must(resp.Body.Close())
+		if _, err := w.db.Tree().Resolve("a"); err == nil || resp.StatusCode < 400 || len(w.people.Tokens()) > 0 {
+			t.Fatalf("%s: %s, %v", path, resp.Status, err)
+		}
+	}
+	// Neither a new token nor a user of the same name inherits the upload.
+	token, err := w.people.AddToken(accounts.Token{Name: "ann", Write: true}, false)
+	w.must(err)
+	w.want(404, "HEAD", upload, "", "Authorization", "Bearer "+token, "Tus-Resumable", "1.0.0")
+	w.want(404, "HEAD", upload, "", "user", "ann", "Tus-Resumable", "1.0.0")
+}

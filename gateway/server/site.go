@@ -155,10 +155,15 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // revocable returns a request that is revoked once its credential grants anything else.
 func (s *Site) revocable(r *http.Request, g *grant.Grant, c credential) *http.Request {
-	return r.WithContext(grant.WithCheck(r.Context(), func() bool {
+	holds := func() bool {
 		now := c(s.options.Now())
 		return now != nil && *now == *g
-	}))
+	}
+	r = r.WithContext(grant.WithCheck(r.Context(), holds))
+	if r.Body != nil && r.Body != http.NoBody {
+		r.Body = revocableBody{r.Body, holds}
+	}
+	return r
 }
 
 // isPage reports whether a path is one of the page's files.

@@ -402,3 +402,34 @@ func TestOtherPoliciesServeTheirObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestAStrangersPageCannotUseAnAnonymousSidecar(t *testing.T) {
+	o := options(t, newUpstream(t))
+	o.Database, o.Policy = nil, &mirror.KeepAll{WithoutWarming: true}
+	o.Anonymous, o.CORSOrigins = true, []string{"https://friend.example"}
+	_, _, base := serve(t, o)
+	const form = "--b\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nx\r\n--b--\r\n"
+	for _, c := range []struct {
+		method, host, origin string
+		want                 int
+	}{
+		{"POST", "", "", 204},
+		{"POST", "", "https://friend.example", 204},
+		{"POST", "", "https://evil.example", 403},
+		{"GET", "localhost:9000", "", 200},
+		{"GET", "evil.example:9000", "", 403},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), c.method, base+"/mirror", strings.NewReader(form))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Host, r.Header = c.host, http.Header{"Content-Type": {"multipart/form-data; boundary=b"}, "Origin": {c.origin}}
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != c.want {
+			t.Errorf("%+v: %s", c, resp.Status)
+		}
+	}
+}

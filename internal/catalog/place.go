@@ -128,11 +128,15 @@ func (v *View) IsPartial() (bool, error) {
 	return version >= partialVersion, err
 }
 
-// PutPlaces records the locations of chunks in a pack. The file must be partial.
+// PutPlaces records the locations of chunks in a pack, instead of those known so far. The
+// file must be partial.
 func (t *Tx) PutPlaces(p *Places) error {
 	for run := range slices.Chunk(p.Chunks, placesTogether) {
 		first, chunks := run[0].Chunk, encodePlaces(run)
-		err := t.conn.exec(`INSERT OR REPLACE INTO place(first, pack, size, chunks, crc) VALUES(?, ?, ?, ?, ?)`,
+		if err := t.conn.exec(`DELETE FROM place WHERE first BETWEEN ? AND ?`, first, run[len(run)-1].Chunk); err != nil {
+			return err
+		}
+		err := t.conn.exec(`INSERT INTO place(first, pack, size, chunks, crc) VALUES(?, ?, ?, ?, ?)`,
 			first, p.Pack[:], p.Size, chunks, placeSum(first, p.Size, p.Pack[:], chunks).sum())
 		if err != nil {
 			return err

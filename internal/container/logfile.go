@@ -77,7 +77,7 @@ func (f *logFile) changing(p []byte, off int64) error {
 		return err
 	}
 	if !f.placed {
-		if err := f.c.placed(); err != nil {
+		if err := f.c.Placed(); err != nil {
 			return writeError(err)
 		}
 		f.placed = true

@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-// placed returns ErrMoved when the file that is open is not the one at its path. Later
+// Placed returns ErrMoved when the file that is open is not the one at its path. Later
 // writes would be lost with it, or its log would be left behind. Other failures, such
 // as a directory that is no longer searchable, are ignored.
-func (c *Container) placed() error {
+func (c *Container) Placed() error {
 	at, err := os.Lstat(c.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -19,6 +19,8 @@ type Parts struct {
 	// Begin marks a call as under way, and returns a context that also ends with the
 	// database, and a function that converts the call's error to a database error.
 	Begin func(ctx context.Context) (inner context.Context, end func(error) error, err error)
+	// Placed fails when the open file is no longer the one at its path.
+	Placed func() error
 	// Sealed says that the file is encrypted.
 	Sealed bool
 	// ReadOnly is the error of a write when Queue is nil.
@@ -34,6 +36,9 @@ type DB struct {
 
 // New returns the rows of a database.
 func New(parts Parts) *DB { return &DB{parts: parts} }
+
+// Placed fails when the open file was moved, removed or replaced.
+func (d *DB) Placed() error { return d.parts.Placed() }
 
 // Within returns the rows, for reading, as a transaction under way sees them.
 // It is valid within the transaction.

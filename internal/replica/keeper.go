@@ -44,16 +44,16 @@ type landed struct {
 }
 
 // NewKeeper starts a Keeper, or returns nil if the file is read-only. It calls problem
-// when a chunk cannot be stored; the chunk is then fetched again. If bounded is set,
+// when a chunk cannot be stored; the chunk is then fetched again. Unless confirm is nil,
 // the file's content stays within the byte limit set by SetKeep. The caller closes the
 // Keeper before the database.
-func (d *DB) NewKeeper(bounded bool, problem func(error)) *Keeper {
+func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 	if d.parts.Queue == nil {
 		return nil
 	}
 	k := &Keeper{db: d, problem: problem, landed: make(map[int64]landed), came: make(chan struct{}, 1), full: make(chan struct{}, 1), stop: make(chan struct{})}
-	if bounded {
-		k.room = &room{db: d, used: make(map[int64]struct{})}
+	if confirm != nil {
+		k.room = &room{db: d, confirm: confirm, used: make(map[int64]struct{})}
 	}
 	k.work.Go(k.run)
 	return k

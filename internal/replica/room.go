@@ -1,10 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
@@ -14,10 +18,21 @@ import (
 // evictedTogether is how many chunks leave the file in one commit.
 const evictedTogether = 4096
 
+// confirmedTogether is how many packs are asked for at a time.
+const confirmedTogether = 16
+
+// Confirm returns nil if the bucket still has a chunk, and so the rest of its pack, where the
+// file says. It may be called concurrently.
+type Confirm func(ctx context.Context, w Whereabouts) error
+
+// ErrNotThere is wrapped by the error of a Confirm whose pack is gone.
+var ErrNotThere = errors.New("content stays in the file, since the bucket no longer has it")
+
 // room keeps a file's content within a bound. Chunks are evicted round-robin in row
 // order; those read since the last pass get a second chance.
 type room struct {
-	db *DB
+	db      *DB
+	confirm Confirm
 
 	mu   sync.Mutex
 	used map[int64]struct{} // rows that were read lately
@@ -64,6 +79,7 @@ func (r *room) trim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	victims, lacking := r.confirmed(ctx, victims)
 	for some := range slices.Chunk(victims, evictedTogether) {
 		if err := r.evict(ctx, some); err != nil {
 			return err
@@ -71,11 +87,38 @@ func (r *room) trim(ctx context.Context) error {
 	}
 	r.left, err = r.db.parts.Heap.Used()
 	r.left += r.most / 8
-	return err
+	return cmp.Or(err, lacking)
+}
+
+// confirmed returns the victims that the bucket has, and why the others stay. It may have been
+// emptied or restored from an older copy, and then the file has the only one.
+func (r *room) confirmed(ctx context.Context, victims []Whereabouts) ([]Whereabouts, error) {
+	answers := make(map[*Places]*error)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(confirmedTogether)
+	for _, w := range victims {
+		if answers[w.Places] != nil {
+			continue
+		}
+		answer := new(error)
+		answers[w.Places] = answer
+		group.Go(func() error {
+			if *answer = r.confirm(ctx, w); errors.Is(*answer, ErrNotThere) {
+				return nil // other packs may be
+			}
+			return *answer
+		})
+	}
+	err := group.Wait()
+	victims = slices.DeleteFunc(victims, func(w Whereabouts) bool {
+		err = cmp.Or(err, *answers[w.Places])
+		return *answers[w.Places] != nil
+	})
+	return victims, err
 }
 
 // choose returns evictable chunks totaling about the given number of bytes.
-func (r *room) choose(ctx context.Context, bytes int64) (victims []catalog.Chunk, err error) {
+func (r *room) choose(ctx context.Context, bytes int64) (victims []Whereabouts, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(Places)
@@ -95,7 +138,7 @@ func (r *room) choose(ctx context.Context, bytes int64) (victims []catalog.Chunk
 				}
 				if !chosen[c.ID] && !r.spare(c.ID) {
 					chosen[c.ID] = true
-					victims = append(victims, *c)
+					victims = append(victims, Whereabouts{*c, known})
 					bytes -= c.Stored
 					r.hand = c.ID
 				}
@@ -114,17 +157,17 @@ func (r *room) choose(ctx context.Context, bytes int64) (victims []catalog.Chunk
 }
 
 // evict takes chunks out of the file. Their space may be used only once that is durable.
-func (r *room) evict(ctx context.Context, victims []catalog.Chunk) error {
+func (r *room) evict(ctx context.Context, victims []Whereabouts) error {
 	var gone []heap.Location
 	err := r.db.aside(ctx, false, func(tx *catalog.Tx) error {
 		gone = gone[:0]
 		for i := range victims {
-			left, err := tx.Evict(victims[i].ID, victims[i].Offset)
+			left, err := tx.Evict(victims[i].Chunk.ID, victims[i].Chunk.Offset)
 			if err != nil {
 				return err
 			}
 			if left {
-				gone = append(gone, payload.Place(&victims[i]))
+				gone = append(gone, payload.Place(&victims[i].Chunk))
 			}
 		}
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -13,6 +14,7 @@ import (
 // New returns the objects of inner whose paths begin with prefix and "/", under
 // the rest of their paths. An empty prefix returns inner itself. The store has
 // the optional interfaces that inner has; the paths in its errors are its own.
+// The folder marker of the prefix itself, which would have an empty path, is not listed.
 //
 // No path leads out of the prefix: one with a segment "." or ".." is refused with
 // ErrInvalidPath, because the inner store may resolve it.
@@ -152,7 +154,9 @@ func (s *store) List(ctx context.Context, options *objectstore.ListOptions) iter
 			return // there are none
 		}
 		for meta, err := range s.inner.List(ctx, s.listOptions(options)) {
-			meta.Path = s.out(meta.Path)
+			if meta.Path = s.out(meta.Path); meta.Path == "" && err == nil {
+				continue
+			}
 			if !yield(meta, s.fail(err)) {
 				return
 			}
@@ -172,6 +176,7 @@ func (s *store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 	for i := range result.Objects {
 		result.Objects[i].Path = s.out(result.Objects[i].Path)
 	}
+	result.Objects = slices.DeleteFunc(result.Objects, func(o objectstore.ObjectMeta) bool { return o.Path == "" })
 	for i, common := range result.CommonPrefixes {
 		result.CommonPrefixes[i] = strings.TrimPrefix(common, s.prefix)
 	}

@@ -140,3 +140,17 @@ func TestPathsTooLongWithThePrefixAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestTheFolderMarkerOfThePrefixIsNotListed(t *testing.T) {
+	inner := memory.New(nil)
+	if _, err := inner.Put(t.Context(), "dir/", objectstore.Bytes(nil), nil); err != nil {
+		t.Fatal(err)
+	}
+	store := prefix.New(inner, "dir")
+	for meta, err := range store.List(t.Context(), nil) {
+		t.Errorf("%q, %v", meta.Path, err)
+	}
+	if result, err := store.ListWithDelimiter(t.Context(), nil); err != nil || len(result.Objects) > 0 {
+		t.Errorf("%+v, %v", result, err)
+	}
+}

@@ -9,6 +9,7 @@ const (
 	// Signatures and access.
 	AccessDenied
 	AccessBehindDenied
+	UnsignedFromElsewhere
 	CredentialsBehindRefused
 	BucketCreationDenied
 	BucketDeletionDenied
@@ -200,6 +201,7 @@ type entry struct {
 func (r Row) entry() entry {
 	return [end]entry{
 		AccessDenied:                 {"AccessDenied", http.StatusForbidden, "Access Denied."},
+		UnsignedFromElsewhere:        {"AccessDenied", http.StatusForbidden, "A request from another site's page, or for an unknown host name, must be signed."},
 		AccessBehindDenied:           {"AccessDenied", http.StatusForbidden, "The store behind this endpoint denies access."},
 		CredentialsBehindRefused:     {"AccessDenied", http.StatusForbidden, "The store behind this endpoint refuses our credentials."},
 		BucketCreationDenied:         {"AccessDenied", http.StatusForbidden, "This endpoint creates no buckets."},

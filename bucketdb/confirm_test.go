@@ -1,0 +1,119 @@
+package bucketdb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
+)
+
+// backUp returns a function that puts a store back to what it has now.
+func backUp(t *testing.T, store objectstore.Store) (restore func()) {
+	t.Helper()
+	then := objects(t, store)
+	return func() {
+		var err error
+		for path := range objects(t, store) {
+			err = errors.Join(err, store.Delete(t.Context(), path))
+		}
+		for path, data := range then {
+			_, failed := store.Put(t.Context(), path, objectstore.Bytes(data), nil)
+			err = errors.Join(err, failed)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestWhatARestoredBucketLacksIsNotEvicted(t *testing.T) {
+	for name, size := range map[string]int{"in a pack": 1 << 20, "in the log": 20 << 10} {
+		t.Run(name, func(t *testing.T) {
+			store, path := memory.New(nil), filepath.Join(fastDir(t), "live")
+			mustPush(t, newDB(t), store)
+			restore, live := backUp(t, store), openLiveAt(t, store, path, &LiveOptions{Keep: KeepRead})
+			want := noise.Bytes(1, size)
+			put(t, live.DB, "first", noise.Bytes(2, size))
+			put(t, live.DB, "only", want)
+			if err := live.Close(); err != nil {
+				t.Fatal(err)
+			}
+			restore()
+			db := openDB(t, path)
+			pull := func() (problem error) {
+				if _, err := Pull(t.Context(), db, store, &PullOptions{Keep: 1, Problem: func(err error) { problem = err }}); err != nil {
+					t.Fatal(err)
+				}
+				return problem
+			}
+			if pull() == nil || !bytes.Equal(content(t, db, "only"), want) {
+				t.Fatal("the pull did not say that it kept the content")
+			}
+			mustPush(t, db, store) // into other packs
+			if problem := pull(); problem != nil {
+				t.Fatal(problem)
+			}
+			if _, err := readFile(db, "only"); !isCode(err, stardust.CodeNotLocal) {
+				t.Errorf("content that the bucket has again was not evicted: %v", err)
+			}
+			if mustFetch(t, db, store); !bytes.Equal(content(t, db, "only"), want) {
+				t.Error("wrong content")
+			}
+		})
+	}
+}
+
+func TestALiveDatabaseStopsWritingToARestoredBucket(t *testing.T) {
+	store := memory.New(nil)
+	db := openLive(t, store, nil)
+	older := backUp(t, store)
+	put(t, db.DB, "a", []byte("a"))
+	whole := backUp(t, store)
+	for _, step := range []struct {
+		name string
+		do   func()
+		want error
+	}{
+		{"intact", func() {}, nil},
+		{"older", older, ErrDamaged},
+		{"another's batch in the place of ours", func() { put(t, openLive(t, store, nil).DB, "b", nil) }, ErrDamaged},
+		{"brought back", whole, nil},
+	} {
+		step.do()
+		_, looked := db.live.look(t.Context())
+		if _, err := db.Tree().Put("a", strings.NewReader("a"), nil); !errors.Is(looked, step.want) || !errors.Is(err, step.want) {
+			t.Errorf("%s: the poll says %v, a write %v", step.name, looked, err)
+		}
+	}
+}
+
+func TestAReplicaStartsNoDatabaseAtAWrongURL(t *testing.T) {
+	store, wrong := memory.New(nil), memory.New(nil)
+	mustPush(t, newDB(t), store)
+	if _, err := Open(t.Context(), wrong, cloneKeeping(t, store, KeepAll), nil); !errors.Is(err, ErrNoDatabase) || len(objects(t, wrong)) > 0 {
+		t.Errorf("%v; %d objects were written", err, len(objects(t, wrong)))
+	}
+}
+
+func TestFollowEndsWhenItsFileIsMovedAway(t *testing.T) {
+	path := filepath.Join(fastDir(t), "db")
+	err := Follow(t.Context(), openDB(t, path), memory.New(nil), &FollowOptions{
+		Sleep: func(context.Context, time.Duration) error { return os.Rename(path, path+".old") },
+	})
+	if !errors.Is(err, container.ErrMoved) {
+		t.Error(err)
+	}
+	if err := os.Rename(path+".old", path); err != nil {
+		t.Fatal(err)
+	}
+}
