@@ -6,16 +6,27 @@ BIN      := $(CURDIR)/bin
 
 .PHONY: test lint fmt generate build unit race serial encrypted seeds small fuzz bench deps clean install library program release
 
+# On a fresh machine, compiling is half of the tests' time (decision 0057). So they build
+# without DWARF, inline only where that saves more than it costs, and all use the same tags
+# and the position-independent code that the C library needs: each package is compiled once.
+INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
+QUICK   := -tags=invariants '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
+           $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux,$(shell $(GO) env GOOS)),-buildmode=pie)
+CHECKS  := test deps lint unit race serial encrypted small
+$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) $(QUICK)
+$(CHECKS): export TAGS := invariants
+$(CHECKS): export GORACE := atexit_sleep_ms=0
+
 # Everything that must hold before a change lands. Two parts run at a time, since
 # many tests wait for other programs. It names what the machine lacks before the
 # tests and again at the end, after the packages whose tests took longest.
 test: deps
 	@$(GO) run ./tools/needs >$(BIN)/needs.txt; cat $(BIN)/needs.txt
-	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted lint build small; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
+	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted lint small; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
 	@echo; echo "slowest packages, in seconds:"; \
 	  awk '$$1 == "ok" && $$3 ~ /s$$/ { printf "%7.1f  %s\n", $$3, $$2 }' $(BIN)/test.log | sort -rn | head -15
 	@echo; cat $(BIN)/needs.txt; \
-	  if [ "$$(cat $(BIN)/status)" = 0 ]; then echo "all tests passed"; else grep -E '^(--- FAIL|FAIL|make.*Error)' $(BIN)/test.log; exit 1; fi
+	  if [ "$$(cat $(BIN)/status)" = 0 ]; then echo "all tests passed"; else grep -aE '^(--- FAIL|FAIL|make.*Error)' $(BIN)/test.log; exit 1; fi
 
 # Debian packages, npm modules and servers that tests run as real processes.
 deps:
@@ -31,7 +42,7 @@ build:
 # that are none. So each checkout keeps its own.
 lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.lint-cache
 lint: $(BIN)/golangci-lint
-	$(BIN)/golangci-lint run ./...
+	GOGC=400 GOMEMLIMIT=3GiB $(BIN)/golangci-lint run ./...
 
 fmt: $(BIN)/golangci-lint
 	$(BIN)/golangci-lint fmt ./...
@@ -64,23 +75,23 @@ SERIAL_TESTS    := ^($(SIMULATIONS)|TestAttributesHaveALimit|TestTenThousandLeve
 
 # The race detector leaves SQLite and the search for cut points alone: they compute
 # on memory of their own, and watching them took three quarters of the time.
-UNWATCHED := $(foreach package,github.com/ncruces/go-sqlite3-wasm github.com/stardustdb/stardust/internal/chunk,-gcflags=$(package)/...=-race=false)
+UNWATCHED := $(foreach package,github.com/ncruces/go-sqlite3-wasm github.com/stardustdb/stardust/internal/chunk,'-gcflags=$(package)/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 race:
-	@if $(GO) run ./tools/needs race; then flags="-race $(UNWATCHED)"; else flags=; fi; \
-	  $(TEST) $$flags -timeout 30m -skip '$(SERIAL_TESTS)' $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
+	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
+	  $(TEST) "$$@" -timeout 30m -skip '$(SERIAL_TESTS)' $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
 
 serial:
 	$(TEST) -timeout 30m $(SERIAL_PACKAGES)
-	$(TEST) -timeout 30m -tags invariants -run '$(SERIAL_TESTS)' . ./internal/container ./slatedb ./bucketdb
+	$(TEST) -timeout 30m -run '$(SERIAL_TESTS)' . ./internal/container ./slatedb ./bucketdb
 
 # The hardest tests once more, with encrypted files and buckets.
 ENCRYPTED_TESTS := ^(TestDatabaseAgreesWithTheModel|TestEveryCrashImageHoldsWhatWasAcknowledged|TestKilledProcessLosesNothingAcknowledged|TestDamageIsReportedAndNeverShown|TestAfterAFailedOperationTheDatabaseGoesOn|TestACopyOverWholeSessionsIsRefusedOrRight)$$
 ENCRYPTED_BUCKETS := ^(TestReplicasAreEqual|TestAPushGoesOnWhereItWasCutOff|TestACloneGoesOnWhereItWasCutOff|TestALostAnswerIsReadBack|TestACloneBeginsWithASnapshot|TestALongLogIsShort|TestGCRemovesWhatNoBatchNames|TestALazyCloneFetchesWhatIsRead|TestSeveralWriteAtTheSameTime)$$
 encrypted:
 	STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_TESTS)' .
-	STARDUST_ENCRYPTED=1 $(TEST) -short -tags invariants -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
+	STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
 
 # The model's and the simulations' many seeds: about an hour.
 seeds:
@@ -111,7 +122,7 @@ library:
 # The program with its man pages and completions.
 program:
 	$(GO) build -ldflags='-s -w' -o "$(BUILD)/stardust" ./cmd/stardust
-	$(GO) build -ldflags='-s -w' -tags man -o "$(BUILD)/stardust-man" ./cmd/stardust
+	$(GO) build -ldflags='-s -w' -tags man,$(TAGS) -o "$(BUILD)/stardust-man" ./cmd/stardust
 	rm -rf "$(BUILD)/man" && "$(BUILD)/stardust-man" man "$(BUILD)/man"
 
 # Both, and the library's header and pkg-config file. DESTDIR is for packages.

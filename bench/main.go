@@ -150,7 +150,7 @@ type benchCase struct {
 func cases() []benchCase {
 	return append([]benchCase{
 		{"upload", upload},
-		{"read", read},
+		{"payload-read", read},
 		{"import", importTree},
 		{"lookup", lookup},
 		{"commit", commits},

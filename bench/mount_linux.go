@@ -2,11 +2,16 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/mount"
@@ -56,7 +61,9 @@ func mountRead(b *bench) error {
 	took, err := turns(b.ctx, b.rounds,
 		mounted(func() error { return drain(db, record.Digest) }),
 		mounted(func() error { return cat(filepath.Join(dir, "big")) }),
-		step{work: func() error { return cat(plain) }})
+		step{work: func() error { return cat(plain) }},
+		mounted(func() error { return b.command("dd", "if="+filepath.Join(dir, "big"), "iflag=direct", "bs=4M").Run() }),
+		b.inMemory(data, cat))
 	if err != nil {
 		return err
 	}
@@ -65,8 +72,34 @@ func mountRead(b *bench) error {
 		what: "sequential read of the mount, rate of the library's verified read", ratio: median(ratios(took[0].wall, took[1].wall)), bar: 0.7,
 		details: fmt.Sprintf("%.0f and %.0f MB/s; a cached file %.0f", rate(took[1]), rate(took[0]), rate(took[2])),
 	})
-	b.add(row{what: "the same, CPU time", ratio: median(ratios(took[1].cpu, took[0].cpu)), details: "of the process that mounts"})
+	b.add(row{what: "the same with O_DIRECT, 4 MiB a read", ratio: median(ratios(took[0].wall, took[3].wall)), details: fmt.Sprintf("%.0f MB/s", rate(took[3]))})
+	b.add(row{what: "FUSE alone: cat of a file that its server has in memory", ratio: median(ratios(took[0].wall, took[4].wall)), details: fmt.Sprintf("%.0f MB/s", rate(took[4]))})
 	return nil
+}
+
+// inMemory is a step on a FUSE file system that reads and verifies nothing: it has one file, in
+// memory.
+func (b *bench) inMemory(data []byte, read func(file string) error) step {
+	var dir string
+	var server *fuse.Server
+	return step{
+		before: func() (err error) {
+			if dir, err = os.MkdirTemp(b.dir, "mnt-"); err != nil {
+				return err
+			}
+			root := new(fs.Inode)
+			server, err = fs.Mount(dir, root, &fs.Options{
+				MountOptions: fuse.MountOptions{MaxWrite: 1 << 20, MaxReadAhead: 1 << 20},
+				AttrTimeout:  new(time.Second),
+				OnAdd: func(ctx context.Context) {
+					root.AddChild("file", root.NewPersistentInode(ctx, &fs.MemRegularFile{Data: data}, fs.StableAttr{}), false)
+				},
+			})
+			return err
+		},
+		work:  func() error { return read(filepath.Join(dir, "file")) },
+		after: func() error { return server.Unmount() },
+	}
 }
 
 // mount mounts a database on a new directory until unmount is called.

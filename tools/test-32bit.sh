@@ -5,6 +5,8 @@
 set -eu
 cd "$(dirname -- "$0")/.."
 export GOARCH=386 CGO_ENABLED=0
+# Few tests run here, so only the standard library is worth inlining.
+export GOFLAGS="${GOFLAGS:-} -buildmode=default -tags= '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
 packages="./internal/dust ./internal/heap ./internal/catalog ./objectstore ./objectstore/memory ./slatedb/internal/fb ./slatedb/internal/fbverify"
 root='Spec|Refused|Payload|Revision'
 

@@ -45,14 +45,14 @@ func TestLibraryAlone(t *testing.T) {
 	if err != nil {
 		t.Skip("runs as a process of another test")
 	}
-	// Match the memory budget and the limit on concurrent writers of "stardust serve":
-	// the library alone would refuse the excess writers.
-	const memory, writers = 96 << 20, 16
+	// As in "stardust serve", callers take turns, or the library would refuse them for lack
+	// of memory.
+	const memory, turns = 96 << 20, 12
 	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{MemoryBudget: memory, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tree, turn := db.Tree(), make(chan struct{}, writers)
+	tree, turn := db.Tree(), make(chan struct{}, turns)
 	f := measure(t, d, &target{
 		put: func(name string, body []byte) error {
 			turn <- struct{}{}
@@ -61,6 +61,8 @@ func TestLibraryAlone(t *testing.T) {
 			return err
 		},
 		get: func(name string) (int64, error) {
+			turn <- struct{}{}
+			defer func() { <-turn }()
 			record, err := tree.Resolve(name)
 			if err != nil {
 				return 0, err

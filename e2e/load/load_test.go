@@ -221,8 +221,11 @@ func TestTwoHundredClients(t *testing.T) {
 		most := s.memory()
 		t.Logf("%s: %.0f MiB of memory; %+v\n  writes %.2f of the library's rate, %.2f of its processor time; reads %.2f, %.2f", name, float64(most)/(1<<20), f,
 			f.WriteBytes/own.WriteBytes, f.WriteSeconds/own.WriteSeconds, f.ReadBytes/own.ReadBytes, f.ReadSeconds/own.ReadSeconds)
-		if f.Failed > 0 {
-			t.Errorf("%s: %d requests failed", name, f.Failed)
+		if f.Failed+own.Failed > 0 {
+			t.Errorf("%s: %d requests failed, and %d calls of the library", name, f.Failed, own.Failed)
+		}
+		if min(f.WriteBytes/own.WriteBytes, f.ReadBytes/own.ReadBytes) < 0.7 {
+			t.Errorf("%s: less than 0.7 of the library's rate", name)
 		}
 		if most > maxMemory {
 			t.Errorf("%s: %d MiB of memory", name, most>>20)

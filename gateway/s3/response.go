@@ -95,7 +95,7 @@ func (w *response) send(body io.Reader, n int64) error {
 	return w.copyBody(body, n)
 }
 
-// directBody is a body that has its bytes in memory anyway, and writes up to n of them itself.
+// directBody is a body that manages its own buffers, and writes up to n bytes itself.
 type directBody interface {
 	WriteN(w io.Writer, n int64) (int64, error)
 }

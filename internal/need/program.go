@@ -146,7 +146,7 @@ func moduleRoot() (string, error) {
 
 // raceDetector builds what the race detector takes from C.
 func raceDetector() (string, error) {
-	_, err := output("go", "build", "-race", "runtime/cgo")
+	_, err := output("go", "build", "-race", "-buildmode=default", "runtime/cgo")
 	return "", err
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 const (
@@ -32,6 +33,7 @@ const (
 type pipeline struct {
 	store *Store
 	draft *Draft
+	share *share
 
 	whole  chan piece // for the payload's hash, in order
 	chunks chan piece // for the chunks' hashes
@@ -65,7 +67,7 @@ type piece struct {
 // input even if ctx is canceled; only the upload's calls end with ctx.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
-		store: s, draft: newDraft(s), buffers: 1,
+		store: s, draft: newDraft(s), share: s.processors.newShare(), buffers: 1,
 		whole:  make(chan piece, pipelineBuffers),
 		chunks: make(chan piece, 4*pipelineBuffers),
 	}
@@ -82,7 +84,7 @@ func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 func (p *pipeline) hashWhole() {
 	h := sha256.New()
 	for piece := range p.whole {
-		h.Write(piece.data)
+		p.share.hash(h, piece.data)
 		p.release(piece.from)
 	}
 	h.Sum(p.draft.published.Digest[:0])
@@ -92,7 +94,9 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 	for piece := range p.chunks {
 		err := p.hindrance()
 		if err == nil {
-			err = p.draft.add(ctx, piece.seq, sha256.Sum256(piece.data), piece.data)
+			h := sha256.New()
+			p.share.hash(h, piece.data)
+			p.share.run(func() { err = p.draft.add(ctx, piece.seq, digest.Digest(h.Sum(nil)), piece.data) })
 		}
 		p.stored(piece, err)
 	}
@@ -155,13 +159,15 @@ func (p *pipeline) giveBack(b *buffer) {
 // add sends a buffer through the pipeline: the unhashed bytes to the payload's hash,
 // and every chunk that can be cut. It returns the rest.
 func (p *pipeline) add(b *buffer, hashed int, final bool) (rest []byte) {
+	p.share.nextBuffer()
 	if len(b.data) > hashed {
 		b.refs.Add(1)
 		p.whole <- piece{data: b.data[hashed:], from: b}
 	}
 	rest = b.data
 	for final || len(rest) >= chunk.Worthwhile {
-		n := chunk.Cut(rest, final)
+		var n int
+		p.share.run(func() { n = chunk.Cut(rest, final) })
 		if n == 0 {
 			break
 		}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/chunk"
 )
 
 // Reader reads a published payload. ReadAt and Size may be called concurrently
@@ -31,6 +32,9 @@ type Reader struct {
 // NewReader opens a payload, as the view has it. The reader may outlive the view.
 func (s *Store) NewReader(v *catalog.View, p catalog.Payload) (*Reader, error) {
 	r := &Reader{store: s, payload: p}
+	if p.Size <= chunk.Min {
+		s.processors.smallReads.Add(1)
+	}
 	if p.Size > 0 {
 		var err error
 		if r.segment, err = v.Segment(&r.payload, 0); err != nil {

@@ -1,8 +1,8 @@
 package payload
 
 import (
-	"hash/maphash"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -16,22 +16,23 @@ type Store struct {
 	heap    *heap.Heap
 	log     *slog.Logger
 
-	memory   *memory
-	cache    *cache[*buffer] // the bytes of verified chunks
-	vouched  *cache[*vouched]
-	seed     maphash.Seed // of the hashes of vouched blocks
-	scratch  sync.Pool    // of *[blockSize]byte
-	aheads   aheads
-	loads    loads
-	departed departed
-	remote   atomic.Pointer[attached]
+	memory     *memory
+	processors *processors
+	cache      *cache[*buffer] // the bytes of verified chunks
+	vouched    *cache[*vouched]
+	seed       uint64    // of the hashes of vouched blocks
+	scratch    sync.Pool // of *[blockSize]byte
+	aheads     aheads
+	loads      loads
+	departed   departed
+	remote     atomic.Pointer[attached]
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to
 // close. Uploads, reads and the caches take at most memory bytes together.
 func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Store {
 	s := &Store{
-		catalog: c, heap: h, log: log, seed: maphash.MakeSeed(),
+		catalog: c, heap: h, log: log, seed: rand.Uint64(), processors: newProcessors(),
 		cache:   newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
 		vouched: newCache((*vouched).cost, func(*vouched) {}),
 		loads:   loads{ended: make(map[int64]chan struct{})},

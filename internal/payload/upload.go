@@ -96,7 +96,9 @@ func (u *Upload) grow(ctx context.Context, more int) error {
 // wrote notes n bytes put into the room.
 func (u *Upload) wrote(n int) {
 	u.buffer.data = u.buffer.data[:len(u.buffer.data)+n]
-	u.size.Add(int64(n))
+	if u.size.Add(int64(n))%step < int64(n) && u.pipeline != nil {
+		u.pipeline.share.run(func() {}) // filling the buffer takes a processor, too
+	}
 }
 
 // Write appends bytes to the payload. After an error the first n of them are part

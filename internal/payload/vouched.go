@@ -1,8 +1,9 @@
 package payload
 
 import (
-	"hash/maphash"
 	"unsafe"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
@@ -37,7 +38,7 @@ func (s *Store) vouch(c *catalog.Chunk, data []byte) {
 	}
 	for rest := data; len(rest) > 0; {
 		n := min(blockSize, len(rest))
-		v.blocks = append(v.blocks, maphash.Bytes(s.seed, rest[:n]))
+		v.blocks = append(v.blocks, xxh3.HashSeed(rest[:n], s.seed))
 		rest = rest[n:]
 	}
 	if !s.memory.reserve(v.cost()) {
@@ -83,7 +84,7 @@ func (s *Store) readBlocks(p []byte, v *vouched, offset int64) (bool, error) {
 			block = scratch[:size]
 		}
 		err := s.heap.ReadRaw(v.location, block, begin)
-		if IsDamage(err) || err == nil && maphash.Bytes(s.seed, block) != v.blocks[begin/blockSize] {
+		if IsDamage(err) || err == nil && xxh3.HashSeed(block, s.seed) != v.blocks[begin/blockSize] {
 			return false, nil
 		}
 		if err != nil {

@@ -4,5 +4,5 @@
 // There are two nouns. [Lanes] are slots for large uploads under way: a small body, or
 // one that has only begun, needs none, and one that is too slow loses its slot when
 // others wait. A [Reader] reads a payload and waits when its next chunk finds no room;
-// only a few hold a chunk while their clients take it.
+// it holds no chunk while its client takes the bytes.
 package patience

@@ -35,8 +35,8 @@ var (
 type Lanes struct {
 	grace time.Duration // zero means the default
 
-	streams atomic.Int32 // Readers that hold their chunks
-	buffers sync.Pool    // of *[copySize]byte, for the other Readers
+	buffers sync.Pool    // of *[largeBuffer]byte
+	large   atomic.Int32 // how many of them are in use
 
 	mu      sync.Mutex
 	holders map[*lane]bool

@@ -77,7 +77,8 @@ type writer struct {
 
 // copy writes a body into the upload.
 func (w *writer) copy(body io.Reader) error {
-	buffer := make([]byte, 64<<10)
+	buffer, release := w.lanes.buffer()
+	defer release()
 	for {
 		var n int
 		var err error

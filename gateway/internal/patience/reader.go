@@ -2,32 +2,31 @@ package patience
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"github.com/stardustdb/stardust"
 )
 
+// Bodies are copied through large buffers, which saves system calls. Beyond mostLarge at a
+// time they get small ones, so that stalled clients take little memory.
 const (
-	// mostStreams is how many Readers may send from their chunks at a time.
-	mostStreams = 4
-	// copySize is how many bytes the others copy and send at once.
-	copySize = 64 << 10
+	largeBuffer = 128 << 10
+	smallBuffer = 32 << 10
+	mostLarge   = 256
 )
 
 // Reader reads a payload and waits when there is no memory for its next chunk. It
 // belongs to one goroutine at a time, which closes it; only ReadAt may be called
 // concurrently.
 //
-// A sequential read is fastest, but holds a chunk of up to 4 MiB for as long as the client
-// takes to receive it. So only a few Readers stream. The others read by offset, from chunks
-// that the database may evict, and slow clients cannot take the memory from everybody else.
+// A sequential read would hold a chunk of up to 4 MiB for as long as the client takes to
+// receive it. So a Reader reads by offset, from chunks that the database may evict, and slow
+// clients cannot take the memory from everybody else.
 type Reader struct {
 	*io.SectionReader // reads by offset, and has the position
 
 	payload waiting
 	lanes   *Lanes
-	streams bool
 }
 
 // waiting is a payload whose reads wait for memory.
@@ -60,76 +59,26 @@ func (r *Reader) WriteTo(w io.Writer) (int64, error) { return r.WriteN(w, r.Size
 
 // WriteN is like WriteTo but writes at most limit bytes.
 func (r *Reader) WriteN(w io.Writer, limit int64) (int64, error) {
-	if limit > copySize && r.mayStream() {
-		return r.stream(w, limit)
+	buffer, release := r.lanes.buffer()
+	defer release()
+	return io.CopyBuffer(struct{ io.Writer }{w}, io.LimitReader(r.SectionReader, limit), buffer)
+}
+
+// buffer returns a buffer for a body, and a function that gives it back.
+func (l *Lanes) buffer() (buffer []byte, release func()) {
+	if l.large.Add(1) > mostLarge {
+		l.large.Add(-1)
+		return make([]byte, smallBuffer), func() {}
 	}
-	buffer, ok := r.lanes.buffers.Get().(*[copySize]byte)
+	b, ok := l.buffers.Get().(*[largeBuffer]byte)
 	if !ok {
-		buffer = new([copySize]byte)
+		b = new([largeBuffer]byte)
 	}
-	defer r.lanes.buffers.Put(buffer)
-	return io.CopyBuffer(struct{ io.Writer }{w}, io.LimitReader(r.SectionReader, limit), buffer[:])
-}
-
-// mayStream takes a place among the Readers that stream, until Close, if one is free.
-func (r *Reader) mayStream() bool {
-	if !r.streams {
-		if r.streams = r.lanes.streams.Add(1) <= mostStreams; !r.streams {
-			r.lanes.streams.Add(-1)
-		}
+	return b[:], func() {
+		l.buffers.Put(b)
+		l.large.Add(-1)
 	}
-	return r.streams
-}
-
-// stream hands w the chunks themselves, while the next ones are read ahead.
-func (r *Reader) stream(w io.Writer, limit int64) (int64, error) {
-	at, _ := r.Seek(0, io.SeekCurrent) // neither seek of a section can fail
-	if _, err := r.payload.reader.Seek(at, io.SeekStart); err != nil {
-		return 0, err
-	}
-	to := &limited{w, limit}
-	err := wait(r.payload.ctx, func() error {
-		_, err := r.payload.reader.WriteTo(to)
-		return err
-	})
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
-	_, _ = r.Seek(limit-to.left, io.SeekCurrent)
-	return limit - to.left, err
 }
 
 // Close closes the payload and returns nil.
-func (r *Reader) Close() error {
-	if r.streams {
-		r.streams = false
-		r.lanes.streams.Add(-1)
-	}
-	return r.payload.reader.Close()
-}
-
-// maxWrite bounds what is written at once, so that a slow client's progress is visible.
-const maxWrite = 128 << 10
-
-// errEnough stops a copy that has reached its limit.
-var errEnough = errors.New("the part ends here")
-
-// limited writes up to a fixed number of bytes.
-type limited struct {
-	w    io.Writer
-	left int64
-}
-
-func (l *limited) Write(p []byte) (written int, err error) {
-	for len(p) > 0 {
-		if l.left == 0 {
-			return written, errEnough
-		}
-		n, err := l.w.Write(p[:min(int64(len(p)), l.left, maxWrite)])
-		written, l.left, p = written+n, l.left-int64(n), p[n:]
-		if err != nil {
-			return written, err
-		}
-	}
-	return written, nil
-}
+func (r *Reader) Close() error { return r.payload.reader.Close() }

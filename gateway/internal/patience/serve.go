@@ -13,7 +13,7 @@ import (
 
 // Serve answers a request with a payload, or with what its ranges and conditions
 // select, as http.ServeContent does: the header has the type and the ETag already, and
-// modified may be zero. Chunks are sent from where they are, without a copy.
+// modified may be zero.
 //
 // An error means that reading the payload failed. The response has begun by then, so
 // the only way to tell the client is to close the connection.
@@ -50,8 +50,7 @@ func (c *content) Seek(offset int64, whence int) (int64, error) {
 	return c.reader.Seek(offset, whence)
 }
 
-// sender takes a payload's chunks, where http.ServeContent would copy each to a small
-// buffer.
+// sender sends a payload in larger writes than http.ServeContent would.
 type sender struct{ http.ResponseWriter }
 
 // Unwrap lets http.ResponseController reach the connection.

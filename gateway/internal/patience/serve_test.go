@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// TestServeAnswersAsServeContentDoes: the same status, header and bytes for every range,
-// whether chunks are copied or not.
+// Status, header and bytes are the same for every range, with large buffers and small ones.
 func TestServeAnswersAsServeContentDoes(t *testing.T) {
-	for _, streams := range []int32{0, mostStreams} {
+	for _, inUse := range []int32{0, mostLarge} {
 		var lanes Lanes
-		lanes.streams.Store(streams)
+		lanes.large.Store(inUse)
 		compareWithServeContent(t, &lanes)
 	}
 }
