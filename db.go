@@ -9,7 +9,10 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // DB is an open database file. All methods may be called concurrently. Close it
@@ -180,4 +183,104 @@ func (db *DB) commit(ctx context.Context, w commit.Write) (int64, error) {
 	}
 	defer db.calls.Done()
 	return db.engine.Queue.Commit(ctx, w)
+}
+
+// Info describes a database.
+type Info struct {
+	Path     string `json:"path"`
+	Format   int    `json:"format"`   // version of the file's format
+	Identity string `json:"identity"` // unique to this file; never changes
+	FileSize int64  `json:"fileSize"` // in bytes, including what is reserved ahead while it is open
+
+	LastRevision int64 `json:"lastRevision"`
+	Files        int64 `json:"files"`
+	Directories  int64 `json:"directories"`
+	Payloads     int64 `json:"payloads"`
+	PayloadBytes int64 `json:"payloadBytes"` // before deduplication
+	Chunks       int64 `json:"chunks"`
+	ChunkBytes   int64 `json:"chunkBytes"`  // shared chunks once
+	StoredBytes  int64 `json:"storedBytes"` // size of the chunks in the file, compressed or not
+
+	// MissingChunks and MissingBytes are the part of Chunks and ChunkBytes stored only
+	// in the bucket that the file replicates.
+	MissingChunks int64 `json:"missingChunks,omitempty"`
+	MissingBytes  int64 `json:"missingBytes,omitempty"`
+
+	// Compression is the compression used for new chunks.
+	Compression Compression `json:"compression"`
+	// Encrypted reports whether the file is encrypted.
+	Encrypted bool `json:"encrypted,omitempty"`
+}
+
+// Info describes the database and its contents. It works without the objects plugin. It
+// returns StatusClosed, StatusIO, or StatusEvaluationFailed when stored metadata is
+// damaged.
+func (db *DB) Info() (Info, error) {
+	var info Info
+	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
+		info = Info{Path: db.engine.Container.Path(), Format: db.engine.Container.Format(), Identity: db.engine.Identity(), Encrypted: db.Encrypted()}
+		if info.LastRevision, err = v.LastRevision(); err != nil {
+			return err
+		}
+		if info.Files, info.Directories, err = v.NodeTotals(); err != nil {
+			return err
+		}
+		if info.Payloads, info.PayloadBytes, err = v.PayloadTotals(); err != nil {
+			return err
+		}
+		totals, err := v.ChunkTotals()
+		if err != nil {
+			return err
+		}
+		info.Chunks, info.ChunkBytes, info.StoredBytes = totals.Chunks, totals.Bytes, totals.Stored
+		info.MissingChunks, info.MissingBytes = totals.Missing, totals.MissingBytes
+		compression, err := engine.Compression(v)
+		if err != nil {
+			return err
+		}
+		info.Compression = Compression(compression)
+		info.FileSize, err = db.engine.Size()
+		return err
+	})
+	return info, withOp("info", err)
+}
+
+// Replica returns row-level access to the database, for the packages of this module
+// that replicate databases, such as bucketdb.
+func (db *DB) Replica() *replica.DB {
+	const op = "replica"
+	return replica.New(replica.Parts{
+		Catalog: db.engine.Catalog, Heap: db.engine.Heap, Payloads: db.engine.Payloads, Queue: db.engine.Queue,
+		Placed: db.engine.Container.Placed, Sealed: db.engine.Container.Keys() != nil,
+		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
+			inner, end, err := db.task(ctx)
+			if err != nil {
+				return nil, nil, withOp(op, err)
+			}
+			return inner, func(err error) error { return withOp(op, end(err)) }, nil
+		},
+		ReadOnly: &Error{Status: StatusUnavailable, Code: CodeReadOnly, Op: op, Message: "the database is open read-only"},
+	})
+}
+
+// Sealing returns the database's key and key slots, for copies that should share them,
+// or nil if it is not encrypted. It is for use within this module.
+func (db *DB) Sealing() *container.Sealing { return db.engine.Container.Sealing() }
+
+// NewSealing returns the keys for a new database encrypted according to e, or nil for
+// an unencrypted one. It is for use within this module.
+func (e *Encryption) NewSealing() (*container.Sealing, error) { return e.sealing(seal.DefaultCost()) }
+
+// Unseal unlocks the key of the named encrypted database, as Open does for a file. It
+// is for use within this module.
+func (e *Encryption) Unseal(name string, slots []seal.Slot) (seal.Key, error) {
+	c, err := e.credentials()
+	if err != nil {
+		return seal.Key{}, err
+	}
+	key, err := c.Open(slots)
+	if coded := keyError(name, err); coded != nil {
+		err = coded
+	}
+	return key, err
 }

@@ -1,0 +1,289 @@
+package stardust
+
+import (
+	"io"
+	"iter"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// Digest is the SHA-256 of a payload's or a chunk's bytes: a comparable array
+// of 32 bytes. Its String and its text form are 64 lower-case hexadecimal
+// digits; in JSON it is {"#sha256": "…"} with those digits, and a plain string
+// of digits is read, too.
+type Digest = digest.Digest
+
+// ParseDigest reads a digest from 64 hexadecimal digits in either case. It
+// returns an error of StatusInvalidArgument for anything else.
+func ParseDigest(s string) (Digest, error) {
+	d, err := digest.Parse(s)
+	return d, withOp("digest", err)
+}
+
+// documentDigest returns the digest as documents show it: {#sha256 hex}.
+func documentDigest(d Digest) dust.Value {
+	return dust.NewObject(dust.Member{Name: digest.Member, Value: dust.NewString(d.String())})
+}
+
+// Upload is one payload being written. Publish it with Finish, or abandon it with
+// Close. Calls on one upload are serialized; separate uploads run at the same
+// time. After Close, and after the database closes, every call but Close returns
+// StatusClosed.
+type Upload struct{ stream *PluginStream }
+
+// Interfaces that Upload implements.
+var (
+	_ io.WriteCloser = (*Upload)(nil)
+	_ io.ReaderFrom  = (*Upload)(nil)
+)
+
+// Upload begins the upload of one payload. Until it finishes or closes it has a buffer
+// from the memory budget, which grows with the payload from 16 KiB to 4 MiB. A large
+// upload uses up to three more buffers to work ahead while nobody else needs the
+// memory.
+//
+// It returns StatusOutOfMemory when the buffer does not fit, and StatusConflict
+// while the database holds writes.
+func (v Tree) Upload() (*Upload, error) {
+	stream, err := v.upload()
+	if err != nil {
+		return nil, err
+	}
+	return &Upload{stream}, nil
+}
+
+func (v Tree) upload() (*PluginStream, error) {
+	const op = "objects.upload"
+	if err := v.writable(); err != nil {
+		return nil, withOp(op, err)
+	}
+	if err := v.context().Err(); err != nil {
+		return nil, withOp(op, err)
+	}
+	u, err := v.db.engine.Payloads.NewUpload(v.context())
+	if err != nil {
+		return nil, withOp(op, err)
+	}
+	return v.newStream(op, &PluginStream{upload: u})
+}
+
+// plugin returns the underlying stream; u may be nil.
+func (u *Upload) plugin() *PluginStream {
+	if u == nil {
+		return nil
+	}
+	return u.stream
+}
+
+// Write is [PluginStream.Write].
+func (u *Upload) Write(p []byte) (n int, err error) { return u.plugin().Write(p) }
+
+// ReadFrom is [PluginStream.ReadFrom].
+func (u *Upload) ReadFrom(r io.Reader) (n int64, err error) { return u.plugin().ReadFrom(r) }
+
+// Finish publishes the payload atomically; see [PluginStream.Finish].
+func (u *Upload) Finish() (Published, error) { return u.plugin().finish() }
+
+// Size returns how many bytes were written so far.
+func (u *Upload) Size() int64 { return u.plugin().Size() }
+
+// Close abandons the upload unless it finished: nothing is published and its space is
+// reclaimed. It may be called again, and returns nil.
+func (u *Upload) Close() error { return u.plugin().Close() }
+
+// Published is the result of a finished upload.
+type Published struct {
+	Digest Digest `json:"digest"`
+	Size   int64  `json:"size"` // in bytes
+	// Deduplicated says that an equal payload was published already.
+	Deduplicated bool `json:"deduplicated"`
+}
+
+func (p Published) document() *Document {
+	return newDocument(dust.NewObject(
+		dust.Member{Name: "digest", Value: documentDigest(p.Digest)},
+		dust.Member{Name: "size", Value: dust.NewInt(p.Size)},
+		dust.Member{Name: "deduplicated", Value: dust.NewBool(p.Deduplicated)}))
+}
+
+// Reader reads a published payload, every chunk of which is verified against its digest
+// first. Calls on one reader are serialized, except that ReadAts run concurrently;
+// separate readers run at the same time. After Close, and after the database closes,
+// every call but Close returns StatusClosed.
+type Reader struct{ stream *PluginStream }
+
+// Interfaces that Reader implements.
+var (
+	_ io.ReadSeekCloser = (*Reader)(nil)
+	_ io.ReaderAt       = (*Reader)(nil)
+	_ io.WriterTo       = (*Reader)(nil)
+)
+
+// Open opens a published payload for reading.
+//
+// It returns StatusNotFound when no payload with the digest is published, and
+// StatusEvaluationFailed when the stored manifest is damaged.
+func (v Tree) Open(digest Digest) (*Reader, error) {
+	stream, err := v.open(digest)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{stream}, nil
+}
+
+func (v Tree) open(digest Digest) (*PluginStream, error) {
+	const op = "objects.open"
+	var r *payload.Reader
+	err := v.read(func(view *catalog.View) error {
+		p, err := tree.Payload(view, "digest", digest)
+		if err != nil {
+			return err
+		}
+		r, err = v.db.engine.Payloads.NewReader(view, p)
+		return err
+	})
+	if err != nil {
+		return nil, withOp(op, err)
+	}
+	return v.newStream(op, &PluginStream{reader: r})
+}
+
+// plugin returns the underlying stream; r may be nil.
+func (r *Reader) plugin() *PluginStream {
+	if r == nil {
+		return nil
+	}
+	return r.stream
+}
+
+// Read is [PluginStream.Read].
+func (r *Reader) Read(p []byte) (n int, err error) { return r.plugin().Read(p) }
+
+// ReadAt is [PluginStream.ReadAt].
+func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
+	return r.plugin().ReadAt(p, offset)
+}
+
+// Seek is [PluginStream.Seek].
+func (r *Reader) Seek(offset int64, whence int) (position int64, err error) {
+	return r.plugin().Seek(offset, whence)
+}
+
+// WriteTo is [PluginStream.WriteTo].
+func (r *Reader) WriteTo(w io.Writer) (n int64, err error) { return r.plugin().WriteTo(w) }
+
+// Size returns the payload's size in bytes, also after Close.
+func (r *Reader) Size() int64 { return r.plugin().Size() }
+
+// Close frees what the reader holds. It may be called again, and returns nil.
+func (r *Reader) Close() error { return r.plugin().Close() }
+
+// Chunk is one chunk of a payload's manifest.
+type Chunk struct {
+	Digest Digest `json:"digest"`
+	Size   int64  `json:"size"` // in bytes
+	// Stored is how many bytes it takes in the file: fewer than Size when it is
+	// compressed, and none when it is not in the file.
+	Stored int64 `json:"-"`
+}
+
+// Manifest lists the chunks of a published payload.
+type Manifest struct {
+	Digest Digest  `json:"digest"`
+	Size   int64   `json:"size"`             // in bytes
+	Chunks []Chunk `json:"chunks,omitempty"` // in byte order
+}
+
+// Manifest returns a published payload's manifest. It holds the whole list in
+// memory; [Tree.Chunks] streams it.
+//
+// It returns StatusNotFound when no payload with the digest is published, and
+// StatusEvaluationFailed when the stored manifest is damaged.
+func (v Tree) Manifest(digest Digest) (Manifest, error) {
+	p, err := v.payloadInfo(digest)
+	if err != nil {
+		return Manifest{}, withOp("objects.manifest", err)
+	}
+	m := Manifest{Digest: digest, Size: p.Size}
+	for c, err := range v.Chunks(digest) {
+		if err != nil {
+			return Manifest{}, err
+		}
+		m.Chunks = append(m.Chunks, c)
+	}
+	return m, nil
+}
+
+func (m *Manifest) value() dust.Value {
+	members := []dust.Member{
+		{Name: "digest", Value: documentDigest(m.Digest)},
+		{Name: "size", Value: dust.NewInt(m.Size)},
+	}
+	if len(m.Chunks) > 0 {
+		chunks := make([]dust.Value, len(m.Chunks))
+		for i, c := range m.Chunks {
+			chunks[i] = dust.NewObject(
+				dust.Member{Name: "digest", Value: documentDigest(c.Digest)},
+				dust.Member{Name: "size", Value: dust.NewInt(c.Size)})
+		}
+		members = append(members, dust.Member{Name: "chunks", Value: dust.NewArray(chunks...)})
+	}
+	return dust.NewObject(members...)
+}
+
+// Chunks yields the chunks of a published payload in byte order, in bounded
+// memory however long the list is. It ends at an error, which is one of
+// [Tree.Manifest]'s.
+func (v Tree) Chunks(digest Digest) iter.Seq2[Chunk, error] {
+	const op = "objects.manifest"
+	return func(yield func(Chunk, error) bool) {
+		payload, err := v.payloadInfo(digest)
+		if err != nil {
+			yield(Chunk{}, withOp(op, err))
+			return
+		}
+		count := int64(0)
+		for at := int64(0); at < payload.Size; {
+			chunks, end, err := v.segmentChunks(&payload, at)
+			if err != nil {
+				yield(Chunk{}, withOp(op, err))
+				return
+			}
+			for _, c := range chunks {
+				if !yield(c, nil) {
+					return
+				}
+			}
+			at, count = end, count+int64(len(chunks))
+		}
+		if count != payload.Chunks {
+			yield(Chunk{}, withOp(op, damaged(nil, "manifest of payload %v lists %d chunks, not %d", digest, count, payload.Chunks)))
+		}
+	}
+}
+
+func (v Tree) payloadInfo(digest Digest) (p catalog.Payload, err error) {
+	err = v.readOne(func(view *catalog.View) (err error) {
+		p, err = tree.Payload(view, "digest", digest)
+		return err
+	})
+	return p, err
+}
+
+// segmentChunks returns the chunks of the manifest's segment at an offset, and
+// where the segment ends.
+func (v Tree) segmentChunks(p *catalog.Payload, at int64) (chunks []Chunk, end int64, err error) {
+	err = v.read(func(view *catalog.View) error {
+		found, ends, err := payload.Run(view, p, at)
+		for _, c := range found {
+			chunks = append(chunks, Chunk{c.Digest, c.Size, c.Kept()})
+		}
+		end = ends
+		return err
+	})
+	return chunks, end, err
+}
