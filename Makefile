@@ -61,7 +61,7 @@ TEST := $(GO) test -vet=off
 
 # What takes long or runs other programs is left out.
 unit:
-	STARDUST_WITHOUT=programs $(TEST) -short -skip '$(SERIAL_TESTS)' ./...
+	STARDUST_WITHOUT=programs $(TEST) -short -skip '^($(LONG_TESTS))$$' ./...
 
 # Every test runs once, under the race detector or without. Without run those
 # that it would only slow down: one goroutine's arithmetic, trials that damage a
@@ -71,11 +71,16 @@ unit:
 SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/dust ./internal/lint ./mirror/simtest
 DAMAGE_TESTS    := TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
 SIMULATIONS     := TestSimulation|TestSimulationOfLiveDatabases|TestSchedulesOfFiles|TestASeedRepeats
-SERIAL_TESTS    := ^($(SIMULATIONS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded|$(DAMAGE_TESTS))$$
+LONG_TESTS      := $(SIMULATIONS)|$(DAMAGE_TESTS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded
+# These start a thousand commands, or move many bytes on paths that other tests run watched.
+BULK_TESTS      := TestScripts|TestDocumentedExamples|TestConformance|TestMinIOClient|TestHolesAreNotRead|TestAFullDiskIsTriedAgainNowAndThenOnly|TestDamageOfCompressedChunksIsFound|TestCompressedChunksComeBack|TestChunksDoNotDependOnTheSizesOfWrites|TestEveryFlippedByteOfAFixtureIsSurvived
+SERIAL_TESTS    := ^($(LONG_TESTS)|$(BULK_TESTS))$$
+SERIAL_HOMES     = $(sort $(dir $(shell grep -rlwE --include='*_test.go' --exclude-dir=node_modules '^func ($(LONG_TESTS)|$(BULK_TESTS))' .)))
 
-# The race detector leaves SQLite and the search for cut points alone: they compute
-# on memory of their own, and watching them took three quarters of the time.
-UNWATCHED := $(foreach package,github.com/ncruces/go-sqlite3-wasm github.com/stardustdb/stardust/internal/chunk,'-gcflags=$(package)/...=-dwarf=false -race=false')
+# The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
+# compute on memory of their own, and watching them took three quarters of the time.
+COMPUTING := github.com/ncruces/go-sqlite3-wasm github.com/klauspost/compress golang.org/x/crypto/argon2 github.com/stardustdb/stardust/internal/chunk
+UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 race:
@@ -83,15 +88,15 @@ race:
 	  $(TEST) "$$@" -timeout 30m -skip '$(SERIAL_TESTS)' $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
 
 serial:
-	$(TEST) -timeout 30m $(SERIAL_PACKAGES)
-	$(TEST) -timeout 30m -run '$(SERIAL_TESTS)' . ./internal/container ./slatedb ./bucketdb
+	$(TEST) -timeout 30m -skip '$(SERIAL_TESTS)' $(SERIAL_PACKAGES)
+	GOGC=400 $(TEST) -timeout 30m -run '$(SERIAL_TESTS)' $(SERIAL_HOMES)
 
 # The hardest tests once more, with encrypted files and buckets.
 ENCRYPTED_TESTS := ^(TestDatabaseAgreesWithTheModel|TestEveryCrashImageHoldsWhatWasAcknowledged|TestKilledProcessLosesNothingAcknowledged|TestDamageIsReportedAndNeverShown|TestAfterAFailedOperationTheDatabaseGoesOn|TestACopyOverWholeSessionsIsRefusedOrRight)$$
 ENCRYPTED_BUCKETS := ^(TestReplicasAreEqual|TestAPushGoesOnWhereItWasCutOff|TestACloneGoesOnWhereItWasCutOff|TestALostAnswerIsReadBack|TestACloneBeginsWithASnapshot|TestALongLogIsShort|TestGCRemovesWhatNoBatchNames|TestALazyCloneFetchesWhatIsRead|TestSeveralWriteAtTheSameTime)$$
 encrypted:
-	STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_TESTS)' .
-	STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
+	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_TESTS)' .
+	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
 
 # The model's and the simulations' many seeds: about an hour.
 seeds:

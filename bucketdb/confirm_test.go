@@ -66,7 +66,8 @@ func TestWhatARestoredBucketLacksIsNotEvicted(t *testing.T) {
 			if _, err := readFile(db, "only"); !isCode(err, stardust.CodeNotLocal) {
 				t.Errorf("content that the bucket has again was not evicted: %v", err)
 			}
-			if mustFetch(t, db, store); !bytes.Equal(content(t, db, "only"), want) {
+			defer mustFetch(t, db, store).Close()
+			if !bytes.Equal(content(t, db, "only"), want) {
 				t.Error("wrong content")
 			}
 		})

@@ -47,14 +47,6 @@ func (k *keySources) addNewFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&k.newFile, newPassphraseFlag, "", "with --encrypt, file with the passphrase of the new database")
 }
 
-// open opens a database with the keys that the flags name.
-func (e *env) open(file string, options *stardust.Options) (*stardust.DB, error) {
-	if err := e.giveKeys(options); err != nil {
-		return nil, err
-	}
-	return stardust.Open(file, options)
-}
-
 // giveKeys puts the keys that the flags name into the options.
 func (e *env) giveKeys(options *stardust.Options) (err error) {
 	if !options.MustExist {

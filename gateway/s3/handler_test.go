@@ -165,7 +165,7 @@ func TestCutBodyStoresNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintf(conn, "PUT /%s/key HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", testBucket, size, strings.Repeat("x", size/2))
+		fmt.Fprintf(conn, "PUT /%s/key HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", testBucket, size, strings.Repeat("x", size/2))
 		_ = conn.Close()
 		if o := <-seen; o.Code != "IncompleteBody" {
 			t.Errorf("%d bytes: %s, want IncompleteBody: %v", size, o.Code, o.Err)
@@ -346,8 +346,8 @@ func TestStalledClientIsLetGo(t *testing.T) {
 	seen := make(chan s3.Observation, 2)
 	e := start(t, store, s3.Options{Anonymous: true, StallTimeout: 50 * time.Millisecond, Observe: func(o s3.Observation) { seen <- o }})
 	for _, request := range []string{
-		"PUT /" + testBucket + "/key HTTP/1.1\r\nHost: h\r\nContent-Length: 1000\r\n\r\nstart",
-		"GET /" + testBucket + "/large HTTP/1.1\r\nHost: h\r\n\r\n",
+		"PUT /" + testBucket + "/key HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n\r\nstart",
+		"GET /" + testBucket + "/large HTTP/1.1\r\nHost: localhost\r\n\r\n",
 	} {
 		conn, err := net.Dial("tcp", hostOf(t, e.url))
 		if err != nil {

@@ -78,9 +78,6 @@ func (q *request) uploadChecksum() (c checksum.Algorithm, kind string, err error
 // partParameters reads what names a part.
 func (q *request) partParameters() (id string, number int, err error) {
 	id = q.query.Get("uploadId")
-	if id == "" {
-		return "", 0, s3err.UploadIDMissing.New()
-	}
 	number, err = strconv.Atoi(q.query.Get("partNumber"))
 	if err != nil || number < 1 || number > objectstore.MaxParts {
 		return "", 0, invalidPartNumber()

@@ -76,15 +76,22 @@ func (x *exchange) routeObject() (operation, error) {
 	case http.MethodHead:
 		return operation{name: "HeadObject", serve: objects{x}.head}, nil
 	case http.MethodGet:
+		if x.query.Has("versions") {
+			return operation{}, s3err.VersionsOfKey.New()
+		}
 		if upload {
 			return operation{name: "ListParts", serve: lists{x}.parts}, nil
 		}
 		return operation{name: "GetObject", serve: objects{x}.get}, nil
 	case http.MethodPut:
-		switch {
-		case (upload || x.query.Has("partNumber")) && copied:
+		switch part := x.query.Has("partNumber"); {
+		case part && x.query.Get("uploadId") == "":
+			return operation{}, s3err.UploadIDMissing.New().Argument("partNumber", "partNumber")
+		case upload && !part:
+			return operation{}, x.methodNotAllowed("UPLOAD")
+		case part && copied:
 			return operation{name: "UploadPartCopy", serve: copies{x}.part}, nil
-		case upload || x.query.Has("partNumber"):
+		case part:
 			return operation{name: "UploadPart", serve: multiparts{x}.part}, nil
 		case copied:
 			return operation{name: "CopyObject", serve: copies{x}.object}, nil

@@ -166,6 +166,7 @@ const (
 	// Multipart uploads.
 	NoSuchUpload
 	UploadIDMissing
+	VersionsOfKey
 	PartNumberInvalid
 	PartNumberTooSmall
 	PartNumberOutside
@@ -353,7 +354,8 @@ func (r Row) entry() entry {
 		NoSuchObjectLock:       {"NoSuchObjectLockConfiguration", http.StatusNotFound, "The specified object does not have a ObjectLock configuration"},
 
 		NoSuchUpload:        {"NoSuchUpload", http.StatusNotFound, "The specified multipart upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed."},
-		UploadIDMissing:     {"InvalidArgument", http.StatusBadRequest, "This operation does not accept a query-string without uploadId."},
+		UploadIDMissing:     {"InvalidArgument", http.StatusBadRequest, "This operation does not accept partNumber without uploadId"},
+		VersionsOfKey:       {"InvalidRequest", http.StatusBadRequest, "There is no such thing as the ?versions sub-resource for a key"},
 		PartNumberInvalid:   {"InvalidArgument", http.StatusBadRequest, "Part number must be an integer between 1 and %d, inclusive."},
 		PartNumberTooSmall:  {"InvalidArgument", http.StatusBadRequest, "PartNumber must be >= 1"},
 		PartNumberOutside:   {"InvalidPartNumber", http.StatusRequestedRangeNotSatisfiable, "The requested partnumber is not satisfiable."},
