@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestTransactionsPageWithoutGapsOrRepeats uses commits of very different sizes.
 func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
-	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	var want []int64
 	for i := range 200 {
 		nodes := 1

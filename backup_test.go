@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // TestBackupsNeverTouchWhatIsThere backs up to paths occupied by files and by other
 // backups, and cancels some backups.
 func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	digest := upload(t, db, noise.Bytes(1, 3<<20))
 	none := func(path string) {
@@ -121,7 +122,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 // TestABackupUnderLoadIsWhole backs up during concurrent writes and compares the copy
 // with the expected state.
 func TestABackupUnderLoadIsWhole(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	upload(t, db, noise.Bytes(1, 9<<20))
 	stop := make(chan struct{})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -32,7 +33,7 @@ func TestMemoryComesBack(t *testing.T) {
 			return do()
 		},
 	}
-	db, err := Open(filepath.Join(FastDir(t), "db"), &options)
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ func TestMemoryComesBack(t *testing.T) {
 // TestACanceledImportLeavesNoSpaceTaken cancels an import in the middle of a file and
 // checks that its chunks are freed without reopening the database.
 func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
-	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +181,7 @@ func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 // TestNoGoroutineOutlivesClose closes a database with reads and uploads in progress.
 func TestNoGoroutineOutlivesClose(t *testing.T) {
 	before := runtime.NumGoroutine()
-	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

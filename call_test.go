@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestCallRunsEveryOperationByName calls each operation by name, with its parameters in
@@ -185,7 +186,7 @@ func TestParseOptionsTakesTheOptionsOfTheSpec(t *testing.T) {
 // arguments. A database that lacks the plugin, is closed, or (for writes) is read-only
 // must report that before any error in the arguments.
 func TestUnavailableAndClosedComeFirst(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	openAt(t, path, withObjects()).Close()
 	without := openAt(t, path, nil)
 	defer without.Close()

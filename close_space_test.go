@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestClosingOnAFullDiskSaysSo fills the disk before the last pages are written
 // back. Nothing is lost: they are in the log.
 func TestClosingOnAFullDiskSaysSo(t *testing.T) {
-	path := filepath.Join(FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	var full atomic.Bool
 	options := &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}}
 	options.hook = func(op container.Op, do func() error) error {

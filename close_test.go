@@ -12,6 +12,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -137,7 +138,7 @@ func TestAnImportIntoADirectoryThatGoesAway(t *testing.T) {
 // TestCloseEndsLongCalls closes the database while an import reads a file that
 // never ends.
 func TestCloseEndsLongCalls(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	g := &gate{make(chan struct{}), make(chan struct{}), fstest.MapFS{"endless": {}}}
 	close(g.goOn)
@@ -173,7 +174,7 @@ func TestCloseEndsLongCalls(t *testing.T) {
 // returns, so do all their calls, and the file is intact.
 func TestCloseDuringHeavyUse(t *testing.T) {
 	for round := range 2 {
-		path := filepath.Join(stardust.FastDir(t), "db")
+		path := filepath.Join(need.FastDir(t), "db")
 		db := openAt(t, path, withObjects())
 		digest := upload(t, db, noise.Bytes(uint64(round), 6<<20))
 		var workers sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 func openCompressed(t *testing.T, path string, c Compression) *DB {
@@ -31,7 +32,7 @@ func storedOf(t *testing.T, db *DB) Info {
 // TestCompressionIsAnOptionOfTheFile checks that the setting persists until changed and
 // applies to content stored from then on.
 func TestCompressionIsAnOptionOfTheFile(t *testing.T) {
-	path := filepath.Join(FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	var all [][]byte
 	stored := int64(0)
 	for i, step := range []struct{ option, holds Compression }{
@@ -77,7 +78,7 @@ func TestCompressionIsAnOptionOfTheFile(t *testing.T) {
 
 // TestASettingOfANewerVersionStoresContentAsItIs also checks that existing content is readable.
 func TestASettingOfANewerVersionStoresContentAsItIs(t *testing.T) {
-	path := filepath.Join(FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openCompressed(t, path, "")
 	published, err := store(db, halves(1, 100_000))
 	if err != nil {

@@ -17,11 +17,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
-	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	const uploads = 12
 	same := noise.Bytes(1, 700<<10)
 	var group errgroup.Group
@@ -61,7 +62,7 @@ func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 // TestRacingMovesNeverMakeALoop concurrently moves a chain of directories into each
 // other: whichever moves win, every node remains reachable from the root.
 func TestRacingMovesNeverMakeALoop(t *testing.T) {
-	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	const nodes = 6
 	create(t, db, `[{name a1} {name a2} {name a3} {name a4} {name a5} {name a6}]`)
 	for range 10 {
@@ -105,7 +106,7 @@ func wantClean(t *testing.T, db *stardust.DB) {
 // TestEverythingAtOnce reads, writes, lists, checks, backs up and holds writes
 // at the same time, and closes the database in the middle of it.
 func TestEverythingAtOnce(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	dirs := create(t, db, `[{name one} {name two}]`)
 	data := noise.Bytes(1, 1200<<10)
@@ -243,7 +244,7 @@ func countNodes(objects stardust.Objects) (n int, err error) {
 }
 
 func TestCallsOnOneStreamAreSerialized(t *testing.T) {
-	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	stream, err := db.Tree().Upload()
 	if err != nil {
 		t.Fatal(err)
@@ -294,7 +295,7 @@ func TestCallsOnOneStreamAreSerialized(t *testing.T) {
 }
 
 func TestReadAtsRunSideBySideOnOneStream(t *testing.T) {
-	db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	data := noise.Bytes(5, 6<<20)
 	reader, err := db.Tree().Open(upload(t, db, data))
 	if err != nil {
@@ -371,7 +372,7 @@ func TestOtherProcess(t *testing.T) {
 }
 
 func TestOneProcessWritesAndOthersRead(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	create(t, db, `[{name before}]`)
 	command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOtherProcess$")

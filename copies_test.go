@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -153,7 +154,7 @@ func forgetSome(t *testing.T, db *stardust.DB, random *rand.Rand) error {
 }
 
 func copyWhileWritten(t *testing.T, seed uint64, trials int, outcomes map[string]int) {
-	dir, err := os.MkdirTemp(stardust.FastDir(t), "") //nolint:usetesting // faster than the default directory
+	dir, err := os.MkdirTemp(need.FastDir(t), "") //nolint:usetesting // faster than the default directory
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +242,7 @@ func wholeCopy(t *testing.T, path string) (int64, error) {
 // writer sessions at every page boundary, simulating a slow copy that reads the start
 // before the sessions and the end after them.
 func TestACopyOverWholeSessionsIsRefusedOrRight(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	var states [][]byte
 	next := int64(0)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -25,7 +26,7 @@ func (f targetFunc) Write(p []byte) (int, error) { return f(p) }
 
 func openForCopies(t *testing.T, hook container.Hook) *DB {
 	t.Helper()
-	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}, hook: hook})
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}, hook: hook})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -27,7 +28,7 @@ type exhibit struct {
 // newExhibit makes a database with one thing of every kind.
 func newExhibit(t *testing.T) *exhibit {
 	t.Helper()
-	s := newSession(filepath.Join(FastDir(t), "db"))
+	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	small, large := []byte("hello"), noise.Bytes(1, 700<<10)
 	names := "[{name dir}"
 	for i := range 120 {
@@ -206,7 +207,7 @@ func TestDamageIsReportedAndNeverShown(t *testing.T) {
 	if LongTests() {
 		trials = 5000
 	}
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	refused, damaged, unharmed := 0, 0, 0
 	for trial := range trials {
 		random := rand.New(rand.NewPCG(7, uint64(trial)))

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -112,7 +113,7 @@ func recordCrashScript(t *testing.T) *recording {
 		stepClose(),
 	}}
 	var tape recorder
-	s := newSession(filepath.Join(FastDir(t), "db"))
+	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	s.options.hook = tape.hook
 	state := ""
 	for _, step := range r.steps {
@@ -325,7 +326,7 @@ func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 	r := recordCrashScript(t)
 	const sample = 20 // images of each kind
 	random := rand.New(rand.NewPCG(1, 2))
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	for kind, keep := range crashKinds(random) {
 		t.Run(kind, func(t *testing.T) {
 			var disk crashDisk
@@ -351,7 +352,7 @@ func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 // that skips one sync of an upload's commit loses the upload.
 func TestCrashImagesCatchAMissingSync(t *testing.T) {
 	r := recordCrashScript(t)
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	for i, step := range r.steps {
 		if !strings.HasPrefix(step.name, "upload") || r.states[i] == r.states[i-1] {
 			continue

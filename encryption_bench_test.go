@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -33,7 +34,7 @@ func BenchmarkEncryption(b *testing.B) {
 			if form == 1 {
 				options.Encryption = &Encryption{Identities: []string{testIdentity}}
 			}
-			path := filepath.Join(FastDir(b), "db")
+			path := filepath.Join(need.FastDir(b), "db")
 			db, err := Open(path, options)
 			if err != nil {
 				b.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -29,7 +30,7 @@ func EncryptionOfTests() *Encryption {
 }
 
 func encryptedSession(t *testing.T) *session {
-	s := newSession(filepath.Join(FastDir(t), "db"))
+	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	s.options.Encryption = &Encryption{Passphrase: "first"}
 	s.options.cheapKeys = true
 	return s

@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -87,7 +88,7 @@ func faultScript() []step {
 // was triggered.
 func runFaulty(t *testing.T, steps []step, states []string, disk *faultyDisk) bool {
 	t.Helper()
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	s := newSession(filepath.Join(dir, "db"))
 	s.options.hook = disk.hook
 	where := func(i int) string {
@@ -206,7 +207,7 @@ func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
 // faultlessStates runs the script on a good disk.
 func faultlessStates(t *testing.T, steps []step) (states []string, operations int) {
 	t.Helper()
-	s := newSession(filepath.Join(FastDir(t), "db"))
+	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	disk := &faultyDisk{}
 	s.options.hook = disk.hook
 	state := ""

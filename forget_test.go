@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -23,7 +24,7 @@ func aging(t *testing.T) (db *stardust.DB, options *stardust.Options, path strin
 		now = now.Add(time.Hour)
 		return now
 	}
-	path = filepath.Join(stardust.FastDir(t), "db")
+	path = filepath.Join(need.FastDir(t), "db")
 	db, err := stardust.Open(path, options)
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -182,7 +183,7 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	options.Encryption = &stardust.Encryption{Identities: []string{identity.String()}}
 	db := openAt(t, path, options)

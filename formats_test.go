@@ -15,6 +15,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -254,7 +255,7 @@ func transactionText(b []byte) string {
 // TestTheFormatIsAsDocumented writes a database with rows in every table and reads it
 // according to the documentation.
 func TestTheFormatIsAsDocumented(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	options.Now = func() time.Time { return time.Unix(0, -7) }
 	db := openAt(t, path, options)

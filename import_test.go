@@ -9,6 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // filesThenDirectories is a file system whose root lists files first, which the
@@ -54,7 +55,7 @@ func (r *filesThenDirectoriesRoot) ReadDir(int) ([]fs.DirEntry, error) {
 // TestAnImportWhoseWorkersFailEndsOrderly starves the workers of memory while the walk
 // is still running.
 func TestAnImportWhoseWorkersFailEndsOrderly(t *testing.T) {
-	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &Options{
 		Plugins:      Plugins{Objects: &ObjectsPlugin{}},
 		MemoryBudget: 8 * chunk.Max, // enough for two uploads
 		Compression:  CompressionNone,
@@ -106,7 +107,7 @@ func (r *stutterRoot) ReadDir(int) ([]fs.DirEntry, error) {
 // TestAnImportFromAFileSystemThatListsNamesTwice checks that the import reports each
 // duplicate and continues.
 func TestAnImportFromAFileSystemThatListsNamesTwice(t *testing.T) {
-	db, err := Open(filepath.Join(FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
+	db, err := Open(filepath.Join(need.FastDir(t), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"testing"
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust/internal/noise"
@@ -18,18 +17,6 @@ import (
 // LongTests reports whether the tests may take hours: STARDUST_LONG=1 asks for
 // every crash image, thousands of trials, and uploads of many gigabytes.
 func LongTests() bool { return os.Getenv("STARDUST_LONG") != "" }
-
-// FastDir returns a private directory for the test, in memory if possible. It is for
-// tests that sync often and prove nothing about the disk.
-func FastDir(t testing.TB) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // faster than the default directory
-	if err != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
-}
 
 // halves returns noise that compresses to about half its size.
 func halves(seed uint64, n int) []byte {

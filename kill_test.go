@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // killedFile names the variable that makes a test binary the process to kill.
@@ -80,7 +82,7 @@ func TestKilledProcessLosesNothingAcknowledged(t *testing.T) {
 	if LongTests() {
 		rounds = 200
 	}
-	path := filepath.Join(FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	random := rand.New(rand.NewPCG(3, 4))
 	var acknowledged []string
 	for round := range rounds {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // dirState is every file of a directory with a hash of its bytes.
@@ -166,7 +167,7 @@ func TestALogOfAnotherFileIsNeverPlayed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := stardust.FastDir(t)
+			dir := need.FastDir(t)
 			path := filepath.Join(dir, "db")
 			killedAt(t, path)
 			letter, n := replace(t, path)
@@ -221,7 +222,7 @@ func TestAFileWithoutItsLogIsRefused(t *testing.T) {
 		"zeros": func(path string) error { return os.WriteFile(path+"-wal", make([]byte, len(log)), 0o600) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := stardust.FastDir(t)
+			dir := need.FastDir(t)
 			path := filepath.Join(dir, "db")
 			for _, suffix := range []string{"", "-wal", "-shm"} {
 				copyTo(t, killed+suffix, path+suffix)
@@ -283,7 +284,7 @@ func TestDamageInTheLogIsNoticed(t *testing.T) {
 	random := rand.New(rand.NewPCG(5, 6))
 	end := lastFrame(log)
 	sector := func() int64 { return random.Int64N(end/512) * 512 }
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	refused := 0
 	for trial := range trials {
@@ -324,7 +325,7 @@ func TestDamageInTheLogIsNoticed(t *testing.T) {
 // TestFilesOfOthersKeepTheirNames opens a database next to unrelated files that have
 // the names of its log and shared memory.
 func TestFilesOfOthersKeepTheirNames(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	made(t, filepath.Join(dir, "photos-wal"), "w", 3)
 	made(t, filepath.Join(dir, "photos-shm"), "s", 3)
 	if err := os.WriteFile(filepath.Join(dir, "notes-shm"), []byte("my notes about SHM\n"), 0o600); err != nil {
@@ -380,7 +381,7 @@ func earlier(t *testing.T, name string) (path string, data []byte) {
 	if data, err = io.ReadAll(unpacked); err != nil {
 		t.Fatal(err)
 	}
-	path = filepath.Join(stardust.FastDir(t), "db")
+	path = filepath.Join(need.FastDir(t), "db")
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -39,7 +40,7 @@ type model struct {
 }
 
 func TestDatabaseAgreesWithTheModel(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	runs := 0
 	if !stardust.LongTests() {
 		// Default to a few short, deterministic runs, so that only a code change causes

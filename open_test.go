@@ -241,7 +241,7 @@ func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
 
 // TestTimesThatARecordCannotHoldStayNear uses clocks that are far off.
 func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	years := []int{3000, 1, -200, 9999}
 	commits := 0
@@ -263,7 +263,7 @@ func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
 
 // TestNothingDependsOnTheClock sets the clock back by years between commits.
 func TestNothingDependsOnTheClock(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	options := withObjects()
 	options.Now = func() time.Time {
@@ -349,7 +349,7 @@ func TestOddPathsAndLinks(t *testing.T) {
 
 // TestOpenErrorsNameThePathOnce checks that an error names the file once, not three times.
 func TestOpenErrorsNameThePathOnce(t *testing.T) {
-	dir := stardust.FastDir(t)
+	dir := need.FastDir(t)
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, []byte("not a database"), 0o600); err != nil {
 		t.Fatal(err)

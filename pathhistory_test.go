@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // historiesBeneath adds the versions of every path that ever existed under the given one.
@@ -81,7 +82,7 @@ func comparePathHistories(t *testing.T, db *stardust.DB) {
 
 func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
 	for seed := range uint64(3) {
-		db := openAt(t, filepath.Join(stardust.FastDir(t), "db"), withObjects())
+		db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 		tree, random := db.Tree(), rand.New(rand.NewPCG(seed, 0))
 		name := func() string { return string(rune('a' + random.IntN(3))) }
 		place := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }

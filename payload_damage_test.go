@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
 func openSession(t *testing.T) *session {
 	t.Helper()
-	s := newSession(filepath.Join(FastDir(t), "db"))
+	s := newSession(filepath.Join(need.FastDir(t), "db"))
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}

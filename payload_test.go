@@ -13,12 +13,13 @@ import (
 	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 func openFast(t testing.TB, options *stardust.Options) *stardust.DB {
 	t.Helper()
-	return openAt(t, filepath.Join(stardust.FastDir(t), "db"), options)
+	return openAt(t, filepath.Join(need.FastDir(t), "db"), options)
 }
 
 // Chunk sizes from the objects spec.
@@ -167,7 +168,7 @@ func TestEqualBytesPublishOnePayload(t *testing.T) {
 // TestAbandonedUploadsLeaveNothing abandons uploads by Close, by the database's
 // Close, and by a crash: nothing is published and the space comes back.
 func TestAbandonedUploadsLeaveNothing(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	options.MemoryBudget = maxChunk // one buffer: data is in the file once Write returns
 	db := openAt(t, path, options)

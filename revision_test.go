@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // record decodes a record document.
@@ -148,7 +149,7 @@ func quoteJSON(t *testing.T, s string) string {
 // TestThePastStaysAsItWas records the whole tree after every write, then reopens the
 // database and compares each state with what AsOf shows.
 func TestThePastStaysAsItWas(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	f := newFixture(t)
 	f.db = openAt(t, path, withObjects())
 	f.objects = f.db.Objects()
@@ -289,7 +290,7 @@ func TestTransactionsTellWhatEachCommitWrote(t *testing.T) {
 // TestWithoutThePluginPayloadsAndFilesStayAndReturn also checks what is allowed without
 // the plugin, using the error codes of refused writes.
 func TestWithoutThePluginPayloadsAndFilesStayAndReturn(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	digest := upload(t, db, []byte("one"))
 	other := upload(t, db, []byte("two"))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/payload"
 )
@@ -32,7 +33,7 @@ type archive struct {
 // and removed, and attributes are set.
 func newArchive(t *testing.T, count int) *archive {
 	t.Helper()
-	path := filepath.Join(FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db, err := Open(path, &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -183,13 +184,13 @@ func (a *archive) hit(d Digest, begin, end int64) bool {
 func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
 	count, trials := 400, 40
 	if LongTests() {
-		count, trials = 10_000, 1000
+		count, trials = 11_112, 1000 // a tenth is removed again, which leaves 10,000
 	}
 	if n, err := strconv.Atoi(os.Getenv("STARDUST_TRIALS")); err == nil {
 		trials = n
 	}
 	a := newArchive(t, count)
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	from, to := filepath.Join(dir, "damaged"), filepath.Join(dir, "salvaged")
 	var back, whole, worst float64 = 0, 0, 1
 	refused := 0
@@ -314,7 +315,7 @@ func TestSalvageOfWhatIsLeft(t *testing.T) {
 			return !r.Lossless() && len(got) > len(a.files)/2
 		}},
 	} {
-		dir := FastDir(t)
+		dir := need.FastDir(t)
 		from, to := filepath.Join(dir, "damaged"), filepath.Join(dir, "salvaged")
 		if err := os.WriteFile(from, test.harm(bytes.Clone(a.file)), 0o600); err != nil {
 			t.Fatal(err)
@@ -332,7 +333,7 @@ func TestSalvageOfWhatIsLeft(t *testing.T) {
 
 // TestSalvageRefusals checks that a refused salvage leaves no new file behind.
 func TestSalvageRefusals(t *testing.T) {
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	path := func(name string, data []byte) string {
 		p := filepath.Join(dir, name)
 		if err := os.WriteFile(p, data, 0o600); err != nil {

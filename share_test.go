@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // TestAReaderSeesEveryLaterCommit has a read-only database open while another
 // writes, through checkpoints and growth of the file.
 func TestAReaderSeesEveryLaterCommit(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	create(t, db, `[{name first}]`)
 	options := withObjects()
@@ -45,7 +46,7 @@ func TestAReaderSeesEveryLaterCommit(t *testing.T) {
 // TestLockTimeoutIsHowLongOpenWaits opens a file that is already open elsewhere: Open
 // waits for the timeout and not much longer.
 func TestLockTimeoutIsHowLongOpenWaits(t *testing.T) {
-	path := filepath.Join(stardust.FastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	openAt(t, path, withObjects())
 	options := withObjects()
 	options.LockTimeout = 100 * time.Millisecond

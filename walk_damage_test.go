@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestWalksAndExportsGoOnPastDamage damages each catalog page in turn. For every file,
@@ -14,7 +16,7 @@ import (
 // directory; an export writes what the walk shows.
 func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
 	a := newArchive(t, 1500)
-	dir := FastDir(t)
+	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	shown, all, opened := 0, 0, 0
 	for _, at := range a.pages[1:] {

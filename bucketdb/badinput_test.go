@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -110,7 +111,7 @@ func (b *badBucket) operations() map[string]func(context.Context) error {
 		"push": func(ctx context.Context) error { _, err := Push(ctx, b.ahead, b.store, small()); return err },
 		"pull": func(ctx context.Context) error { _, err := Pull(ctx, b.behind, b.store, nil); return err },
 		"clone": func(ctx context.Context) error {
-			_, err := Clone(ctx, b.store, filepath.Join(fastDir(b.t), "clone"), nil)
+			_, err := Clone(ctx, b.store, filepath.Join(need.FastDir(b.t), "clone"), nil)
 			return err
 		},
 		"fsck": func(ctx context.Context) error {
@@ -227,7 +228,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := base.fork(t)
 			if !slices.Contains(test.fail, "pull") { // which may change it
-				path := filepath.Join(fastDir(t), "behind")
+				path := filepath.Join(need.FastDir(t), "behind")
 				if _, err := CloneFile(t.Context(), base.behind, path, nil); err != nil {
 					t.Fatal(err)
 				}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -48,7 +49,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 			break // the others end with the loop
 		}
 	}
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), store, path, &PullOptions{groupBatches: group}); err != nil {
 		t.Fatal(err)
 	}

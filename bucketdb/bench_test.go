@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -21,7 +22,7 @@ import (
 // with and without bundles, and with and without a 20 ms delay per request.
 func BenchmarkCloneOfALongLog(b *testing.B) {
 	const batches = 20000
-	store, err := file.Open(fastDir(b), nil)
+	store, err := file.Open(need.FastDir(b), nil)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -66,7 +67,7 @@ func BenchmarkCloneOfALongLog(b *testing.B) {
 					return storetest.Fault{Delay: delay}
 				}})
 				for b.Loop() {
-					if _, err := Clone(b.Context(), slow, filepath.Join(fastDir(b), "clone"), &PullOptions{sizes: sizes}); err != nil {
+					if _, err := Clone(b.Context(), slow, filepath.Join(need.FastDir(b), "clone"), &PullOptions{sizes: sizes}); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -118,7 +119,7 @@ func BenchmarkLittleContent(b *testing.B) {
 		slow := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(string, objectstore.Path) storetest.Fault {
 			return storetest.Fault{Delay: 20 * time.Millisecond}
 		}})
-		db, err := Open(b.Context(), inner, filepath.Join(fastDir(b), "live"), &LiveOptions{
+		db, err := Open(b.Context(), inner, filepath.Join(need.FastDir(b), "live"), &LiveOptions{
 			Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, Sleep: never,
 		})
 		if err != nil {
@@ -134,7 +135,7 @@ func BenchmarkLittleContent(b *testing.B) {
 		}
 		b.Run("clone/"+name, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := Clone(b.Context(), slow, filepath.Join(fastDir(b), "clone"), nil); err != nil {
+				if _, err := Clone(b.Context(), slow, filepath.Join(need.FastDir(b), "clone"), nil); err != nil {
 					b.Fatal(err)
 				}
 			}

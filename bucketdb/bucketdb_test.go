@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/invariants"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -77,7 +78,7 @@ func TestACloneOfAnyRevision(t *testing.T) {
 		step = 6
 	}
 	for at := int64(1); at <= latest; at += step {
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		report, err := Clone(t.Context(), store, path, &PullOptions{At: at})
 		if err != nil {
 			t.Fatal(err)
@@ -112,7 +113,7 @@ func TestACloneOfAnyRevision(t *testing.T) {
 		}
 		clone.Close()
 	}
-	_, err := Clone(t.Context(), store, filepath.Join(fastDir(t), "clone"), &PullOptions{At: latest + 1})
+	_, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "clone"), &PullOptions{At: latest + 1})
 	if !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("a revision that is not there: %v", err)
 	}
@@ -231,7 +232,7 @@ func TestACloneReplacesNothing(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
 	mustPush(t, db, store)
-	dir := fastDir(t)
+	dir := need.FastDir(t)
 	path := filepath.Join(dir, "file")
 	if err := os.WriteFile(path, []byte("somebody's"), 0o600); err != nil {
 		t.Fatal(err)

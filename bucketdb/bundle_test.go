@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -74,7 +75,7 @@ func TestALongLogIsShort(t *testing.T) {
 	}
 	store, bundles := counting(inner, bundlePrefix)
 	store, batches := counting(store, logPrefix)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	report, err := Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches()})
 	if err != nil || report.Batches != 39 {
 		t.Fatalf("%+v, %v", report, err)
@@ -143,7 +144,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		var told []error
 		_, err := Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches(), Problem: func(err error) { told = append(told, err) }})
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -19,7 +20,7 @@ func TestAFileBetweenTwoBatchesGoesOn(t *testing.T) {
 	var copies []string
 	for i := range 6 {
 		put(t, db, fmt.Sprintf("f%d", i), noise.Bytes(uint64(i), 1000))
-		path := filepath.Join(fastDir(t), "copy")
+		path := filepath.Join(need.FastDir(t), "copy")
 		if _, err := CloneFile(t.Context(), db, path, nil); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -39,7 +40,7 @@ func backUp(t *testing.T, store objectstore.Store) (restore func()) {
 func TestWhatARestoredBucketLacksIsNotEvicted(t *testing.T) {
 	for name, size := range map[string]int{"in a pack": 1 << 20, "in the log": 20 << 10} {
 		t.Run(name, func(t *testing.T) {
-			store, path := memory.New(nil), filepath.Join(fastDir(t), "live")
+			store, path := memory.New(nil), filepath.Join(need.FastDir(t), "live")
 			mustPush(t, newDB(t), store)
 			restore, live := backUp(t, store), openLiveAt(t, store, path, &LiveOptions{Keep: KeepRead})
 			want := noise.Bytes(1, size)
@@ -107,7 +108,7 @@ func TestAReplicaStartsNoDatabaseAtAWrongURL(t *testing.T) {
 }
 
 func TestFollowEndsWhenItsFileIsMovedAway(t *testing.T) {
-	path := filepath.Join(fastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	err := Follow(t.Context(), openDB(t, path), memory.New(nil), &FollowOptions{
 		Sleep: func(context.Context, time.Duration) error { return os.Rename(path, path+".old") },
 	})

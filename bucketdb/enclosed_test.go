@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -53,7 +54,7 @@ func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	for name, options := range map[string]*PullOptions{"whole": {}, "of the past": {At: 60}, "lazy": {Keep: KeepRead}} {
 		options.sizes, options.Problem = fewBatches(), func(err error) { t.Errorf("%s: %v", name, err) }
 		batches.Store(0)
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		if _, err := Clone(t.Context(), store, path, options); err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +117,7 @@ func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 		return object
 	}
 	clone := func() (problems int, err error) {
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		_, err = Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches(), Problem: func(error) { problems++ }})
 		if err == nil {
 			mustEqual(t, db, openDB(t, path))

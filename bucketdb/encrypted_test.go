@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -79,7 +80,7 @@ func objects(t testing.TB, store objectstore.Store) map[objectstore.Path][]byte 
 // in the bucket is readable, and only key holders can clone it.
 func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
-	db := openEncrypted(t, filepath.Join(fastDir(t), "db"), mine)
+	db := openEncrypted(t, filepath.Join(need.FastDir(t), "db"), mine)
 	secret := bytes.Repeat([]byte("this is a secret. "), 1000)
 	put(t, db, "private name", secret)
 	put(t, db, "large", noise.Bytes(1, 3<<20))
@@ -92,7 +93,7 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 		}
 	}
 
-	if _, err := Clone(t.Context(), store, filepath.Join(fastDir(t), "x"), nil); err == nil {
+	if _, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "x"), nil); err == nil {
 		t.Error("it was cloned without a key")
 	} else {
 		mustHaveCode(t, "a clone without a key", err, stardust.CodeKeyRequired)
@@ -100,7 +101,7 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 	_, err := Encrypt(t.Context(), store, newIdentity(t))
 	mustHaveCode(t, "another identity", err, stardust.CodeWrongKey)
 
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), mustEncrypt(t, store, mine), path, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +127,8 @@ func TestAnEncryptedFileIsPushedEncrypted(t *testing.T) {
 // attempt at the first push uses a new key file; the stored keys must always match the
 // database.
 func TestTheFirstPushAndACloneGoOnWhereTheyWereCutOff(t *testing.T) {
-	store, mine, path := newStore(), newIdentity(t), filepath.Join(fastDir(t), "clone")
-	db := openEncrypted(t, filepath.Join(fastDir(t), "db"), mine)
+	store, mine, path := newStore(), newIdentity(t), filepath.Join(need.FastDir(t), "clone")
+	db := openEncrypted(t, filepath.Join(need.FastDir(t), "db"), mine)
 	put(t, db, "a", []byte("this is a secret"))
 	for _, work := range []func(objectstore.Store) error{
 		func(s objectstore.Store) error {
@@ -165,7 +166,7 @@ func TestAPlainFileCanBePushedEncrypted(t *testing.T) {
 	_, err := Push(t.Context(), db, store, nil)
 	mustHaveCode(t, "a push without a key", err, stardust.CodeKeyRequired)
 
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), mustEncrypt(t, store, mine), path, &PullOptions{Plain: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +183,7 @@ func TestWhatIsPlainIsNoPlaceForSecrets(t *testing.T) {
 	if same, err := Encrypt(t.Context(), store, &stardust.Encryption{Optional: true}); err != nil || same != store {
 		t.Errorf("a plain bucket that may be: %v, %v", same, err)
 	}
-	db := openEncrypted(t, filepath.Join(fastDir(t), "db"), mine)
+	db := openEncrypted(t, filepath.Join(need.FastDir(t), "db"), mine)
 	if _, err := Push(t.Context(), db, store, nil); !errors.Is(err, ErrEncrypted) {
 		t.Errorf("an encrypted file was pushed to a plain bucket: %v", err)
 	}
@@ -196,13 +197,13 @@ func TestWhatIsPlainIsNoPlaceForSecrets(t *testing.T) {
 func TestALiveDatabaseIsEncryptedLikeItsFile(t *testing.T) {
 	store, mine := newStore(), newIdentity(t)
 	options := &LiveOptions{Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, Encryption: mine}}
-	one, err := Open(t.Context(), store, filepath.Join(fastDir(t), "one"), options)
+	one, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "one"), options)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer one.Close()
 	put(t, one.DB, "a", []byte("this is a secret"))
-	two, err := Open(t.Context(), mustEncrypt(t, store, mine), filepath.Join(fastDir(t), "two"), options)
+	two, err := Open(t.Context(), mustEncrypt(t, store, mine), filepath.Join(need.FastDir(t), "two"), options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -440,7 +441,7 @@ func TestStrayObjectsAmongKeysLockNobodyOutAndAreReported(t *testing.T) {
 }
 
 func TestACloneWithNewKeysDoesNotResumeOneWithTheOld(t *testing.T) {
-	with, path := newIdentity(t), filepath.Join(fastDir(t), "db")
+	with, path := newIdentity(t), filepath.Join(need.FastDir(t), "db")
 	store := mustEncrypt(t, memory.New(nil), with)
 	mustPush(t, newDB(t), store)
 	if _, err := Clone(t.Context(), store, path+".clone", nil); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -72,7 +73,7 @@ func TestACloneGoesOnWhereItWasCutOff(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
 	mustPush(t, db, store)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	for n := 0; ; n++ {
 		script, _ := cutAfter(n, false)
 		_, err := Clone(t.Context(), storetest.Faulty(store, storetest.FaultyOptions{Script: script}), path, nil)
@@ -268,7 +269,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 			if what == "missing" && path == last {
 				continue // as if it had not been pushed: the file still has it
 			}
-			clone := filepath.Join(fastDir(t), "clone")
+			clone := filepath.Join(need.FastDir(t), "clone")
 			_, err := Clone(t.Context(), store, clone, nil)
 			if what == "missing" && path == genesisPath {
 				if !errors.Is(err, ErrNoDatabase) {

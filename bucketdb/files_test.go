@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestFilesAreReplicasWithoutABucket(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := CloneFile(t.Context(), db, path, &PullOptions{URL: "/somewhere"}); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +71,7 @@ func TestFilesThatPartedAreTold(t *testing.T) {
 func TestACloneOfAFileGoesOn(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := CloneFile(ctx, db, path, &PullOptions{Progress: func(p Progress) {
 		if p.Batches > 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -17,7 +18,7 @@ import (
 // TestFollowPushesEachCommit follows a file from outside the process that writes it, across
 // a network outage. Follow makes no requests while idle.
 func TestFollowPushesEachCommit(t *testing.T) {
-	path := filepath.Join(fastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openDB(t, path)
 	put(t, db, "first", []byte("1"))
 	beside, err := stardust.Open(path, &stardust.Options{ReadOnly: true})
@@ -111,7 +112,7 @@ func TestFollowEndsWithWhatDoesNotPass(t *testing.T) {
 	if err := Follow(t.Context(), db, store, nil); !errors.Is(err, ErrDiverged) {
 		t.Errorf("%v", err)
 	}
-	secret := openEncrypted(t, filepath.Join(fastDir(t), "secret"), newIdentity(t))
+	secret := openEncrypted(t, filepath.Join(need.FastDir(t), "secret"), newIdentity(t))
 	if err := Follow(t.Context(), secret, store, nil); !errors.Is(err, ErrEncrypted) {
 		t.Errorf("an encrypted file and a plain bucket: %v", err)
 	}

@@ -13,22 +13,12 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
-
-// fastDir returns a private directory for the test, in memory if possible.
-func fastDir(t testing.TB) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // faster than the default directory
-	if err != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
-}
 
 func openDB(t testing.TB, path string) *stardust.DB {
 	t.Helper()
@@ -42,7 +32,7 @@ func openDB(t testing.TB, path string) *stardust.DB {
 
 func newDB(t testing.TB) *stardust.DB {
 	t.Helper()
-	return openDB(t, filepath.Join(fastDir(t), "db"))
+	return openDB(t, filepath.Join(need.FastDir(t), "db"))
 }
 
 // put creates or overwrites a file in a database.
@@ -155,7 +145,7 @@ func mustPush(t testing.TB, db *stardust.DB, store objectstore.Store) *Report {
 
 func mustClone(t testing.TB, store objectstore.Store) *stardust.DB {
 	t.Helper()
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), store, path, nil); err != nil {
 		t.Fatal(err)
 	}

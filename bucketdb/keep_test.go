@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -38,7 +39,7 @@ func (s *packReads) Get(ctx context.Context, path objectstore.Path, options *obj
 // cloneKeeping makes a clone that holds only a part of the content.
 func cloneKeeping(t *testing.T, store objectstore.Store, keep Keep) string {
 	t.Helper()
-	path := filepath.Join(fastDir(t), "partial")
+	path := filepath.Join(need.FastDir(t), "partial")
 	if _, err := Clone(t.Context(), store, path, &PullOptions{Keep: keep}); err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +255,7 @@ func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 func TestALiveDatabaseMayKeepLess(t *testing.T) {
 	store := &packReads{Store: newStore()}
 	one := openLive(t, store, nil)
-	path := filepath.Join(fastDir(t), "small")
+	path := filepath.Join(need.FastDir(t), "small")
 	const most = 1 << 20
 	small := openLiveAt(t, store, path, &LiveOptions{Keep: most})
 	want := make(map[string][]byte)
@@ -314,7 +315,7 @@ func TestDamagedContentIsFetchedAgain(t *testing.T) {
 	put(t, origin, "a", want)
 	put(t, origin, "b", noise.Bytes(4, 100<<10))
 	mustPush(t, origin, store)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), store, path, nil); err != nil {
 		t.Fatal(err)
 	}

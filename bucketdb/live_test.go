@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -26,7 +27,7 @@ func never(ctx context.Context, _ time.Duration) error {
 
 func openLive(t *testing.T, store objectstore.Store, options *LiveOptions) *DB {
 	t.Helper()
-	return openLiveAt(t, store, filepath.Join(fastDir(t), "live"), options)
+	return openLiveAt(t, store, filepath.Join(need.FastDir(t), "live"), options)
 }
 
 func openLiveAt(t *testing.T, store objectstore.Store, path string, options *LiveOptions) *DB {
@@ -61,7 +62,7 @@ func mustSync(t *testing.T, db *DB) {
 // file is a replica that also opens without the bucket.
 func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 	store := newStore()
-	path := filepath.Join(fastDir(t), "live")
+	path := filepath.Join(need.FastDir(t), "live")
 	db := openLiveAt(t, store, path, nil)
 	same := func() {
 		t.Helper()
@@ -433,7 +434,7 @@ func TestOpenSaysWhatHinders(t *testing.T) {
 	db := newDB(t)
 	put(t, db, "a", []byte("a"))
 	mustPush(t, db, store)
-	path := filepath.Join(fastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	stranger := openDB(t, path)
 	put(t, stranger, "b", []byte("b"))
 	stranger.Close()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -40,7 +41,7 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := base.fork(t)
 			object := test.do(b)
-			path := filepath.Join(fastDir(t), "file")
+			path := filepath.Join(need.FastDir(t), "file")
 			if _, err := CloneFile(t.Context(), b.behind, path, nil); err != nil {
 				t.Fatal(err)
 			}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
@@ -236,7 +237,7 @@ func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
 		rounds, period = 1<<30, 10*time.Minute
 	}
 	began := time.Now()
-	dir, kills := fastDir(t), make([]int, 3)
+	dir, kills := need.FastDir(t), make([]int, 3)
 	stop := make(chan struct{})
 	var writers, readers sync.WaitGroup
 	for i := range 3 {

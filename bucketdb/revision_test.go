@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -90,7 +91,7 @@ func TestTagsTravel(t *testing.T) {
 	tag("gone", 3)
 	mustPush(t, db, store)
 	clone := mustClone(t, store)
-	path := filepath.Join(fastDir(t), "file")
+	path := filepath.Join(need.FastDir(t), "file")
 	if _, err := CloneFile(t.Context(), db, path, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -16,7 +17,7 @@ import (
 // for the last. It then damages the database with harm and salvages it.
 func pushedAndSalvaged(t *testing.T, store objectstore.Store, harm func(file []byte)) (*stardust.DB, *stardust.SalvageReport) {
 	t.Helper()
-	path := filepath.Join(fastDir(t), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	db := openDB(t, path)
 	slow, err := db.Tree().Upload()
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/invariants"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -215,7 +216,7 @@ func (s *simulation) clone(i int) {
 		s.dbs[i].Close()
 		s.dbs[i] = nil
 	}
-	path := filepath.Join(fastDir(s.t), "replica")
+	path := filepath.Join(need.FastDir(s.t), "replica")
 	for range 3 {
 		_, err := Clone(s.t.Context(), s.store(), path, s.until(nil))
 		if err == nil {

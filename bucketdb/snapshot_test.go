@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -69,7 +70,7 @@ func TestACloneBeginsWithASnapshot(t *testing.T) {
 		}
 		return storetest.Fault{}
 	}})
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	report, err := Clone(t.Context(), watched, path, &PullOptions{Workers: 1, Problem: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +123,7 @@ func TestAWrongSnapshotCostsTimeOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		var told []error
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		if _, err := Clone(t.Context(), store, path, &PullOptions{Problem: func(err error) { told = append(told, err) }}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -143,7 +144,7 @@ func TestAWrongSnapshotCostsTimeOnly(t *testing.T) {
 func TestACloneFromASnapshotGoesOn(t *testing.T) {
 	store := newStore()
 	db := pushed(t, store)
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	var requests atomic.Int64
 	for limit := 1; ; limit += 7 {
 		var left atomic.Int64
@@ -184,7 +185,7 @@ func TestACloneOfThePastBeginsWithAnEarlierSnapshot(t *testing.T) {
 	end, _ := rowsOf(t, db)
 	last := end.Transaction
 	for at := int64(1); at <= last; at += last/7 + 1 {
-		path := filepath.Join(fastDir(t), "clone")
+		path := filepath.Join(need.FastDir(t), "clone")
 		if _, err := Clone(t.Context(), store, path, &PullOptions{At: at}); err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +199,7 @@ func TestACloneOfThePastBeginsWithAnEarlierSnapshot(t *testing.T) {
 		}
 		mustEqual(t, db, clone)
 	}
-	path := filepath.Join(fastDir(t), "clone")
+	path := filepath.Join(need.FastDir(t), "clone")
 	if _, err := Clone(t.Context(), store, path, &PullOptions{At: last + 1}); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("of a revision that there is not: %v", err)
 	}

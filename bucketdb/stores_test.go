@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/azuretest"
 	"github.com/stardustdb/stardust/internal/gcstest"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/s3test"
 	"github.com/stardustdb/stardust/objectstore"
@@ -25,7 +26,7 @@ import (
 // database in a second location.
 func TestEveryStoreHoldsADatabase(t *testing.T) {
 	for name, open := range map[string]func(t *testing.T) (objectstore.Store, error){
-		"file": func(t *testing.T) (objectstore.Store, error) { return file.Open(fastDir(t), nil) },
+		"file": func(t *testing.T) (objectstore.Store, error) { return file.Open(need.FastDir(t), nil) },
 		"s3": func(t *testing.T) (objectstore.Store, error) {
 			server := s3test.Start(t, nil)
 			return s3.New(t.Context(), s3.Options{
@@ -90,7 +91,7 @@ func TestEveryStoreHoldsADatabase(t *testing.T) {
 			default:
 				mustEqual(t, other, winner)
 			}
-			second, path := mustEncrypt(t, prefix.New(store, "another"), newIdentity(t)), filepath.Join(fastDir(t), "clone")
+			second, path := mustEncrypt(t, prefix.New(store, "another"), newIdentity(t)), filepath.Join(need.FastDir(t), "clone")
 			mustPush(t, db, second)
 			if _, err := Clone(t.Context(), second, path, &PullOptions{Plain: true}); err != nil {
 				t.Fatal(err)

@@ -1,11 +1,12 @@
 package azuretest
 
 import (
-	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/peertest"
 )
 
@@ -25,11 +26,7 @@ type Server struct {
 // when Node.js or the emulator is not there.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	node, err := exec.LookPath("node")
-	if err != nil {
-		t.Skip("needs node")
-	}
-	program := peertest.Installed(t, "tools/azurite/node_modules/azurite/dist/src/blob/main.js")
+	node, program := need.Program(t, need.Node), filepath.Join(need.Program(t, need.Azurite), "dist/src/blob/main.js")
 	address := peertest.Start(t, func(host, port string) []string {
 		return []string{
 			node, program, "--blobHost", host, "--blobPort", port, "--inMemoryPersistence", "--silent",

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
 )
@@ -167,7 +168,7 @@ func (s *session) verify() (int, error) {
 // workload makes a file, and records what a session does to it.
 func workload(t *testing.T, commits int, r *recorder) (before []byte) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	o := r.open
 	o.Create = true
 	s, err := start(path, o)
@@ -285,7 +286,7 @@ func crashes() []crash {
 // It returns the number of images and the problems found, limited by enough.
 func crashEverywhere(t *testing.T, before []byte, r *recorder, enough int, pick func(i int) bool) (images int, wrong []error) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	rng := rand.New(rand.NewPCG(7, 7))
 	file, log := &platter{durable: before, exists: true}, &platter{}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // An operation fails, once or for a while; then the disk recovers. Acknowledged writes
@@ -33,7 +34,7 @@ func TestAfterAFaultTheSessionGoesOn(t *testing.T) {
 }
 
 func fault(t *testing.T, kind container.OpKind, nth, length int, cause error) {
-	path := filepath.Join(t.TempDir(), "db")
+	path := filepath.Join(need.FastDir(t), "db")
 	s, err := start(path, container.Options{Create: true, Hook: unsynced})
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/peertest"
 )
 
@@ -22,7 +23,7 @@ type Server struct {
 // when the emulator was not installed.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	program := peertest.Installed(t, "bin/fake-gcs-server")
+	program := need.Program(t, need.GCS)
 	address := peertest.Start(t, func(host, port string) []string {
 		return []string{
 			program, "-scheme", "http", "-host", host, "-port", port, "-backend", "memory", "-log-level", "error",

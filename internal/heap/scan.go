@@ -51,8 +51,9 @@ func (h *Heap) Scan(ctx context.Context) iter.Seq2[Found, error] {
 					return
 				}
 				if found.Whole { // nothing else begins within it
-					next = found.Location.Offset + h.span(found.Location)
-					break
+					span := h.span(found.Location)
+					next = max(next, found.Location.Offset+span)
+					i += int(span) - unit
 				}
 			}
 			if n < len(window) && next >= from+int64(n) {

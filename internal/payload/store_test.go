@@ -3,13 +3,13 @@ package payload
 import (
 	"context"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // place is a store with its underlying file, heap and catalog.
@@ -29,12 +29,7 @@ func newPlace(t testing.TB, memory int64) *place {
 // newPlaceOn is newPlace on a disk with faults.
 func newPlaceOn(t testing.TB, memory int64, disk container.Hook) *place {
 	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "payload-test-") //nolint:usetesting // faster than the default directory
-	if err != nil {
-		dir = t.TempDir()
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	file, err := container.Open(filepath.Join(dir, "db"), container.Options{Create: true, Hook: disk})
+	file, err := container.Open(filepath.Join(need.FastDir(t), "db"), container.Options{Create: true, Hook: disk})
 	if err != nil {
 		t.Fatal(err)
 	}

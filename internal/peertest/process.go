@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 )
@@ -85,26 +84,6 @@ func waitReady(ctx context.Context, address string, ended <-chan struct{}) error
 		case <-ticks.C:
 		}
 	}
-}
-
-// Installed returns the path of a file of the module that `make deps` installs.
-// It skips the test when the file is not there.
-func Installed(t testing.TB, name string) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if path := filepath.Join(dir, filepath.FromSlash(name)); exists(path) {
-			return path
-		}
-		if exists(filepath.Join(dir, "go.mod")) {
-			break
-		}
-	}
-	t.Skipf("needs %s: run make deps", name)
-	return ""
 }
 
 func exists(name string) bool {
