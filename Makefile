@@ -11,7 +11,7 @@ BIN      := $(CURDIR)/bin
 # and the position-independent code that the C library needs: each package is compiled once.
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
-           $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux,$(shell $(GO) env GOOS)),-buildmode=pie)
+           $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
 CHECKS  := test deps lint unit race serial encrypted small
 $(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) $(QUICK)
 $(CHECKS): export TAGS := invariants
@@ -98,11 +98,13 @@ encrypted:
 	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_TESTS)' .
 	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
 
-# The model's and the simulations' many seeds: about an hour.
+# The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server:
+# about an hour.
 seeds:
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^TestDatabaseAgreesWithTheModel$$' .
 	STARDUST_LONG=1 $(GO) test -timeout 3h ./mirror/simtest ./slatedb
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^($(SIMULATIONS))$$' -v ./bucketdb
+	STARDUST_LONG=1 $(GO) test -timeout 1h -run 'KilledWriters|EveryStoreHolds|SecondServer' -v ./bucketdb ./objectstore/s3
 
 # What has no need of 64 bits, on 32.
 small:

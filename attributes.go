@@ -238,7 +238,10 @@ type FileOwner struct {
 }
 
 // encode returns the attribute's value (nil if empty) and the members it covers.
-func (a *FileAttributes) encode() ([]byte, attributes.Members, error) {
+func (a *FileAttributes) encode() ([]byte, attributes.Members, error) { return a.encodeLinked(nil) }
+
+// encodeLinked is encode with [PutOptions.HardLink].
+func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members, error) {
 	if a == nil {
 		return nil, 0, nil
 	}
@@ -246,6 +249,10 @@ func (a *FileAttributes) encode() ([]byte, attributes.Members, error) {
 	f := attributes.File{MTime: a.ModTime, Owner: (*attributes.Owner)(a.Owner), Xattrs: a.Xattrs, Sparse: a.Sparse}
 	if a.Xattrs != nil {
 		speaks |= attributes.MemberXattrs
+	}
+	if link != nil {
+		f.Link = *link
+		speaks |= attributes.MemberLink
 	}
 	if a.HasMode {
 		f.SetMode(a.Mode)

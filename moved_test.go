@@ -1,12 +1,15 @@
 package stardust_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // Writes to a file that was moved, removed or replaced would be lost, so they are
@@ -20,7 +23,8 @@ func TestAFileThatIsNotAtItsPathTakesNoWrites(t *testing.T) {
 	create(t, db, "[{name before}]")
 	refused := func(what string) {
 		t.Helper()
-		if _, err := tryCreate(t, db, "[{name lost}]"); statusOf(err) != stardust.StatusIO {
+		_, err := tryCreate(t, db, "[{name lost}]")
+		if statusOf(err) != stardust.StatusIO || !errors.Is(err, container.ErrMoved) || !strings.Contains(err.Error(), "put it back at") {
 			t.Errorf("%s: a write: %v", what, err)
 		}
 	}
@@ -28,6 +32,10 @@ func TestAFileThatIsNotAtItsPathTakesNoWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("moved")
+	// A read may need a new connection. Its error must not say that the name is missing.
+	if _, err := db.Tree().Lookup(0, "before"); err != nil && (!errors.Is(err, container.ErrMoved) || errors.Is(err, os.ErrNotExist)) {
+		t.Errorf("moved: a read: %v", err)
+	}
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

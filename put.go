@@ -22,6 +22,9 @@ type PutOptions struct {
 	// File, if not nil, is kept with the file in the same commit. Without it, a file that
 	// gets new content keeps its permissions and owner, but not its time, and is no longer a link.
 	File *FileAttributes
+	// HardLink, if not nil, is kept with File, and ignored without it. Files with the same
+	// identifier and content are hard links to each other; "" means that the file has none.
+	HardLink *string
 	// Attributes are given to the file in the same commit: an object whose members
 	// replace the file's attributes of these names; null removes one. Others stay.
 	// Names and sizes are bounded as by [DB.Patch]; StatusInvalidArgument says
@@ -125,7 +128,7 @@ func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 	case options.New && options.ExpectedRevision != 0:
 		return nil, invalid("New: stands beside ExpectedRevision; give one of them")
 	}
-	value, speaks, err := options.File.encode()
+	value, speaks, err := options.File.encodeLinked(options.HardLink)
 	if err != nil {
 		return nil, err
 	}

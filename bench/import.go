@@ -1,11 +1,15 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/stardustdb/stardust"
 )
 
 // importTree compares an import of Go's own source tree with peers that store
@@ -62,19 +66,24 @@ func (b *bench) importOnce(source string) (took cost, files int64, err error) {
 	path := filepath.Join(b.dir, "import.stardust")
 	defer os.Remove(path)
 	took, err = timed(func() error {
-		db, err := openDB(path)
-		if err != nil {
-			return err
-		}
-		report, err := db.Tree().Import(b.ctx, os.DirFS(source), 0, nil)
-		if err == nil && report.Failed > 0 {
-			err = report.Problems[0].Err
-		}
-		files = report.Files
-		if closed := db.Close(); err == nil {
-			err = closed
+		report, err := b.importInto(path, os.DirFS(source), nil)
+		if err == nil {
+			files = report.Files
 		}
 		return err
 	})
 	return took, files, err
+}
+
+// importInto opens a database, imports into it and closes it. No file may fail.
+func (b *bench) importInto(path string, source fs.FS, options *stardust.ImportOptions) (*stardust.TransferReport, error) {
+	db, err := openDB(path)
+	if err != nil {
+		return nil, err
+	}
+	report, err := db.Tree().Import(b.ctx, source, 0, options)
+	if err == nil && report.Failed > 0 {
+		err = report.Problems[0].Err
+	}
+	return report, errors.Join(err, db.Close())
 }

@@ -13,7 +13,9 @@ import (
 // lookupFiles is how many files the directory of the look-up case has.
 const lookupFiles = 16_384
 
-func lookupName(i int) string { return fmt.Sprintf("file-%06d", i%lookupFiles) }
+func fileName(i int) string { return fmt.Sprintf("file-%06d", i) }
+
+func lookupName(i int) string { return fileName(i % lookupFiles) }
 
 // lookup compares look-ups with the bare SQLite statement that each needs, on a
 // plain SQLite file with the same rows.
@@ -109,7 +111,7 @@ func makeFiles(db *stardust.DB, count int) (entities []int64, err error) {
 	for made := 0; made < count; {
 		nodes := make([]stardust.NewNode, min(stardust.MaxNodes, count-made))
 		for i := range nodes {
-			nodes[i] = stardust.NewNode{Name: lookupName(made), Digest: &digest}
+			nodes[i] = stardust.NewNode{Name: fileName(made), Digest: &digest}
 			made++
 		}
 		records, err := db.Tree().Create(nodes...)

@@ -74,7 +74,7 @@ func run() error {
 	only := flag.String("only", "", "run the cases whose name contains this")
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	rounds := flag.Int("rounds", 3, "rounds of each case; the median ratio counts")
-	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, commits of bucket-log")
+	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, unchanged and directory, commits of bucket-log")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -151,7 +151,11 @@ func cases() []benchCase {
 	return append([]benchCase{
 		{"upload", upload},
 		{"payload-read", read},
+		{"compression", compression},
+		{"encryption", encryption},
 		{"import", importTree},
+		{"unchanged", unchanged},
+		{"directory", directory},
 		{"lookup", lookup},
 		{"commit", commits},
 		{"memory", memory},

@@ -32,6 +32,10 @@ func processCPU() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
+func (b *bench) command(name string, args ...string) *exec.Cmd {
+	return exec.CommandContext(b.ctx, name, args...)
+}
+
 // timedCommand runs a program and returns its cost. Its output is shown only
 // when it fails.
 func timedCommand(cmd *exec.Cmd) (cost, error) {

@@ -12,10 +12,6 @@ import (
 	"github.com/stardustdb/stardust/gateway/mount"
 )
 
-func (b *bench) command(name string, args ...string) *exec.Cmd {
-	return exec.CommandContext(b.ctx, name, args...)
-}
-
 // mounter is a program that mounts what it stored.
 type mounter struct {
 	peer

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"slices"
 )
 
@@ -65,4 +67,17 @@ func ratios(of, by []float64) []float64 {
 		out[i] = of[i] / by[i]
 	}
 	return out
+}
+
+// program is a step that runs a program and discards its output. Only its wall time counts.
+func (b *bench) program(name string, args ...string) step {
+	return step{work: func() error {
+		cmd := b.command(name, args...)
+		var problems bytes.Buffer
+		cmd.Stderr = &problems
+		if err := cmd.Run(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", cmd, err, &problems)
+		}
+		return nil
+	}}
 }

@@ -162,7 +162,7 @@ func TestPartedHistoriesAreNamed(t *testing.T) {
 			what := part(t, db, other, func() { mustPush(t, db, store) })
 			mustPush(t, db, store)
 			before, rows := rowsOf(t, other)
-			var diverged *Diverged
+			var diverged *DivergedError
 			_, pushing := Push(t.Context(), other, store, small())
 			_, pulling := Pull(t.Context(), other, store, nil)
 			for _, err := range []error{pushing, pulling} {

@@ -39,7 +39,7 @@ type comparison struct {
 }
 
 // compare returns the relative positions of a file and the bucket, or the error
-// [Diverged].
+// [DivergedError].
 func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
 	local, err := db.Position(ctx)
 	if err != nil {
@@ -179,7 +179,7 @@ func (c *comparison) parted(ctx context.Context, last int64) error {
 	if err != nil {
 		return err
 	}
-	d := &Diverged{Revision: at.Before.Transaction}
+	d := &DivergedError{Revision: at.Before.Transaction}
 	if d.What, err = c.difference(ctx, at); err != nil {
 		return err
 	}

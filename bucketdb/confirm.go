@@ -65,20 +65,23 @@ type witness struct {
 	etag    string // that its object had when it was last compared
 }
 
-// look checks the batch that was the latest at the last look.
-func (w *witness) look(ctx context.Context, b *bucket) error {
+// look checks the batch that was the latest at the last look, and that none is missing since.
+func (w *witness) look(ctx context.Context, b *bucket) (err error) {
+	latest, after := w.latest.Load(), int64(0)
 	if w.watched != nil {
-		err := w.compare(ctx, b)
-		if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
-			err = damaged("%q in %s is no longer what this file has: the bucket was emptied, or restored from an older copy", logPath(w.watched.number), b.store)
-			w.lost.Store(&err)
-		}
-		if err != nil {
-			return err
-		}
+		after, err = w.watched.number, w.compare(ctx, b)
 	}
-	w.lost.Store(nil)
-	if latest := w.latest.Load(); latest != w.watched {
+	if err == nil && latest != nil {
+		err = b.gapless(ctx, after, latest.number)
+	}
+	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
+		err = damaged("%s was emptied, or restored from an older copy: %s", b.store, err.Error())
+		w.lost.Store(&err)
+	}
+	if err != nil {
+		return err
+	}
+	if w.lost.Store(nil); latest != w.watched {
 		w.watched, w.etag = latest, ""
 	}
 	return nil
@@ -94,8 +97,31 @@ func (w *witness) compare(ctx context.Context, b *bucket) error {
 		return err
 	}
 	if l.sum != w.watched.sum {
-		return ErrDamaged
+		return damaged("%q is not the batch that this file has", logPath(l.Number))
 	}
 	w.etag = meta.ETag
+	return nil
+}
+
+// gapless returns objectstore.ErrNotFound if a batch between two numbers is missing.
+func (b *bucket) gapless(ctx context.Context, after, before int64) error {
+	n := after + 1
+	if n >= before {
+		return nil
+	}
+	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: logPrefix, Offset: string(logPath(after))}) {
+		if err != nil {
+			return err
+		}
+		if meta.Path != logPath(n) {
+			break
+		}
+		n++
+	}
+	for ; n < before; n++ { // the listing may be stale
+		if _, err := objectstore.Head(ctx, b.store, logPath(n)); err != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -118,4 +119,64 @@ func TestFollowEndsWhenItsFileIsMovedAway(t *testing.T) {
 	if err := os.Rename(path+".old", path); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestABatchThatIsLostBetweenTwoPollsIsNoticed(t *testing.T) {
+	store := memory.New(nil)
+	db := openLive(t, store, nil)
+	restore := backUp(t, store)
+	put(t, db.DB, "lost", nil)
+	restore()
+	put(t, db.DB, "after the gap", nil)
+	if _, err := db.live.look(t.Context()); !errors.Is(err, ErrDamaged) {
+		t.Error(err)
+	}
+}
+
+// twoPacks returns a bucket and a full clone of it, with the files "a" and "b" in a pack each.
+func twoPacks(t *testing.T) (objectstore.Store, *stardust.DB) {
+	t.Helper()
+	store, source := memory.New(nil), newDB(t)
+	for i, name := range []string{"a", "b"} {
+		put(t, source, name, noise.Bytes(uint64(i), 200<<10))
+		mustPush(t, source, store)
+	}
+	return store, mustClone(t, store)
+}
+
+func TestALostPackDoesNotKeepOthersFromBeingEvicted(t *testing.T) {
+	store, db := twoPacks(t)
+	for path, data := range objects(t, store) {
+		if bytes.Contains(data, noise.Bytes(0, 100)) {
+			if err := store.Delete(t.Context(), path); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if _, err := Pull(t.Context(), db, store, &PullOptions{Keep: 380 << 10}); err != nil {
+		t.Fatal(err)
+	}
+	content(t, db, "a")
+	if _, err := readFile(db, "b"); !isCode(err, stardust.CodeNotLocal) {
+		t.Errorf("b was not evicted: %v", err)
+	}
+}
+
+func TestClosingWaitsLittleForABucketThatDoesNotAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, db := twoPacks(t)
+		if _, err := Pull(t.Context(), db, store, &PullOptions{Keep: 1 << 20}); err != nil {
+			t.Fatal(err)
+		}
+		put(t, db, "c", noise.Bytes(3, 1<<20))
+		f, err := Fetch(t.Context(), db, func(ctx context.Context) (objectstore.Store, error) { return nil, never(ctx, 0) }, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		if f.Close(); time.Since(began) != lastEviction {
+			t.Errorf("it took %v", time.Since(began))
+		}
+		content(t, db, "a")
+	})
 }

@@ -12,7 +12,7 @@
 //     lacks, [Pull] does the reverse, and [Clone] makes a new file.
 //
 //   - A file and a bucket have diverged when each has something that the other lacks.
-//     Nothing is merged: the error [Diverged] says where.
+//     Nothing is merged: the error [DivergedError] says where.
 //
 //   - A partial file holds only the content selected by its [Keep] setting. A [Fetcher]
 //     reads the rest from the bucket.

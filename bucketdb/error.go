@@ -21,7 +21,7 @@ var (
 	ErrEncrypted = errors.New("the database is encrypted, and its copy there would not be")
 	// ErrBehind: the bucket has data that the file lacks. Pull first.
 	ErrBehind = errors.New("the bucket is ahead of the file; pull first")
-	// ErrDiverged: each has something that the other lacks; see [Diverged].
+	// ErrDiverged: each has something that the other lacks; see [DivergedError].
 	ErrDiverged = errors.New("the file and the bucket have diverged")
 	// ErrDamaged: an object is missing, or is not what was written.
 	ErrDamaged = errors.New("the database in the bucket is damaged")
@@ -35,9 +35,9 @@ var (
 	ErrUnknown = errors.New("it is not known whether the batch was written; push again")
 )
 
-// Diverged is the error of a file and a bucket that have diverged. It wraps
+// DivergedError is the error of a file and a bucket that have diverged. It wraps
 // ErrDiverged.
-type Diverged struct {
+type DivergedError struct {
 	// Revision is the last revision that both have.
 	Revision int64
 	// What describes the first difference.
@@ -45,13 +45,13 @@ type Diverged struct {
 }
 
 // Error implements error.
-func (d *Diverged) Error() string {
+func (d *DivergedError) Error() string {
 	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or clone the bucket to a new file and import into it what only this file has",
 		ErrDiverged, d.Revision, d.What)
 }
 
 // Unwrap returns ErrDiverged.
-func (d *Diverged) Unwrap() error { return ErrDiverged }
+func (d *DivergedError) Unwrap() error { return ErrDiverged }
 
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrDamaged}, args...)...)

@@ -18,6 +18,9 @@ import (
 // to 8 MiB of memory beside the database's budget.
 const getsTogether = 8
 
+// lastEviction is how long Close waits for the bucket to confirm what is to be evicted.
+const lastEviction = 2 * time.Second
+
 // Fetcher lets reads of an open database fall back to a bucket for content that is
 // missing or damaged in its file. Fetched content stays in the file, unless the file is
 // open read-only or keeps less; see [Keep]. Close it before the database.
@@ -31,8 +34,11 @@ type Fetcher struct {
 
 	ctx  context.Context //nolint:containedctx // of the requests, which serve several reads; ends with Close
 	stop context.CancelFunc
-	work sync.WaitGroup
-	gets chan struct{} // holds a token for each request
+	// evicting ends a little later, so that Close can still make room.
+	evicting     context.Context //nolint:containedctx // likewise
+	stopEvicting context.CancelFunc
+	work         sync.WaitGroup
+	gets         chan struct{} // holds a token for each request
 
 	mu         sync.Mutex
 	compressor *batch.Compressor // nil until it is needed
@@ -94,11 +100,15 @@ func (l *live) fetch(ctx context.Context) error {
 
 // once remembers the first success of fn.
 func once(fn func(ctx context.Context) (*bucket, error)) func(ctx context.Context) (*bucket, error) {
-	var mu sync.Mutex
+	turn := make(chan struct{}, 1)
 	var known *bucket
 	return func(ctx context.Context) (*bucket, error) {
-		mu.Lock()
-		defer mu.Unlock()
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 		if known != nil {
 			return known, nil
 		}
@@ -118,6 +128,7 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 		f.timeout = time.Minute
 	}
 	f.ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
+	f.evicting, f.stopEvicting = context.WithCancel(context.WithoutCancel(ctx))
 	f.gets = make(chan struct{}, getsTogether)
 	f.flights = make(map[int64]*flight)
 	var mu sync.Mutex
@@ -136,6 +147,7 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 func (f *Fetcher) confirm(ctx context.Context, w replica.Whereabouts) error {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	defer context.AfterFunc(f.evicting, cancel)()
 	b, err := f.bucket(ctx)
 	if err != nil {
 		return err
@@ -159,7 +171,10 @@ func (f *Fetcher) Close() {
 	f.file.SetRemote(nil)
 	f.stop()
 	f.work.Wait()
+	impatience := time.AfterFunc(lastEviction, f.stopEvicting)
 	f.keeper.Close()
+	impatience.Stop()
+	f.stopEvicting()
 	if f.compressor != nil {
 		f.compressor.Close()
 	}
@@ -194,7 +209,7 @@ func (r remote) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	}
 	there, err := f.file.Whereabouts(ctx, chunks)
 	if err == nil {
-		f.launch(there, nil)
+		f.launch(f.withPack(ctx, there), nil)
 	}
 }
 
@@ -233,7 +248,7 @@ func (r remote) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 				return explainFetch(ctx, err)
 			}
 		}
-		l, w = f.launch(there, data)
+		l, w = f.launch(f.withPack(ctx, there), data)
 	}
 	return explainFetch(ctx, f.wait(ctx, l, w))
 }

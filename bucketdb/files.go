@@ -14,7 +14,7 @@ import (
 // everything that the source has when the call begins and the destination lacks. Chunks
 // and payloads are verified on the way. The source may be open read-only.
 //
-// It returns [Diverged] when the two have diverged, ErrBehind when the destination has
+// It returns [DivergedError] when the two have diverged, ErrBehind when the destination has
 // data that the source lacks, and ErrEncrypted when the source is encrypted and the
 // destination is not, unless the options allow it. Changes applied before an error are
 // kept, and the next Copy resumes from there.
@@ -120,7 +120,7 @@ func isPrefix(ctx context.Context, one, other database, end, otherEnd replica.Po
 
 // parted returns the error that says where the two have diverged.
 func (c *copier) parted(ctx context.Context) error {
-	d := &Diverged{}
+	d := &DivergedError{}
 	for d.What == "" {
 		ours, err := c.from.Records(ctx, d.Revision, c.goal.Transaction, batchBytes)
 		theirs, other := c.db.Records(ctx, d.Revision, c.local.Transaction, batchBytes)

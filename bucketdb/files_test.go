@@ -60,7 +60,7 @@ func TestFilesThatPartedAreTold(t *testing.T) {
 		t.Errorf("behind: %v", err)
 	}
 	put(t, other, "b", []byte("b"))
-	var diverged *Diverged
+	var diverged *DivergedError
 	if _, err := Copy(t.Context(), other, db, nil); !errors.As(err, &diverged) || diverged.Revision != at.Transaction {
 		t.Errorf("parted after %d: %v", at.Transaction, err)
 	}

@@ -23,13 +23,23 @@ const (
 	// KeepRead holds content that was written to the file or has been read. The rest is
 	// read from the bucket when it is needed.
 	KeepRead Keep = -2
+	// KeepPacks is KeepRead, but a read fetches its whole pack, of up to 32 MiB. Many small
+	// files that were written together then take one request.
+	KeepPacks Keep = -3
 )
 
-const keepRead = "read" // as a setting; others are numbers of bytes
+// These are settings of a file; others are numbers of bytes.
+const (
+	keepRead  = "read"
+	keepPacks = "packs"
+)
 
 func (k Keep) setting() string {
 	if k > 0 {
 		return strconv.FormatInt(int64(k), 10)
+	}
+	if k == KeepPacks {
+		return keepPacks
 	}
 	return keepRead
 }
@@ -50,6 +60,9 @@ func keepOf(ctx context.Context, file partialRows) (Keep, error) {
 	}
 	if most, err := strconv.ParseInt(setting, 10, 64); err == nil && most > 0 {
 		return Keep(most), nil
+	}
+	if setting == keepPacks {
+		return KeepPacks, nil
 	}
 	return KeepRead, nil
 }
@@ -177,12 +190,18 @@ func placesOf(packs []packFetch) []replica.Places {
 
 // content fetches the content that a partial file should keep and evicts the rest.
 func (p *puller) content(ctx context.Context) error {
-	if !p.partial || p.keep == KeepRead {
+	if !p.partial || p.keep == KeepRead || p.keep == KeepPacks {
 		return nil
 	}
 	file := p.db.(partialRows) // or it would not be partial
 	var problems []error
-	keeper := file.NewKeeper(p.keep.evictsBy(p.bucket.confirm), func(err error) {
+	confirm := func(asking context.Context, w replica.Whereabouts) error {
+		if err := asking.Err(); err != nil {
+			return err
+		}
+		return p.bucket.confirm(ctx, w) // which ends with the pull
+	}
+	keeper := file.NewKeeper(p.keep.evictsBy(confirm), func(err error) {
 		if errors.Is(err, replica.ErrNotThere) {
 			p.bucket.tell(err) // a push may follow, and mend that
 		} else {

@@ -12,11 +12,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
 // packReads counts pack reads and can simulate an outage.
@@ -396,5 +398,32 @@ func TestWhatTheBucketLostIsNamed(t *testing.T) {
 	_, err := readFile(db, "a")
 	if !errors.Is(err, stardust.StatusEvaluationFailed) || !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), string(packs[0])) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestAFileThatKeepsPacksFetchesEachOnce(t *testing.T) {
+	const files = 2100 // three runs of places
+	source, store, tree := newDB(t), newStore(), fstest.MapFS{}
+	for i := range files {
+		tree[fmt.Sprintf("%04d", i)] = &fstest.MapFile{Data: noise.Bytes(uint64(i), 40)}
+	}
+	if _, err := source.Tree().Import(t.Context(), tree, 0, &stardust.ImportOptions{Workers: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Push(t.Context(), source, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	db := openDB(t, cloneKeeping(t, store, KeepPacks))
+	var gets atomic.Int64
+	defer mustFetch(t, db, storetest.Faulty(store, storetest.FaultyOptions{Script: func(_ string, path objectstore.Path) storetest.Fault {
+		if strings.HasPrefix(string(path), packPrefix) {
+			gets.Add(1)
+		}
+		return storetest.Fault{}
+	}})).Close()
+	for _, name := range []string{"1500", "0000", "1501", "2099"} {
+		if !bytes.Equal(content(t, db, name), tree[name].Data) || gets.Load() != 1 {
+			t.Errorf("%s is wrong, or took request %d", name, gets.Load())
+		}
 	}
 }

@@ -170,9 +170,9 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}
 }
 
-// TestAWriteIsMadeAnewOnWhatOthersWrote checks that a write is retried on top of other
+// TestAWriteIsPlannedAgainOnWhatOthersWrote checks that a write is retried on top of other
 // writers' changes, which may cause it to be refused.
-func TestAWriteIsMadeAnewOnWhatOthersWrote(t *testing.T) {
+func TestAWriteIsPlannedAgainOnWhatOthersWrote(t *testing.T) {
 	store := newStore()
 	one := openLive(t, store, nil)
 	r := put(t, one.DB, "file", []byte("first"))

@@ -16,7 +16,7 @@ import (
 // durable commit. Every chunk and payload is verified against its digest before
 // anything references it. Nothing else may write to the file during the pull.
 //
-// It returns [Diverged] when the two have diverged; ErrDamaged, naming the object, when
+// It returns [DivergedError] when the two have diverged; ErrDamaged, naming the object, when
 // one is missing or not what was written; ErrNoDatabase; ErrOtherDatabase; and
 // StatusNotFound when the database has no revision At. Changes applied before an error
 // are kept, and the next Pull resumes from there.

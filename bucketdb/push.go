@@ -20,7 +20,7 @@ const batchBytes = 8 << 20
 // store lacks. The first push creates that database. The file may be open read-only,
 // even while another process writes it.
 //
-// It returns [Diverged] when the two have diverged, including when a concurrent push of
+// It returns [DivergedError] when the two have diverged, including when a concurrent push of
 // different data wins; ErrBehind when the store has data that the file lacks;
 // ErrUnknown when an answer was lost and asking again failed;
 // objectstore.ErrUnsupported when the store does not honor create-only writes; and

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/batch"
@@ -71,4 +72,39 @@ func request(near []located) packFetch {
 		f.places = append(f.places, batch.Place{Offset: at.Offset, Stored: at.Stored, Codec: batch.Codec(at.Codec)})
 	}
 	return f
+}
+
+// withPack returns, if the file keeps whole packs, the first chunk and then all others of its
+// pack. Otherwise, or if they cannot be looked up, it returns the chunks as they are.
+func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []replica.Whereabouts {
+	first := there[0]
+	if f.keep != KeepPacks || first.Places == nil {
+		return there
+	}
+	var others []replica.ChunkRef
+	// The file has a pack's places in runs of consecutive chunks.
+	for _, direction := range []int64{-1, 1} {
+		for run := first.Places; run != nil && run.Pack == first.Places.Pack; {
+			for _, at := range run.Chunks {
+				if (at.Chunk-first.Chunk.ID)*direction > 0 {
+					others = append(others, replica.ChunkRef{Chunk: at.Chunk})
+				}
+			}
+			edge := run.Chunks[0]
+			if direction > 0 {
+				edge = run.Chunks[len(run.Chunks)-1]
+			}
+			next, err := f.file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: edge.Chunk + direction}})
+			if err != nil {
+				return there
+			}
+			run = next[0].Places
+		}
+	}
+	all, err := f.file.Whereabouts(ctx, others)
+	if err != nil {
+		return there
+	}
+	forgotten := func(w replica.Whereabouts) bool { return w.Chunk.Size == 0 }
+	return slices.Concat(there[:1], slices.DeleteFunc(all, forgotten))
 }

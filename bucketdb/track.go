@@ -32,7 +32,7 @@ type TrackOptions struct {
 //
 // Track calls from until that returns a store, which stays the caller's to close; so it
 // can begin while the bucket is unreachable. It waits out transient failures and
-// returns the permanent errors of [Pull], such as [Diverged] and ErrDamaged.
+// returns the permanent errors of [Pull], such as [DivergedError] and ErrDamaged.
 func Track(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
 	t := tracker{db: db, from: from}
 	if options != nil {

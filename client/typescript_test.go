@@ -17,7 +17,8 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// updateVariable asks to regenerate the OpenAPI document and the TypeScript types.
+// updateVariable asks to regenerate the OpenAPI document, the TypeScript types and the
+// page's copy of the client.
 const updateVariable = "STARDUST_UPDATE_TYPESCRIPT"
 
 // longVariable enables slow tests.
@@ -48,6 +49,28 @@ func run(t *testing.T, name string, args ...string) string {
 // tool returns a program that npm installed for the client.
 func tool(name string) string { return filepath.Join("node_modules", ".bin", name) }
 
+// checkCurrent checks that a generated file holds want, or rewrites it on request.
+func checkCurrent(t *testing.T, path string, want []byte) {
+	t.Helper()
+	if os.Getenv(updateVariable) != "" {
+		if err := os.WriteFile(path, want, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !bytes.Equal(readFile(t, path), want) {
+		t.Errorf("%s is stale: %s=1 go test ./client rewrites it", path, updateVariable)
+	}
+}
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}
+
 // The OpenAPI document next to the TypeScript client matches the server's. The types
 // are generated from it when long tests are enabled.
 func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
@@ -60,39 +83,18 @@ func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
 		t.Fatal(err)
 	}
 	document.WriteByte('\n')
-	path := filepath.Join("typescript", "openapi.json")
-	update := os.Getenv(updateVariable) != ""
-	if update {
-		if err := os.WriteFile(path, document.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(path)
-	if err != nil || !bytes.Equal(got, document.Bytes()) {
-		t.Fatalf("%s is not the server's document (%v): %s=1 go test ./client rewrites it", path, err, updateVariable)
-	}
-	if !update && os.Getenv(longVariable) == "" {
+	checkCurrent(t, filepath.Join("typescript", "openapi.json"), document.Bytes())
+	if os.Getenv(updateVariable) == "" && os.Getenv(longVariable) == "" {
 		return
 	}
 	need.Ask(t, need.Node, need.TypeScript)
-	schema := filepath.Join("src", "schema.d.ts")
-	if !update {
-		schema = filepath.Join(t.TempDir(), "schema.d.ts")
-	}
+	schema := filepath.Join(t.TempDir(), "schema.d.ts")
 	run(t, tool("openapi-typescript"), "openapi.json", "--output", schema)
-	if update {
-		return
-	}
-	want, err := os.ReadFile(schema)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := os.ReadFile(filepath.Join("typescript", "src", "schema.d.ts")); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("the types are not of the document (%v): %s=1 go test ./client rewrites them", err, updateVariable)
-	}
+	checkCurrent(t, filepath.Join("typescript", "src", "schema.d.ts"), readFile(t, schema))
 }
 
-// The client compiles, with every check, and works against a real server.
+// The client compiles, with every check, to the copy that the page runs, and drives
+// every operation of a real server.
 func TestTheTypeScriptClientWorks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles TypeScript")
@@ -108,7 +110,11 @@ func TestTheTypeScriptClientWorks(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := t.TempDir()
+	readFile(t, filepath.Join("typescript", "src", "index.ts")) // so that an edit invalidates go test's cached result
 	run(t, tool("tsc"), "-p", "tsconfig.test.json", "--outDir", out)
+	const header = "// Code generated from client/typescript/src/index.ts. DO NOT EDIT.\n"
+	compiled := append([]byte(header), readFile(t, filepath.Join(out, "src", "index.js"))...)
+	checkCurrent(t, filepath.Join("..", "gateway", "web", "static", "vendor", "stardust.js"), compiled)
 	if err := os.WriteFile(filepath.Join(out, "package.json"), []byte(`{"type":"module"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,11 @@ set -eu
 cd "$(dirname -- "$0")/.."
 root=$PWD
 targets=${TARGETS:-"linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64"}
+largest=36000000 # bytes of a program
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH CGO_ENABLED=0
-unset GOFLAGS GOOS GOARCH
+unset GOOS GOARCH
+export GOFLAGS=-gcflags=all=-dwarf=false # the linker would drop it
 for need in git tar gzip sha256sum; do
 	command -v "$need" >/dev/null || { echo "release: $need is missing" >&2; exit 1; }
 done
@@ -55,7 +57,9 @@ for target in $targets; do
 	else
 		tar -C dist/stage --sort=name --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw -cf - "$name" | gzip -9n >"dist/$name.tar.gz"
 	fi
-	echo "$name: $(wc -c <"$folder/$program") bytes"
+	size=$(wc -c <"$folder/$program")
+	echo "$name: $size bytes"
+	[ "$size" -le "$largest" ] || { echo "release: that is more than $largest: see decision 0040" >&2; exit 1; }
 done
 rm -rf dist/stage
 (cd dist && sha256sum -- * >SHA256SUMS)

@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -20,6 +22,7 @@ type putting struct {
 	keep     bool
 	json     bool
 	preserve preserve
+	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
 }
 
@@ -35,6 +38,9 @@ own names. Use - for standard input; DEST must then be a file name.
 
 An existing file gets a new version, and earlier versions stay in the history. A
 local file's permissions and time are kept. FILE is created if missing.
+
+Symbolic links are followed unless --no-dereference is given. The database itself
+is refused, even through a pipe, since it would grow without end.
 
 With --from-command, run the command after -- and store its output at DEST. Nothing
 is stored if the command fails.`,
@@ -61,6 +67,7 @@ is stored if the command fails.`,
 	cmd.Flags().BoolVarP(&p.parents, "parents", "p", false, "create missing parent directories")
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
+	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
 	preserveFlag(cmd, &p.preserve, "store")
 	jsonFlag(cmd, &p.json)
 	return cmd
@@ -69,6 +76,9 @@ is stored if the command fails.`,
 func (p *putting) run(ctx context.Context, e *env, file string, locals []string, to string) error {
 	total := int64(0)
 	for _, local := range locals { // before a database is made for nothing
+		if p.symlink(local) != nil {
+			continue
+		}
 		size, err := localSize(local)
 		if err != nil && len(locals) == 1 {
 			return err
@@ -141,6 +151,9 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 	} else if found && p.keep {
 		return about(absolute(d.at(name)), errors.New("exists already, and --keep says to leave it"))
 	}
+	if info := p.symlink(local); info != nil {
+		return p.putSymlink(e, s, d, local, info)
+	}
 	source, end, err := e.openLocal(ctx, s, local)
 	if err != nil {
 		return err
@@ -158,8 +171,8 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 }
 
 // name gives a file its content and prints the outcome.
-func (p *putting) name(e *env, s *session, d destination, name string, published stardust.Published, known *stardust.FileAttributes) error {
-	r, err := s.setContent(d, name, published.Digest, known)
+func (p *putting) name(e *env, s *session, d destination, name string, published stardust.Published, known *attributes.File) error {
+	r, err := s.tree.PutPublished(d.at(name), published.Digest, p.options(known))
 	if err != nil {
 		return err
 	}
@@ -172,9 +185,35 @@ func (p *putting) name(e *env, s *session, d destination, name string, published
 	return nil
 }
 
+// symlink describes a symbolic link that is not to be followed, and returns nil for
+// anything else.
+func (p *putting) symlink(local string) os.FileInfo {
+	if !p.symlinks || local == "-" {
+		return nil
+	}
+	if info, err := os.Lstat(local); err == nil && info.Mode().Type() == os.ModeSymlink {
+		return info
+	}
+	return nil
+}
+
+// putSymlink stores a symbolic link: its content is the target.
+func (p *putting) putSymlink(e *env, s *session, d destination, local string, info os.FileInfo) error {
+	target, err := os.Readlink(local)
+	if err != nil {
+		return err
+	}
+	published, err := upload(s, strings.NewReader(target), nil)
+	if err != nil {
+		return err
+	}
+	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve))
+	return p.name(e, s, d, info.Name(), published, &known)
+}
+
 // knownOf returns the file system metadata of a regular file. The error says which
 // metadata cannot be kept.
-func (p *putting) knownOf(local string) (*stardust.FileAttributes, error) {
+func (p *putting) knownOf(local string) (*attributes.File, error) {
 	if info, err := os.Stat(local); local == "-" || err != nil || !info.Mode().IsRegular() {
 		return nil, nil //nolint:nilerr // its content is stored all the same
 	}
@@ -184,10 +223,22 @@ func (p *putting) knownOf(local string) (*stardust.FileAttributes, error) {
 	}
 	defer func() { _ = file.Close() }() // only read from
 	f, err := transfer.Describe(file, transfer.Preserve(p.preserve))
-	return &stardust.FileAttributes{
-		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime,
+	return &f, err
+}
+
+// options returns the options that keep a file's metadata, which may be nil.
+func (p *putting) options(f *attributes.File) *stardust.PutOptions {
+	if f == nil {
+		return nil
+	}
+	o := &stardust.PutOptions{File: &stardust.FileAttributes{
+		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime, Symlink: f.Type == attributes.Symlink,
 		Owner: (*stardust.FileOwner)(f.Owner), Xattrs: f.Xattrs, Sparse: f.Sparse,
-	}, err
+	}}
+	if p.preserve.HardLinks {
+		o.HardLink = &f.Link
+	}
+	return o
 }
 
 // upload publishes what a reader yields, unless end, which may be nil, returns
@@ -227,18 +278,19 @@ func localSize(local string) (int64, error) {
 	return info.Size(), nil
 }
 
-// errOwnFile says that a file is the database, which would grow without end if it
-// stored itself.
-var errOwnFile = errors.New("is the database; not stored")
-
 // openLocal opens a local file, or standard input, to read it until ctx ends.
 // It refuses the files of the session's own database, whatever their names.
 func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Reader, end func(), err error) {
 	if local == "-" {
-		if f, ok := e.in.(*os.File); ok && owns(s, f) {
+		f, ok := e.in.(*os.File)
+		if ok && owns(s, f) {
 			return nil, nil, about("standard input", errOwnFile)
 		}
-		return interruptible(ctx, e.in), func() {}, nil
+		r = interruptible(ctx, e.in)
+		if !ok || !isRegular(f) {
+			r = s.refuseOwn("standard input", r)
+		}
+		return r, func() {}, nil
 	}
 	if _, err := localSize(local); err != nil {
 		return nil, nil, err
@@ -252,13 +304,13 @@ func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Rea
 		end()
 		return nil, nil, about(quote(local), errOwnFile)
 	}
-	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+	if isRegular(f) {
 		return contextReader(ctx, transfer.Reader(f)), end, nil
 	}
-	return interruptible(ctx, f), end, nil
+	return s.refuseOwn(quote(local), interruptible(ctx, f)), end, nil
 }
 
-func owns(s *session, f *os.File) bool {
+func isRegular(f *os.File) bool {
 	info, err := f.Stat()
-	return err == nil && s.db.Owns(info)
+	return err == nil && info.Mode().IsRegular()
 }

@@ -72,7 +72,7 @@ func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
 				err = e.reportUnlisted(fromURL)
 			}
 			if err == nil && count == 0 {
-				err = aboutStore(fromURL, errors.New("there is nothing under it; without --recursive one object is copied"))
+				e.notice("there is nothing under %s; without --recursive one object is copied", e.name(redacted(fromURL)))
 			}
 			return stopped(ctx, err, objects(count)+" copied; the same command copies everything again")
 		})

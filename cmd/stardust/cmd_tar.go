@@ -17,7 +17,10 @@ func newTarCommand(e *env) *cobra.Command {
 		Long: `Write the file PATH, or the contents of the directory PATH (the root by default), to
 standard output as a tar archive. It includes permissions, times, symbolic links
 and, unless --preserve limits it, all other stored metadata. The program that
-unpacks it decides what to apply. Nothing is written to disk.`,
+unpacks it decides what to apply. Nothing is written to disk.
+
+Holes are written as zeros, so sparse files take their full size in the archive and
+when unpacked. Use export or get to restore holes.`,
 		Example: `  stardust tar photos.stardust 2025 | ssh host tar x -C photos
   stardust tar notes.stardust --at v1 >v1.tar`,
 		Args:    arguments(1, 2),

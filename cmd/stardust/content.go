@@ -14,10 +14,3 @@ func (s *session) makeDirectories(p string) (int64, error) {
 	}
 	return r.Entity, about(absolute(p), err)
 }
-
-// setContent points the file at a path to a published payload, and stores its
-// attributes: an existing file gets a new version, a missing one is created. It
-// returns the file's record.
-func (s *session) setContent(d destination, name string, digest stardust.Digest, known *stardust.FileAttributes) (stardust.Record, error) {
-	return s.tree.PutPublished(d.at(name), digest, &stardust.PutOptions{File: known})
-}

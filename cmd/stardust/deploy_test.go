@@ -3,10 +3,13 @@ package main
 import (
 	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // The commands and flags used in deploy/ exist.
@@ -22,6 +25,9 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 		}
 		return string(match[1])
 	}
+	if user, volume := read("Containerfile", "USER "), read("Containerfile", "VOLUME "); read("Containerfile", "COPY --chown=") != user+" data "+volume {
+		t.Errorf("the image does not create %s for the user %s", volume, user)
+	}
 	var image []string
 	if err := json.Unmarshal([]byte(read("Containerfile", "CMD ")), &image); err != nil {
 		t.Fatal(err)
@@ -31,5 +37,23 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 		if err := serve.ParseFlags(args[1:]); err != nil || args[0] != "serve" || len(serve.Flags().Args()) != 1 {
 			t.Errorf("%s: %q: %v", name, args, err)
 		}
+	}
+}
+
+func TestSystemdAcceptsTheUnit(t *testing.T) {
+	analyze := need.Program(t, need.Systemd)
+	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "stardust.service"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The unit must name a program that exists; it is not started.
+	unit := filepath.Join(t.TempDir(), "stardust.service")
+	if err := os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/local/bin/stardust", analyze)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	// A misspelled setting is only a warning.
+	out, err := exec.CommandContext(t.Context(), analyze, "verify", unit).CombinedOutput()
+	if err != nil || strings.Contains(string(out), "stardust.service") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }

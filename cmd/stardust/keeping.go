@@ -12,8 +12,8 @@ import (
 type keeping struct{ bucketdb.Keep }
 
 func (k *keeping) addFlag(cmd *cobra.Command) {
-	cmd.Flags().Var(k, "keep", "how much content the file holds: all, read (what was read), or a size such as 20GB")
-	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	cmd.Flags().Var(k, "keep", "how much content the file holds: all, read (what was read), packs (and its whole packs), or a size such as 20GB")
+	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read", "packs"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
 // String implements pflag.Value.
@@ -23,6 +23,8 @@ func (k *keeping) String() string {
 		return "all"
 	case k.Keep == bucketdb.KeepRead:
 		return "read"
+	case k.Keep == bucketdb.KeepPacks:
+		return "packs"
 	case k.Keep > 0:
 		return humanSize(int64(k.Keep))
 	}
@@ -36,10 +38,12 @@ func (k *keeping) Set(text string) error {
 		k.Keep = bucketdb.KeepAll
 	case "read":
 		k.Keep = bucketdb.KeepRead
+	case "packs":
+		k.Keep = bucketdb.KeepPacks
 	default:
 		var size byteSize
 		if err := size.Set(text); err != nil || size <= 0 {
-			return errors.New("it can be all, read, or a size such as 20GB")
+			return errors.New("it can be all, read, packs, or a size such as 20GB")
 		}
 		k.Keep = bucketdb.Keep(size)
 	}

@@ -67,11 +67,12 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *session, b *bar, d
 		}
 		return nil
 	}
-	published, err := upload(s, countingReader{out, b}, wait)
+	published, err := upload(s, countingReader{s.refuseOwn("the command's output", out), b}, wait)
 	if err != nil {
 		if !waited {
 			cancel()
-			_ = cmd.Wait() // the first error says more
+			_ = out.Close() // ends a command that ignores the signal and keeps writing
+			_ = cmd.Wait()  // the first error says more
 		}
 		return err
 	}

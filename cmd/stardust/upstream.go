@@ -148,7 +148,7 @@ func (e *env) refresh(ctx context.Context, db *opened) error {
 }
 
 // fetchFor lets a database read missing content from the bucket. The bucket is not
-// contacted until then.
+// contacted until then, or until something is to be evicted.
 func (e *env) fetchFor(ctx context.Context, db *opened) error {
 	url := e.upstream
 	if url == "" {
@@ -166,7 +166,7 @@ func (e *env) fetchFor(ctx context.Context, db *opened) error {
 // fetchFrom is fetchFor with the bucket's URL.
 func (e *env) fetchFrom(ctx context.Context, db *opened, url string) error {
 	db.bucket = e.storeOnDemand(url, db)
-	log := e.logger()
+	log := e.serviceLogger()
 	f, err := bucketdb.Fetch(ctx, db.DB, db.bucket, &bucketdb.FetchOptions{
 		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
 	})

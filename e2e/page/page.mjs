@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { check, launch, rowOf, shooter } from './browser.mjs';
+import { noise, silence, unzip } from './content.mjs';
 
 const [address, executablePath, shots] = process.argv.slice(2);
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -20,6 +21,10 @@ page.on('request', request => { if (!request.url().startsWith(address) && !/^(da
 const put = (path, body) => fetch(`${address}v1/files/${path}`, { method: 'PUT', body }).then(answer => { if (!answer.ok) throw new Error(`put ${path}: ${answer.status}`); });
 const row = rowOf(page);
 const shoot = shooter(shots, () => page);
+const download = async button => {
+  const [file] = await Promise.all([page.waitForEvent('download'), button.click()]);
+  return { name: file.suggestedFilename(), content: readFileSync(await file.path()) };
+};
 const accessible = async where => {
   await page.evaluate(axe);
   const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
@@ -49,6 +54,10 @@ try {
   check('text is colored', (await page.locator('.preview .hl-section').first().textContent()).includes('# Guide'));
   check('text is shown', (await page.locator('.preview pre').textContent()).includes('second'));
   check('both versions are listed', await page.locator('.versions li').count() === 2);
+  const latest = await download(page.locator('#panel').getByRole('button', { name: 'Download' }));
+  check('a file is downloaded', latest.name === 'guide.md' && String(latest.content) === '# Guide\n\nThe second way to do it, which is better.\nWhat stays.\n');
+  const oldest = await download(page.getByRole('button', { name: 'Save' }).last());
+  check('a file is downloaded at a revision', String(oldest.content) === '# Guide\n\nThe first way to do it.\nWhat stays.\n');
   await shoot('details-light');
   await accessible('beside the details');
   await page.getByRole('button', { name: 'Diff' }).click();
@@ -104,10 +113,8 @@ try {
   await page.getByText('2 selected').waitFor();
   await shoot('selected-light');
   await accessible('with a selection');
-  const some = page.waitForEvent('download');
-  await page.getByRole('toolbar').getByRole('button', { name: 'Download' }).click();
-  const packed = readFileSync(await (await some).path()).toString('latin1');
-  check('several are downloaded as one zip', packed.includes('one.txt') && packed.includes('two.txt') && !packed.includes('three.txt'));
+  const some = await download(page.getByRole('toolbar').getByRole('button', { name: 'Download' }));
+  check('several are downloaded as one zip', Object.keys(unzip(some.content)).join() === 'one.txt,two.txt');
   await page.getByRole('toolbar').getByRole('button', { name: 'Move' }).click();
   await page.getByRole('textbox', { name: 'Move 2 items' }).fill('/docs');
   await page.locator('dialog').getByRole('button', { name: 'Move' }).click();
@@ -149,9 +156,9 @@ try {
   await row('renamed.txt').waitFor();
   await page.getByRole('button', { name: 'History' }).click();
 
-  const download = page.waitForEvent('download');
-  await page.getByRole('button', { name: 'Download' }).click();
-  check('a directory is downloaded', (await download).suggestedFilename() === 'docs.zip');
+  const zip = await download(page.getByRole('button', { name: 'Download' })), packed = unzip(zip.content);
+  check('a directory is downloaded', zip.name === 'docs.zip');
+  check(`its zip holds its files: ${Object.keys(packed)}`, Object.keys(packed).length === 5 && packed['renamed.txt'] === 'chosen' && packed['plan.txt'] === 'A line of the plan.\n'.repeat(40));
 
   await page.getByRole('link', { name: 'Home' }).click();
   await row('many').waitFor();
@@ -165,6 +172,28 @@ try {
   await page.getByRole('grid').evaluate(grid => { grid.scrollTop = grid.scrollHeight; });
   await row('0899').waitFor();
   check('the end of a large directory is reached by scrolling', await page.locator('.row').count() < 80);
+
+  // The first half of disk.img is its earlier version, and the last quarter is tail.img.
+  const disk = noise('disk', 8 << 20);
+  await put('media/disk.img', disk.subarray(0, 4 << 20));
+  await put('media/disk.img', disk);
+  await put('media/tail.img', disk.subarray(6 << 20));
+  await put('media/backup/copy.img', disk);
+  await put('media/quiet.wav', silence(2));
+  await page.goto(`${address}#/media`);
+  await row('disk.img').getByRole('link').click();
+  await page.getByText('Compared with 1 earlier version and 2 different files').waitFor();
+  const drawn = selector => page.locator(`.chunks ${selector}`).evaluateAll(rects => Math.round(rects.reduce((sum, rect) => sum + rect.width.baseVal.value, 0)));
+  check('the chunks fill their picture', await drawn('rect') === 100);
+  for (const [selector, other, most] of [['.shared', 'earlier versions', 50], ['.sibling', 'tail.img', 25]]) {
+    const percent = await drawn(selector), legend = await page.locator(`.legend ${selector}`).textContent();
+    check(`picture and legend agree on ${legend}`, percent > most / 2 && percent <= most && legend === `${percent} % shared with ${other}`);
+  }
+  check('a file of the same content is named', await page.locator('.copies a').textContent() === '/media/backup/copy.img');
+  await shoot('sharing-light');
+  await row('quiet.wav').getByRole('link').click();
+  check('audio plays', await page.locator('.preview audio').evaluate(audio => audio.play().then(() => audio.duration)) === 2);
+  await shoot('audio-light');
 
   await page.goto(`${address}#/pictures`);
   await row('star.png').getByRole('link').click();
@@ -198,6 +227,8 @@ try {
   await page.goto(`${address}#/`);
   await row('docs').waitFor();
   await shoot('phone-light');
+  await page.setViewportSize({ width: 820, height: 1100 });
+  await shoot('tablet-light');
   check(`no error, no other host: ${troubles.join('; ')}`, troubles.length === 0);
 } catch (error) {
   console.log(`${error.stack}\n${troubles.join('\n')}`);

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -62,6 +63,7 @@ func (from original) put(tree stardust.Tree, in string, o *stardust.PutOptions) 
 		return stardust.Record{}, err
 	}
 	if file.HasMode || file.Symlink || !file.ModTime.IsZero() {
+		file.Mode &= fs.ModePerm // as cp does
 		o.File = &file
 	}
 	return tree.PutPublished(in, from.record.Digest, o)

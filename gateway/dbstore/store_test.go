@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
 
-func openDB(t *testing.T) *stardust.DB {
+func openDB(t testing.TB) *stardust.DB {
 	t.Helper()
 	db, err := stardust.Open(filepath.Join(t.TempDir(), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 	if err != nil {
@@ -25,7 +25,7 @@ func openDB(t *testing.T) *stardust.DB {
 	return db
 }
 
-func makeBucket(t *testing.T, db *stardust.DB, name string) {
+func makeBucket(t testing.TB, db *stardust.DB, name string) {
 	t.Helper()
 	if _, err := db.Tree().Create(stardust.NewNode{Name: name}); err != nil {
 		t.Fatal(err)

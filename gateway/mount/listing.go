@@ -96,11 +96,18 @@ func (l *listing) begin() {
 	l.next, l.stop = iter.Pull2(l.view.tree.DescribedChildren(l.directory.entity))
 }
 
+// maxDescribed is how many entries of a listing come with their attributes. Each takes a
+// node, which stays in memory until the kernel forgets it.
+const maxDescribed = 4096
+
 // Lookup implements fs.FileLookuper. The list said what the database has; files
 // may have been written since.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.at > maxDescribed {
+		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
+	}
 	if l.last == nil || l.last.Name != name || l.old() || l.view.openFile(l.last.Entity) != nil {
 		return l.directory.Lookup(ctx, name, out)
 	}

@@ -137,6 +137,21 @@ func TestAHeldDatabaseLosesNothing(t *testing.T) {
 	}
 }
 
+func TestAMovedDatabaseLosesNothingOnceItIsBack(t *testing.T) {
+	f := mounted(t, nil)
+	f.sh("echo old >a; echo kept >kept; mv " + f.file + " " + f.file + ".moved")
+	for _, script := range []string{"echo new | dd of=a conv=fsync", "cp kept b", "mkdir d", "rm kept"} {
+		if got := f.sh("(" + script + ") 2>&1 || true"); !strings.Contains(got, "Input/output error") {
+			t.Errorf("%s: got %q", script, got)
+		}
+	}
+	f.sh("mv " + f.file + ".moved " + f.file + "; mkdir d")
+	f.stop()
+	if got := f.content("a") + f.content("b") + f.content("kept"); got != "new\nkept\nkept\n" {
+		t.Errorf("the database has %q", got)
+	}
+}
+
 func TestOddNamesGetTheRightErrors(t *testing.T) {
 	f := mounted(t, nil)
 	long := strings.Repeat("n", maxName+1)

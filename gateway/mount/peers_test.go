@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,9 @@ func sources(t *testing.T) string {
 
 func TestATreeIsTheSameAfterItWentInAndOut(t *testing.T) {
 	source := sources(t)
-	if testing.Short() {
+	if os.Getenv(longVariable) != "" {
+		source = filepath.Dir(source)
+	} else if testing.Short() {
 		source = filepath.Join(source, "http")
 	}
 	f := mounted(t, nil)

@@ -49,11 +49,11 @@ func (x deletes) one() error {
 // for nothing.
 type deleteCondition struct {
 	etag     string // a list
-	modified time.Time
+	modified *time.Time
 	size     *int64
 }
 
-func (c deleteCondition) none() bool { return c.etag == "" && c.modified.IsZero() && c.size == nil }
+func (c deleteCondition) none() bool { return c.etag == "" && c.modified == nil && c.size == nil }
 
 // parseDeleteCondition reads a condition from its three texts, "" for none.
 func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err error) {
@@ -62,10 +62,11 @@ func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err e
 		c.etag = cmp.Or(strings.Join(objectstore.ParseETags(etag, false), ","), "none")
 	}
 	if modified != "" {
-		var ok bool
-		if c.modified, ok = parseHTTPTime(modified); !ok {
+		at, ok := parseHTTPTime(modified)
+		if !ok {
 			return c, s3err.DeleteConditionInvalid.New().Argument("x-amz-if-match-last-modified-time", modified)
 		}
+		c.modified = &at
 	}
 	if size != "" {
 		n, err := strconv.ParseInt(size, 10, 64)
@@ -84,7 +85,7 @@ func (x deletes) matching(store objectstore.Store, path objectstore.Path, c dele
 	if !ok {
 		return unimplemented("If-Match")
 	}
-	if c.modified.IsZero() && c.size == nil {
+	if c.modified == nil && c.size == nil {
 		return conditional.DeleteMatching(x.r.Context(), path, c.etag)
 	}
 	result, err := store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Extensions: x.extensions()})
@@ -94,7 +95,7 @@ func (x deletes) matching(store objectstore.Store, path objectstore.Path, c dele
 	meta := result.Meta
 	switch {
 	case c.size != nil && meta.Size != *c.size,
-		!c.modified.IsZero() && meta.LastModified.Unix() != c.modified.Unix(),
+		c.modified != nil && meta.LastModified.Unix() != c.modified.Unix(),
 		c.etag != "" && !objectstore.MatchETag(c.etag, meta.ETag):
 		return s3err.PreconditionFailed.New()
 	}

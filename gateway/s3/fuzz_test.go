@@ -3,6 +3,7 @@ package s3
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -84,5 +85,63 @@ func FuzzParseDocument(f *testing.F) {
 			}
 			return err
 		}))
+	})
+}
+
+func FuzzParseToken(f *testing.F) {
+	for _, seed := range []string{"", "YS9i", "YQ==", "\n", "a/\xff"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		last, err := parseToken(text)
+		wantFailure(t, err)
+		if err == nil && last == "" {
+			t.Errorf("%q restarts the list", text)
+		}
+		if key, err := parseToken(newToken(text)); key != text {
+			t.Errorf("the key %q comes back as %q, %v", text, key, err)
+		}
+	})
+}
+
+// A condition is never dropped, which would make the delete unconditional.
+func FuzzParseDeleteCondition(f *testing.F) {
+	f.Add(`"a", "b"`, "Mon, 02 Jan 2006 15:04:05 GMT", "0")
+	f.Add(`W/"a"`, "", "")
+	f.Add(",", "", "99999999999999999999")
+	f.Add("", "Mon, 01 Jan 0001 00:00:00 GMT", "")
+	f.Fuzz(func(t *testing.T, etag, modified, size string) {
+		c, err := parseDeleteCondition(etag, modified, size)
+		wantFailure(t, err)
+		if err == nil && ((etag == "") != (c.etag == "") || (modified == "") != (c.modified == nil) || (size == "") != (c.size == nil)) {
+			t.Errorf("%q, %q and %q are accepted as %+v", etag, modified, size, c)
+		}
+	})
+}
+
+// Tags that are accepted, from a header or a document, survive being sent again.
+func FuzzTags(f *testing.F) {
+	for _, seed := range []string{"a=b&c=%C3%A9+d", "a=1&a=2", "aws:a=b", "=%", "<Tagging><TagSet><Tag><Key>a</Key><Value/></Tag></TagSet></Tagging>", "<Tagging><TagSet><Tag/></TagSet></Tagging>"} {
+		f.Add(seed)
+	}
+	fromHeader := func(text string) (map[string]string, error) {
+		return (&request{r: &http.Request{Header: http.Header{"X-Amz-Tagging": {text}}}}).headerTags()
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		check := func(tags map[string]string, err error) {
+			wantFailure(t, err)
+			if err != nil {
+				return
+			}
+			values := url.Values{}
+			for key, value := range tags {
+				values.Set(key, value)
+			}
+			if again, err := fromHeader(values.Encode()); err != nil || !maps.Equal(again, tags) {
+				t.Errorf("%q becomes %q, %v", tags, again, err)
+			}
+		}
+		check(fromHeader(text))
+		check(parseTagging(strings.NewReader(text)))
 	})
 }

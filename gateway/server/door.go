@@ -67,3 +67,12 @@ func (c *counting) Close() error {
 	c.leave()
 	return c.Conn.Close()
 }
+
+// CloseWrite lets net/http end its answer to a request that it has not read in full.
+// Otherwise the client would see a reset connection.
+func (c *counting) CloseWrite() error {
+	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return conn.CloseWrite()
+	}
+	return nil
+}

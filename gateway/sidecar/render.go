@@ -34,16 +34,16 @@ func renderStatus(s Status, nonce string) string {
 		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
 		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
 		row("Open files", `class="n"`, humanize.Comma(int64(s.OpenFiles))) +
-		row("Latest remote scan", `class="n"`, scan)
+		row("Latest upstream scan", `class="n"`, scan)
 	counters := row("Reads that downloaded first", `class="n"`, humanize.Comma(c.ReadThroughs)) +
 		row("Reads that were not local", `class="n"`, humanize.Comma(c.NotLocal)) +
 		row("Reads from upstream, by rule", `class="n"`, humanize.Comma(c.RemoteReads)) +
 		row("Mirrored writes", `class="n"`, humanize.Comma(c.MirrorWrites)) +
 		row("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+size(c.DownloadedBytes)+")") +
 		row("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
-		row("Removed by remote scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
+		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
 		trouble("Failed downloads", c.DownloadFailures) +
-		trouble("Failed remote scans", c.ScanFailures) +
+		trouble("Failed upstream scans", c.ScanFailures) +
 		trouble("Damaged blocks not healed", c.HealFailures) +
 		trouble("Failures of the local disk", c.LocalErrors)
 	// One pass: what is filled in is not looked at again.

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,9 @@ type Options struct {
 	// Damage, when not nil, reports which page just failed to read as damaged, since
 	// SQLite's own errors don't.
 	Damage func() error
+	// Placed, when not nil, returns an error while the file is not at its path. That
+	// explains a failed write or open better than SQLite does.
+	Placed func() error
 	// Begin, when not nil, is called before the tables of a new file are made, and
 	// tables of an older version are left for Upgrade.
 	Begin func() error
@@ -124,6 +128,9 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	}
 	sq, err := sqlite3.OpenFlags(c.dsn, flags)
 	if err != nil {
+		if c.options.Placed != nil {
+			err = cmp.Or(c.options.Placed(), err)
+		}
 		return nil, translate(fmt.Errorf("open the catalog: %w", err))
 	}
 	// Another process that opens, closes or recovers the file holds SQLite's locks
@@ -136,7 +143,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage}
+	made := &conn{sq: sq, stmts: make(map[string]*sqlite3.Stmt), packer: c.packer, damage: c.options.Damage, placed: c.options.Placed}
 	pragmas := c.options.Pragmas
 	if readOnly {
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)

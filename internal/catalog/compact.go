@@ -53,7 +53,7 @@ func (c *Catalog) Vacuum(ctx context.Context) (done bool, err error) {
 	before := got.sq.SetInterrupt(ctx)
 	defer got.sq.SetInterrupt(before)
 	// Otherwise temporary tables are in memory.
-	err = errors.Join(got.exec(`PRAGMA temp_store = FILE`), translate(got.sq.Exec(`VACUUM`)))
+	err = errors.Join(got.exec(`PRAGMA temp_store = FILE`), got.translate(got.sq.Exec(`VACUUM`)))
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}

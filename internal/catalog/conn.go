@@ -15,14 +15,21 @@ type conn struct {
 	packer *packer // the catalog's
 	// damage says which page was found damaged last, or is nil.
 	damage func() error
+	// placed says whether the file is still at its path, or is nil.
+	placed func() error
 }
 
-// translate is the function translate, but names the page where SQLite only
-// says that it could not be read.
+// translate is the function translate, but names the damaged page or the moved file
+// where SQLite only reports an I/O error.
 func (c *conn) translate(err error) error {
 	if errors.Is(err, sqlite3.IOERR_DATA) && c.damage != nil {
 		if page := c.damage(); page != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, page)
+		}
+	}
+	if errors.Is(err, sqlite3.IOERR_WRITE) && c.placed != nil {
+		if moved := c.placed(); moved != nil {
+			return moved
 		}
 	}
 	return translate(err)

@@ -88,6 +88,18 @@ const (
 	maxExtents = (sbTrailer - sbList) / extentSize
 )
 
+// IdentityEnd is how many of a file's first bytes [IdentityOf] needs.
+const IdentityEnd = sbTail
+
+// IdentityOf returns the identity of the database that begins with head, or nil if no
+// database begins that way.
+func IdentityOf(head []byte) []byte {
+	if len(head) < IdentityEnd || string(head[:len(magic)]) != magic {
+		return nil
+	}
+	return head[sbIdentity:IdentityEnd]
+}
+
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // encode returns the bytes of a slot.

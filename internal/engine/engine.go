@@ -43,7 +43,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage,
+		Damage: c.Damage, Placed: c.Placed,
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())

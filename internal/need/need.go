@@ -55,6 +55,7 @@ const (
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
 	Rsync           Thing = "rsync"              // rsync
+	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
 )
 
 // WithoutVariable names an environment variable with things, separated by
@@ -116,6 +117,7 @@ func entries() []entry {
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
+		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
 	}
 }
 

@@ -75,24 +75,37 @@ func (r *room) trim(ctx context.Context) error {
 	}
 	// Evict an eighth more than needed, so that the next chunk does not trigger another
 	// eviction.
-	victims, err := r.choose(ctx, takes-r.most+r.most/8)
-	if err != nil {
-		return err
-	}
-	victims, lacking := r.confirmed(ctx, victims)
-	for some := range slices.Chunk(victims, evictedTogether) {
-		if err := r.evict(ctx, some); err != nil {
+	goal := r.most - r.most/8
+	var lacking error
+	for lost := make(map[int64]bool); takes > goal; {
+		victims, err := r.choose(ctx, takes-goal, lost)
+		if err != nil {
 			return err
 		}
+		victims, unconfirmed := r.confirmed(ctx, victims, lost)
+		for some := range slices.Chunk(victims, evictedTogether) {
+			if err := r.evict(ctx, some); err != nil {
+				return err
+			}
+		}
+		if takes, err = r.db.parts.Heap.Used(); err != nil {
+			return err
+		}
+		if unconfirmed == nil {
+			break
+		}
+		if lacking = unconfirmed; !errors.Is(lacking, ErrNotThere) {
+			return lacking // the next trim tries again
+		}
 	}
-	r.left, err = r.db.parts.Heap.Used()
-	r.left += r.most / 8
-	return cmp.Or(err, lacking)
+	r.left = takes + r.most/8
+	return lacking
 }
 
 // confirmed returns the victims that the bucket has, and why the others stay. It may have been
-// emptied or restored from an older copy, and then the file has the only one.
-func (r *room) confirmed(ctx context.Context, victims []Whereabouts) ([]Whereabouts, error) {
+// emptied or restored from an older copy, and then the file has the only one. Lost runs of
+// places are noted by their first chunks.
+func (r *room) confirmed(ctx context.Context, victims []Whereabouts, lost map[int64]bool) ([]Whereabouts, error) {
 	answers := make(map[*Places]*error)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(confirmedTogether)
@@ -112,13 +125,17 @@ func (r *room) confirmed(ctx context.Context, victims []Whereabouts) ([]Whereabo
 	err := group.Wait()
 	victims = slices.DeleteFunc(victims, func(w Whereabouts) bool {
 		err = cmp.Or(err, *answers[w.Places])
-		return *answers[w.Places] != nil
+		if *answers[w.Places] == nil {
+			return false
+		}
+		lost[w.Places.Chunks[0].Chunk] = true
+		return true
 	})
 	return victims, err
 }
 
 // choose returns evictable chunks totaling about the given number of bytes.
-func (r *room) choose(ctx context.Context, bytes int64) (victims []Whereabouts, err error) {
+func (r *room) choose(ctx context.Context, bytes int64, lost map[int64]bool) (victims []Whereabouts, err error) {
 	chosen := make(map[int64]bool)
 	err = r.db.read(ctx, func(v *catalog.View) error {
 		known := new(Places)
@@ -136,7 +153,7 @@ func (r *room) choose(ctx context.Context, bytes int64) (victims []Whereabouts, 
 					known = new(Places)
 					return true // only the file has it
 				}
-				if !chosen[c.ID] && !r.spare(c.ID) {
+				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !r.spare(c.ID) {
 					chosen[c.ID] = true
 					victims = append(victims, Whereabouts{*c, known})
 					bytes -= c.Stored

@@ -21,10 +21,23 @@ func Describe(file *os.File, p Preserve) (attributes.File, error) {
 	if p.Owner && s.exact {
 		f.Owner = new(owners).owner(s.uid, s.gid)
 	}
+	if p.HardLinks && s.linked() {
+		f.Link = s.inodeText()
+	}
 	if p.Xattrs {
 		f.Xattrs, err = readXattrs(file, p.wantsXattr)
 	}
 	return f, err
+}
+
+// DescribeSymlink is [Describe] for a symbolic link.
+func DescribeSymlink(info os.FileInfo, p Preserve) attributes.File {
+	s := statOf(info)
+	f := attributes.File{Type: attributes.Symlink, MTime: s.mtime}
+	if p.Owner && s.exact {
+		f.Owner = new(owners).owner(s.uid, s.gid)
+	}
+	return f
 }
 
 // Reader returns a reader of an open local file that supplies the zeros of its

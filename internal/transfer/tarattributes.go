@@ -16,7 +16,7 @@ const paxXattr = "SCHILY.xattr."
 // describe sets an item's metadata from its tar header.
 func (t *tarImport) describe(item *Item, h *tar.Header) {
 	p := t.o.Preserve
-	f := attributes.File{MTime: h.ModTime, Sparse: h.Typeflag == tar.TypeGNUSparse}
+	f := attributes.File{MTime: h.ModTime, Sparse: tarSparse(h)}
 	if h.Typeflag == tar.TypeSymlink {
 		f.Type = attributes.Symlink
 	} else {
@@ -37,6 +37,11 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 	}
 	// A later entry may be a link to this one.
 	item.Attributes, item.Speaks = text, p.members()&^attributes.MemberLink
+}
+
+// tarSparse reports whether an entry is sparse, in the GNU format or one of the PAX formats.
+func tarSparse(h *tar.Header) bool {
+	return h.Typeflag == tar.TypeGNUSparse || h.PAXRecords["GNU.sparse.major"] != "" || h.PAXRecords["GNU.sparse.map"] != ""
 }
 
 // tarXattrs returns the extended attributes that a header holds.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/azuretest"
+	"github.com/stardustdb/stardust/internal/mirrortest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -29,4 +30,8 @@ func TestStoreConforms(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) objectstore.Store {
 		return open(t, server, fmt.Sprintf("container-%d", containers.Add(1)))
 	}, storetest.Features{LooseKeyPaths: true, NoDotPaths: true, NoBackslash: true})
+	t.Run("Mirror", func(t *testing.T) {
+		url := "az://" + server.Container(t, "mirrored") + "/some/prefix?account=" + azuretest.Account + "&endpoint=" + server.Endpoint
+		mirrortest.Run(t, azure.Opener(&azure.Options{Key: azuretest.Key}), url)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/gcstest"
+	"github.com/stardustdb/stardust/internal/mirrortest"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/gcs"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -27,4 +28,8 @@ func TestStoreConforms(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) objectstore.Store {
 		return open(t, server, fmt.Sprintf("bucket-%d", buckets.Add(1)))
 	}, storetest.Features{LooseKeyPaths: true, NoTags: true})
+	t.Run("Mirror", func(t *testing.T) {
+		url := "gs://" + server.Bucket(t, "mirrored") + "/some/prefix?anonymous=true&endpoint=" + server.Endpoint
+		mirrortest.Run(t, gcs.Opener(nil), url)
+	})
 }

@@ -13,6 +13,7 @@ export type Found = Schemas['Found'];
 export type Info = Schemas['Info'];
 export type Outline = Schemas['Outline'];
 export type GrowthPoint = Schemas['GrowthPoint'];
+export type Transaction = Schemas['Transaction'];
 export type Unfinished = Schemas['Unfinished'];
 
 // The operations of the objects spec, with their members and results.
@@ -68,7 +69,7 @@ export interface WriteOptions {
   signal?: AbortSignal;
 }
 
-type Query = Record<string, string | number | boolean | undefined>;
+type Query = Record<string, string | string[] | number | boolean | undefined>;
 const tus = { 'Tus-Resumable': '1.0.0' };
 const pageSize = 1000;
 
@@ -94,10 +95,16 @@ export class Stardust {
     return this.#bytes(address('files', path, { at: options.at }), options);
   }
 
+  /** One page of a directory: the entries whose names follow after. */
+  async page(path: string, options: { at?: number; times?: boolean; after?: string | undefined; limit?: number; signal?: AbortSignal } = {}): Promise<TimedNode[]> {
+    const { at, times, after, limit } = options;
+    return await this.#json<TimedNode[] | null>(address('files', path, { at, times, after, limit }), signalOf(options)) ?? [];
+  }
+
   /** Lists a directory in name order, page by page. */
   async *list(path: string, options: { at?: number; times?: boolean } = {}): AsyncGenerator<TimedNode> {
     for (let after: string | undefined; ;) {
-      const page = await this.#json<TimedNode[] | null>(address('files', path, { ...options, after, limit: pageSize })) ?? [];
+      const page = await this.page(path, { ...options, after, limit: pageSize });
       yield* page;
       after = page.at(-1)?.name;
       if (page.length < pageSize) return;
@@ -106,7 +113,7 @@ export class Stardust {
 
   /** A directory and everything beneath it, as one stream. */
   archive(path: string, format: 'tar' | 'zip', at?: number): Promise<Response> {
-    return this.#request(address('files', path, { format, at }));
+    return this.request(address('files', path, { format, at }));
   }
 
   /** Writes a file whole, or leaves everything as it was. */
@@ -116,7 +123,7 @@ export class Stardust {
   }
 
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
-    await this.#request(address('files', path, options), { method: 'DELETE' });
+    await this.request(address('files', path, options), { method: 'DELETE' });
   }
 
   /** Removes files and directories with everything in them, in one commit. */
@@ -126,7 +133,9 @@ export class Stardust {
   async moveInto(into: string, paths: string[]): Promise<void> { await this.#send('v1/move-into', { paths, into }); }
 
   /** How much is in a directory, and where its pages begin. */
-  outline(path: string, at?: number): Promise<Outline> { return this.#json(address('outline', path, { at })); }
+  outline(path: string, options: { at?: number; signal?: AbortSignal } = {}): Promise<Outline> {
+    return this.#json(address('outline', path, { at: options.at }), signalOf(options));
+  }
 
   /** The largest files beneath a path. */
   largest(path: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
@@ -150,6 +159,11 @@ export class Stardust {
     return await this.#json<Commit[] | null>(address('commits', path, { ...options })) ?? [];
   }
 
+  /** The facts of each commit from a revision on, the oldest first. */
+  async transactions(options: { from?: number; limit?: number } = {}): Promise<Transaction[]> {
+    return await this.#json<Transaction[] | null>(`v1/transactions${search(options)}`) ?? [];
+  }
+
   /** Finds what has a text in its name. */
   search(path: string, name: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
     return this.#json(address('search', path, { name, ...options }));
@@ -158,7 +172,7 @@ export class Stardust {
   /** Yields commits as they happen, from a revision on; it ends with the signal or the connection. */
   async *changes(path: string, options: { after?: number; signal?: AbortSignal } = {}): AsyncGenerator<Commit> {
     const headers: Record<string, string> = options.after === undefined ? {} : { 'Last-Event-ID': String(options.after) };
-    const answer = await this.#request(address('changes', path), { headers, ...signalOf(options) });
+    const answer = await this.request(address('changes', path), { headers, ...signalOf(options) });
     const lines = answer.body!.pipeThrough(new TextDecoderStream());
     let event = '', data = '', rest = '';
     for await (const piece of lines as unknown as AsyncIterable<string>) {
@@ -177,7 +191,7 @@ export class Stardust {
 
   /** One of the operations of the objects spec, by entity. */
   async call<Name extends Operation>(name: Name, request: OperationRequest<Name>, at?: number): Promise<OperationResult<Name>> {
-    const answer = await this.#request(`v1/objects/${name}${search({ at })}`, {
+    const answer = await this.request(`v1/objects/${name}${search({ at })}`, {
       method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(request),
     });
     return (answer.status === 204 ? undefined : await answer.json()) as OperationResult<Name>;
@@ -190,24 +204,25 @@ export class Stardust {
   open(sha256: string, options: Omit<ReadOptions, 'at'> = {}): Promise<Response> { return this.#bytes(`v1/payloads/${sha256}`, options); }
 
   /** Begins an upload that goes on after a break, and returns its id. */
-  async beginUpload(path: string, size: number, options: WriteOptions = {}): Promise<string> {
-    const headers = { ...tus, ...conditions(options), 'Upload-Length': String(size), 'Upload-Metadata': `path ${base64(path)}` };
-    const answer = await this.#request('v1/uploads', { method: 'POST', headers, ...signalOf(options) });
+  async beginUpload(path: string, size: number, options: WriteOptions & { metadata?: Record<string, string> } = {}): Promise<string> {
+    const metadata = Object.entries({ ...options.metadata, path }).map(([key, value]) => `${key} ${base64(value)}`);
+    const headers = { ...tus, ...conditions(options), 'Upload-Length': String(size), 'Upload-Metadata': metadata.join(',') };
+    const answer = await this.request('v1/uploads', { method: 'POST', headers, ...signalOf(options) });
     return answer.headers.get('Location')!.split('/').at(-1)!;
   }
 
   /** Sends what is missing of an upload; after an error it may be called again. */
   async continueUpload(id: string, content: Blob, options: { signal?: AbortSignal } = {}): Promise<void> {
-    const answer = await this.#request(`v1/uploads/${id}`, { method: 'HEAD', headers: tus, ...signalOf(options) });
+    const answer = await this.request(`v1/uploads/${id}`, { method: 'HEAD', headers: tus, ...signalOf(options) });
     const offset = Number(answer.headers.get('Upload-Offset'));
     if (offset >= Number(answer.headers.get('Upload-Length'))) return;
-    await this.#request(`v1/uploads/${id}`, {
+    await this.request(`v1/uploads/${id}`, {
       method: 'PATCH', body: content.slice(offset), ...signalOf(options),
       headers: { ...tus, 'Upload-Offset': String(offset), 'Content-Type': 'application/offset+octet-stream' },
     });
   }
 
-  async cancelUpload(id: string): Promise<void> { await this.#request(`v1/uploads/${id}`, { method: 'DELETE', headers: tus }); }
+  async cancelUpload(id: string): Promise<void> { await this.request(`v1/uploads/${id}`, { method: 'DELETE', headers: tus }); }
 
   /** This client's unfinished uploads. */
   async uploads(): Promise<Unfinished[]> { return await this.#json<Unfinished[] | null>('v1/uploads') ?? []; }
@@ -218,10 +233,11 @@ export class Stardust {
       const first = options.offset ?? 0;
       headers['Range'] = `bytes=${first}-${options.length === undefined ? '' : first + options.length - 1}`;
     }
-    return this.#request(url, { headers, ...signalOf(options) });
+    return this.request(url, { headers, ...signalOf(options) });
   }
 
-  async #request(url: string, init: RequestInit = {}): Promise<Response> {
+  /** Requests an address relative to the database's. Any answer but a success is thrown as a {@link Problem}. */
+  async request(url: string, init: RequestInit = {}): Promise<Response> {
     let answer: Response;
     try {
       answer = await this.#fetch(this.#base + url, { ...init, headers: { ...this.#headers, ...init.headers as Record<string, string> } });
@@ -233,21 +249,23 @@ export class Stardust {
     throw new Problem(answer.status, await answer.json().catch(() => null) as Schemas['Problem'] | null);
   }
 
-  async #json<T>(url: string, init?: RequestInit): Promise<T> { return await (await this.#request(url, init)).json() as T; }
+  async #json<T>(url: string, init?: RequestInit): Promise<T> { return await (await this.request(url, init)).json() as T; }
 
   #send(url: string, body: unknown): Promise<Response> {
-    return this.#request(url, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
+    return this.request(url, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
   }
 
   async #post<T>(url: string, body: unknown): Promise<T> { return await (await this.#send(url, body)).json() as T; }
 }
 
+// Zero, false and the empty string ask for the server's default, so they are left out.
 function search(query: Query): string {
-  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== false).map(([name, value]) => [name, String(value)]);
+  const given = Object.entries(query).flatMap(([name, value]) => [value].flat().filter(Boolean).map(one => [name, String(one)]));
   return given.length ? `?${new URLSearchParams(given)}` : '';
 }
 
-function address(kind: string, path: string, query: Query = {}): string {
+/** The address of a path under /v1/KIND, relative to the database's. */
+export function address(kind: string, path: string, query: Query = {}): string {
   return `v1/${kind}/${path.split('/').filter(Boolean).map(encodeURIComponent).join('/')}${search(query)}`;
 }
 

@@ -2,9 +2,12 @@
 // line for each promise that holds, and ends with 1 at the first that does not.
 import assert from 'node:assert/strict';
 import { Problem, Stardust, type Commit } from '../src/index.js';
+import { cover, type OpenAPI } from './coverage.js';
 
 const [server, token] = process.argv.slice(2) as [string, string];
-const stardust = new Stardust(server, { token });
+const description = await new Stardust(server, { token }).request('v1/openapi.json');
+const coverage = cover(await description.json() as OpenAPI), operations = coverage.missing.size;
+const stardust = new Stardust(server, { token, fetch: coverage.fetch });
 const ok = (promise: string): void => console.log(`ok ${promise}`);
 const text = async (answer: Promise<Response>): Promise<string> => (await answer).text();
 const problem = (code: string) => (error: unknown): boolean => error instanceof Problem && (error.code === code || error.status === code);
@@ -51,7 +54,16 @@ const created = await stardust.call('create', { nodes: [{ name: 'entity.txt', di
 const node = created![0]!;
 assert.equal((await stardust.call('lookup', { parent: 0, name: 'entity.txt' })).entity, node.entity);
 assert.equal(await text(stardust.open(payload.digest['#sha256'], { offset: 2 })), 'payload');
-await stardust.call('remove', { entity: node.entity, expectedRevision: node.revision });
+assert.deepEqual(await stardust.call('files', { digest: payload.digest }), [node.entity]);
+assert.equal((await stardust.call('manifest', { digest: payload.digest })).size, 'a payload'.length);
+const updated = await stardust.call('update', { entity: node.entity, expectedRevision: node.revision, digest: written.digest! });
+assert.equal(await text(stardust.read('entity.txt')), 'first');
+const moved = await stardust.call('move', { entity: node.entity, expectedRevision: updated.revision, parent: written.parent, name: 'moved.txt', replace: false });
+assert.deepEqual(await stardust.call('path', { entity: node.entity }), ['a', 'moved.txt']);
+assert.deepEqual((await stardust.call('children', { parent: written.parent }))?.map(child => child.name), ['moved.txt', 'ü b?.txt']);
+const [transaction] = await stardust.transactions({ from: moved.revision, limit: 1 });
+assert.ok(transaction?.facts?.some(fact => fact.entity === node.entity && fact.value === 'moved.txt'));
+await stardust.call('remove', { entity: node.entity, expectedRevision: moved.revision });
 await assert.rejects(stardust.call('get', { entity: node.entity }), problem('not_found'));
 assert.equal((await stardust.call('get', { entity: node.entity }, node.revision)).name, 'entity.txt');
 ok('the operations of the objects spec work, typed');
@@ -80,3 +92,6 @@ try {
 assert.equal(seen[0]?.changes?.[0]?.action, 'changed');
 assert.ok(stop.signal.aborted);
 ok('changes are told from the past on and as they happen');
+
+assert.deepEqual([...coverage.missing], [], `operations that were not driven: ${[...coverage.missing].join(', ')}`);
+ok(`all ${operations} operations of the document were driven`);

@@ -1,6 +1,7 @@
 // The page: a place in the tree, at a revision, and what can be done there.
 import { $, h, say, ask, when } from './dom.js';
 import * as api from './api.js';
+import { client } from './api.js';
 import * as panel from './panel.js';
 import * as uploads from './uploads.js';
 import * as undo from './undo.js';
@@ -16,8 +17,8 @@ const go = (path, at = state.at) => { location.hash = hash(path, at); };
 const pathOf = item => item.path ?? join(state.path, item.name);
 
 const list = new List({
-  fetch: async (after, limit, at, signal) => (await api.page(state.path, after, state.at || at, limit, signal)).map(item => ({ ...item, href: hash(join(state.path, item.name), state.at) })),
-  outline: signal => api.outline(state.path, state.at, signal),
+  fetch: async (after, limit, at, signal) => (await client.page(state.path, { after, at: state.at || at, limit, times: true, signal })).map(item => ({ ...item, href: hash(join(state.path, item.name), state.at) })),
+  outline: signal => client.outline(state.path, { at: state.at, signal }),
   selected: () => chosen(),
   open: item => (item.kind === 'directory' ? go(pathOf(item)) : details(item)),
   choose: item => details(item),
@@ -49,8 +50,8 @@ async function attempt(action, done) {
 
 // move moves one thing and returns what moves it back.
 async function move(from, to) {
-  await api.move(from, to);
-  return () => api.move(to, from);
+  await client.move({ from, to });
+  return () => client.move({ from: to, to: from });
 }
 
 async function rename(path, item) {
@@ -65,7 +66,7 @@ async function moveItem(path, item) {
 
 async function removeItem(path, item) {
   const yes = await ask(`Delete ${item.name}?`, { text: 'It stays in the history, from which it can be restored.', action: 'Delete', danger: true });
-  if (yes) await attempt(async () => { const back = await undo.removal([path], () => api.remove(path, item.kind === 'directory')); panel.close(); return back; }, `Deleted ${item.name}`);
+  if (yes) await attempt(async () => { const back = await undo.removal([path], () => client.remove(path, { recursive: item.kind === 'directory' })); panel.close(); return back; }, `Deleted ${item.name}`);
 }
 
 // What is done with the rows that are selected.
@@ -82,7 +83,7 @@ function chosen() {
 async function removeChosen() {
   const n = list.chosen.size, what = several(n);
   const yes = await ask(`Delete ${what}?`, { text: 'One commit: history keeps it, and it can be restored.', action: 'Delete', danger: true });
-  if (yes) await attempt(async () => { const back = await undo.removal(paths(), () => api.removeAll(paths())); list.clear(); panel.close(); return back; }, `Deleted ${what}`);
+  if (yes) await attempt(async () => { const back = await undo.removal(paths(), () => client.removeAll(paths())); list.clear(); panel.close(); return back; }, `Deleted ${what}`);
 }
 
 async function moveChosen() {
@@ -91,16 +92,16 @@ async function moveChosen() {
   if (to === null) return;
   await attempt(async () => {
     const into = to.replace(/^\/+|\/+$/g, ''), moved = paths();
-    await api.moveInto(into, moved);
+    await client.moveInto(into, moved);
     list.clear();
-    return async () => { for (const path of moved) await api.move(join(into, path.split('/').at(-1)), path); };
+    return async () => { for (const path of moved) await client.move({ from: join(into, path.split('/').at(-1)), to: path }); };
   }, `Moved ${what}`);
 }
 
 // restoreChosen brings what is selected in the past to the present.
 async function restoreChosen() {
   const what = several(list.chosen.size);
-  await attempt(async () => { for (const path of paths()) await api.copy(path, state.at, path, true); list.clear(); }, `Restored ${what}`);
+  await attempt(async () => { for (const path of paths()) await client.copy({ from: path, at: state.at, to: path, replace: true }); list.clear(); }, `Restored ${what}`);
 }
 
 function saveChosen() {
@@ -135,9 +136,9 @@ function note(...parts) { $('empty').hidden = !parts[0]; $('empty').replaceChild
 // lost tells what became of the directory that was shown and is no longer there. last is
 // a revision that had it.
 async function lost(last) {
-  const path = state.path, { entity, until, removed } = (await api.history(path, last)).at(-1);
+  const path = state.path, { entity, until, removed } = (await client.history(path, last)).at(-1);
   if (removed) return note('Somebody deleted this directory. ', restorable() && h('button', { onclick: () => attempt(() => undo.directory(path, until - 1), 'Restored') }, 'Restore'));
-  const now = await api.pathOf(entity);
+  const now = await client.call('path', { entity });
   say(`This directory is /${now.join('/')} now`);
   go(now.join('/'));
 }
@@ -174,7 +175,7 @@ async function route() {
 
 // The slider goes over the commits that did something here.
 async function timeline(reload) {
-  if (reload || !state.timeline.length) state.timeline = (await api.commits(state.path, 0, 1000)).reverse();
+  if (reload || !state.timeline.length) state.timeline = (await client.commits(state.path, { limit: 1000 })).reverse();
   const slider = $('slider');
   slider.max = Math.max(0, state.timeline.length - 1);
   const i = state.at ? state.timeline.findLastIndex(commit => commit.revision <= state.at) : state.timeline.length - 1;
@@ -206,7 +207,7 @@ $('zip').onclick = () => panel.save(state.path, true, state.at);
 $('storage').onclick = () => attempt(() => storage((path, record) => details({ ...record, path })));
 $('folder').onclick = async () => {
   const name = await ask('New folder', { value: 'folder', action: 'Make' });
-  if (name) await attempt(() => api.makeDirectory(join(state.path, name)), `Made ${name}`);
+  if (name) await attempt(() => client.makeDirectory(join(state.path, name)), `Made ${name}`);
 };
 $('choose').onclick = () => $('file').click();
 $('choose-folder').onclick = () => $('folder-files').click();
@@ -226,7 +227,7 @@ async function search() {
   const name = $('query').value.trim();
   if (!name) return load(false);
   await attempt(async () => {
-    const { found, complete } = await api.search(state.path, name, state.at);
+    const { found, complete } = await client.search(state.path, name, { at: state.at, limit: 500 });
     if ($('query').value.trim() !== name) return;
     list.show(found.map(({ path, record }) => ({ ...record, path: join(state.path, path.slice(1)), where: path.split('/').slice(0, -1).join('/'), href: hash(join(state.path, path.slice(1)), state.at) })));
     note(found.length ? null : `Nothing here is named like ${name}.`);
@@ -248,7 +249,7 @@ addEventListener('drop', async event => {
   await attempt(async () => {
     const { files, empty } = await uploads.dropped(event.dataTransfer);
     if (files.length) uploads.add(files.map(({ path, file }) => ({ path: join(into, path), file })));
-    for (const path of empty) await api.makeDirectory(join(into, path));
+    for (const path of empty) await client.makeDirectory(join(into, path));
   });
 });
 addEventListener('keydown', event => {
@@ -256,11 +257,11 @@ addEventListener('keydown', event => {
   if (event.key === '/' && !event.target.closest('input, dialog')) { event.preventDefault(); $('query').focus(); }
 });
 
-// retellDetails says in the open details what a commit did to what they show.
+// retellDetails says in the open details what a later commit did to what they show.
 function retellDetails(commit) {
-  const change = !state.at && panel.shown && commit.changes.find(({ entity }) => entity === panel.shown.entity);
+  const change = !state.at && commit.revision > panel.shown?.revision && commit.changes.find(({ entity }) => entity === panel.shown.entity);
   const text = { changed: 'It has changed.', moved: `It is ${change?.path} now.`, removed: 'It was deleted.' }[change?.action];
-  const again = () => attempt(async () => { await details({ ...(await api.history(change.path)).at(-1), path: change.path.slice(1) }); });
+  const again = () => attempt(async () => { await details({ ...(await client.history(change.path)).at(-1), path: change.path.slice(1) }); });
   if (text) panel.tell(text, change.action === 'removed' ? null : again);
 }
 
@@ -301,7 +302,7 @@ $('logout').onclick = () => attempt(async () => { await api.logOut(); location.r
 
 async function start() {
   let info;
-  try { info = await api.info(); } catch (error) { if (error.http !== 401) note(error.message); return; }
+  try { info = await client.info(); } catch (error) { if (error.http !== 401) note(error.message); return; }
   const shared = /\/s\/[^/]+\/$/.test(location.pathname);
   Object.assign(state, { write: info.write, whole: !info.bounded, bound: info.at ?? 0, canShare: Boolean(info.name) && !shared });
   $('logout').hidden = !info.name || shared;

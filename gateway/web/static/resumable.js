@@ -1,6 +1,6 @@
 // Uploads that go on after a break, by the tus protocol 1.0: a broken connection is
 // tried again by itself, and after a reload the same file continues where it was.
-import { Problem, send, request, history } from './api.js';
+import { Problem, client, send } from './api.js';
 
 const pieceSize = 32 << 20;
 const waits = [500, 1000, 2000, 4000, 8000, 15000, 30000]; // in milliseconds, between tries
@@ -9,12 +9,11 @@ const version = { 'Tus-Resumable': '1.0.0' };
 // smallest is the size from which an upload is worth more than one request.
 export const smallest = 8 << 20;
 
-const encode = text => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
 const address = id => `v1/uploads/${id}`;
 
 // unfinished lists this user's unfinished uploads that no page is sending now.
 export async function unfinished() {
-  const list = await (await request('v1/uploads')).json();
+  const list = await client.uploads();
   const held = new Set(((await navigator.locks?.query())?.held ?? []).map(lock => lock.name));
   return list.filter(one => !held.has(address(one.id)));
 }
@@ -22,13 +21,7 @@ export async function unfinished() {
 // same reports whether a file is the one that an unfinished upload began with.
 export const same = (one, path, file) => one.path === path && one.size === file.size && one.metadata?.modified === String(file.lastModified);
 
-export const discard = id => request(address(id), { method: 'DELETE', headers: version });
-
-async function create(path, file) {
-  const headers = { ...version, 'Upload-Length': String(file.size), 'Upload-Metadata': `path ${encode(path)},modified ${encode(String(file.lastModified))}` };
-  const answer = await request('v1/uploads', { method: 'POST', headers });
-  return answer.headers.get('Location').split('/').at(-1);
-}
+export const discard = id => client.cancelUpload(id);
 
 // put uploads a file, or what is missing of it when an upload of it is there, and
 // tells how far it has come. What it promises is whether there was one already.
@@ -48,7 +41,7 @@ export function put(path, file, tell, id) {
     addEventListener('online', resolve, { once: true });
   });
   const piece = async () => {
-    const answer = await request(address(id), { method: 'HEAD', headers: version });
+    const answer = await client.request(address(id), { method: 'HEAD', headers: version });
     for (let offset = Number(answer.headers.get('Upload-Offset')); offset < file.size && !stopped;) {
       arrived = offset;
       const body = file.slice(offset, offset + pieceSize), from = offset;
@@ -60,7 +53,7 @@ export function put(path, file, tell, id) {
   const run = async () => {
     for (let failed = 0, known = Boolean(id), before = 0; ;) {
       try {
-        if (!id) id = await create(path, file);
+        if (!id) id = await client.beginUpload(path, file.size, { metadata: { modified: String(file.lastModified) } });
         if (stopped) throw new Problem(0, { message: 'canceled: nothing was stored' });
         const held = () => piece();
         return await (navigator.locks ? navigator.locks.request(address(id), held) : held());
@@ -75,6 +68,6 @@ export function put(path, file, tell, id) {
       }
     }
   };
-  upload.done = run().then(async () => (await history(path).catch(() => [])).length > 1); // it is stored, whatever that answers
+  upload.done = run().then(async () => (await client.history(path).catch(() => [])).length > 1); // it is stored, whatever that answers
   return upload;
 }

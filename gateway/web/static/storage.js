@@ -1,13 +1,13 @@
 // The page of storage: what is stored, what sharing saves, how it grew, what is
 // largest.
 import { h, size, when } from './dom.js';
-import * as api from './api.js';
+import { client } from './api.js';
 import { show, title } from './panel.js';
 
 const width = 560, height = 150;
 
 export async function storage(goTo) {
-  const info = await api.info();
+  const info = await client.info();
   const rows = info.bounded ? [['Last revision', info.lastRevision]] : [['Files', info.files ?? 0], ['Directories', info.directories ?? 0], ['Payloads', info.payloads ?? 0], ['Chunks', info.chunks ?? 0], ['Database file', size(info.fileSize)], ['Last revision', info.lastRevision]];
   const bars = [['Content of all versions', info.payloadBytes ?? 0], ['Stored after sharing and compression', info.storedBytes ?? 0]], most = Math.max(1, ...bars.map(([, n]) => n));
   const growth = h('div', { class: 'growth' }), largest = h('div', { class: 'bars' }, h('p', {}, 'Looking at the files…'));
@@ -24,7 +24,7 @@ export function bar(name, text, part) {
 }
 
 async function drawLargest(place, goTo) {
-  const { found, complete } = await api.largest('', 12);
+  const { found, complete } = await client.largest('', { limit: 12 });
   if (!found.length) return place.replaceChildren(h('p', {}, 'There are no files.'));
   const most = Math.max(1, found[0].record.size);
   place.replaceChildren(...found.map(({ path, record }) => bar(h('button', { class: 'link', title: path, onclick: () => goTo(path.slice(1), record) }, path), size(record.size), record.size / most)),
@@ -34,7 +34,7 @@ async function drawLargest(place, goTo) {
 // drawGrowth draws the bytes of the files that there were, and of all their versions,
 // over the commits.
 async function drawGrowth(place) {
-  const { points, complete } = await api.growth();
+  const { points, complete } = await client.growth();
   if (points.length < 2) return place.replaceChildren(h('h3', {}, 'Growth'), h('p', {}, 'After the second commit its growth shows here.'));
   const last = points.at(-1), top = Math.max(1, ...points.map(point => point.written));
   const x = i => width * i / (points.length - 1), y = n => height - (height - 6) * n / top;

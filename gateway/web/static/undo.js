@@ -1,17 +1,18 @@
 // Taking things back. History keeps what was, so that this is only to bring it here
 // again, which is a commit like any other.
 import * as api from './api.js';
+import { client } from './api.js';
 
 const trim = path => path.replace(/^\/+/, '');
 
 // removal removes files and directories, and returns what brings them back.
 export async function removal(paths, remove) {
-  const { lastRevision } = await api.info();
+  const { lastRevision } = await client.info();
   await remove();
   return async () => {
     for (const path of paths) {
-      const gone = (await api.history(path, lastRevision)).at(-1).until;
-      await api.copy(path, gone - 1, path, false);
+      const gone = (await client.history(path, lastRevision)).at(-1).until;
+      await client.copy({ from: path, at: gone - 1, to: path });
     }
   };
 }
@@ -23,14 +24,14 @@ export async function directory(path, revision) {
   for (let i = 1; i <= names.length; i++) {
     const top = names.slice(0, i).join('/');
     const there = await api.file(top).then(() => true, error => { if (error.http === 404) return false; throw error; });
-    if (!there) return api.copy(top, revision, top, false);
+    if (!there) return client.copy({ from: top, at: revision, to: top });
   }
 }
 
 // commit takes back what one commit did. What somebody changed since then stays, and is
 // named.
 export async function commit(revision) {
-  const [one] = await api.commits('', revision + 1, 1);
+  const [one] = await client.commits('', { before: revision + 1, limit: 1 });
   if (one?.revision !== revision) throw new Error('You see only a part of what it did.');
   if (one.more) throw new Error('It did too much to take back at once: go to the revision before it, and restore from there.');
   const did = (action, kind) => one.changes.filter(change => change.action === action && (!kind || change.kind === kind)).map(change => ({ path: trim(change.path), from: trim(change.from ?? '') }));
@@ -39,12 +40,12 @@ export async function commit(revision) {
     const now = await api.file(path, 0).catch(error => { if (error.http === 404) return null; throw error; });
     if (now?.revision !== revision) throw new Error(`${path} has changed since then: look at its versions.`);
   }
-  if (made.length) await api.removeAll(made.map(({ path }) => path));
+  if (made.length) await client.removeAll(made.map(({ path }) => path));
   for (const { path } of did('created', 'directory').sort((a, b) => b.path.length - a.path.length)) {
-    await api.remove(path, false).catch(error => { if (error.code !== 'not_empty' && error.http !== 404) throw error; }); // others use it
+    await client.remove(path).catch(error => { if (error.code !== 'not_empty' && error.http !== 404) throw error; }); // others use it
   }
-  for (const { path, from } of did('moved').reverse()) await api.move(path, from);
-  for (const { path } of changed) await api.copy(path, revision - 1, path, true);
+  for (const { path, from } of did('moved').reverse()) await client.move({ from: path, to: from });
+  for (const { path } of changed) await client.copy({ from: path, at: revision - 1, to: path, replace: true });
   const removed = did('removed');
-  for (const { path } of removed.filter(({ path }) => !removed.some(other => path.startsWith(`${other.path}/`)))) await api.copy(path, revision - 1, path, false);
+  for (const { path } of removed.filter(({ path }) => !removed.some(other => path.startsWith(`${other.path}/`)))) await client.copy({ from: path, at: revision - 1, to: path });
 }

@@ -117,7 +117,7 @@ func TestChangesDuringABatchAreTheNextOne(t *testing.T) {
 	}, func(_ context.Context, p *paths, _ Batch) ([]string, error) { <-p.release; return nil, nil })
 }
 
-func TestWhatIsLostMeansEverythingWatchedAnew(t *testing.T) {
+func TestAfterLostEventsEverythingIsWatchedAgain(t *testing.T) {
 	for _, c := range []change{{lost: true}, {path: "moved"}} {
 		looped(t, func(p *paths, batches <-chan handled, end func() error) {
 			p.out <- change{path: "a"}

@@ -1,0 +1,59 @@
+// Package mirrortest checks that a mirror works over a store's driver.
+package mirrortest
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storeurl"
+)
+
+// Run fetches, writes, reads and scans through a mirror of the empty store at url.
+func Run(t *testing.T, opener storeurl.Opener, url string) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, content := t.Context(), noise.Bytes(1, 200<<10) // several checksummed blocks
+	read := func(store objectstore.Store, path objectstore.Path) {
+		t.Helper()
+		if got, _, err := objectstore.ReadAll(ctx, store, path); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%s in %s differs: %d bytes, %v", path, store, len(got), err)
+		}
+	}
+	var registry storeurl.Registry
+	scheme, _, _ := strings.Cut(url, ":")
+	registry.Register(scheme, opener)
+	upstream, closer, err := registry.Open(ctx, url, nil)
+	check(err)
+	defer func() { check(closer.Close()) }()
+	m, err := mirror.Open(ctx, t.TempDir(), upstream, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{Verify: true, WithoutRemoteScan: true})
+	check(err)
+	defer func() { check(m.Close()) }()
+
+	for _, path := range []objectstore.Path{"a/fetched", "a/deleted"} {
+		_, err := upstream.Put(ctx, path, objectstore.Bytes(content), nil)
+		check(err)
+		check(m.Handle().Fetch(path).Wait(ctx))
+	}
+	_, err = m.Put(ctx, "a/written", objectstore.Bytes(content), nil)
+	check(err)
+	read(upstream, "a/written")
+	read(m, "a/written")
+	check(upstream.Delete(ctx, "a/deleted"))
+	read(m, "a/deleted") // only the local copy is left
+
+	_, err = m.Scan(ctx)
+	check(err)
+	for path, want := range map[objectstore.Path]bool{"a/fetched": true, "a/written": true, "a/deleted": false} {
+		if got := m.Handle().Contains(path); got != want {
+			t.Errorf("after a scan, %s is local: %t, want %t", path, got, want)
+		}
+	}
+}
