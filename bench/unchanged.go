@@ -18,7 +18,7 @@ func unchanged(b *bench) error {
 	if err := writeSmallFiles(source, b.objects); err != nil {
 		return err
 	}
-	time.Sleep(2 * time.Second) // an import does not trust the times of younger files
+	time.Sleep(2 * time.Second) //nolint:forbidigo // an import does not trust the times of younger files
 	root, err := os.OpenRoot(source)
 	if err != nil {
 		return err

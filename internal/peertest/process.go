@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"testing"
 	"time"
@@ -84,9 +83,4 @@ func waitReady(ctx context.Context, address string, ended <-chan struct{}) error
 		case <-ticks.C:
 		}
 	}
-}
-
-func exists(name string) bool {
-	_, err := os.Stat(name)
-	return err == nil
 }
