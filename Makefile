@@ -103,7 +103,7 @@ encrypted:
 seeds:
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^TestDatabaseAgreesWithTheModel$$' .
 	STARDUST_LONG=1 $(GO) test -timeout 3h ./mirror/simtest ./slatedb
-	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^($(SIMULATIONS))$$' -v ./bucketdb
+	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^($(SIMULATIONS)|TestSimulationsCatchPlantedBugs)$$' -v ./bucketdb
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run 'KilledWriters|EveryStoreHolds|SecondServer' -v ./bucketdb ./objectstore/s3
 
 # What has no need of 64 bits, on 32.

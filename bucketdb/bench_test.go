@@ -130,7 +130,7 @@ func BenchmarkLittleContent(b *testing.B) {
 		for i := range 2000 {
 			put(b, db.DB, fmt.Sprint(i), noise.Bytes(uint64(i), 1000))
 		}
-		if err := db.live.bucket.bundle(b.Context(), db.live.number.Load()); err != nil {
+		if err := db.live.bucket.bundle(b.Context(), db.live.number()); err != nil {
 			b.Fatal(err)
 		}
 		b.Run("clone/"+name, func(b *testing.B) {

@@ -124,8 +124,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
-	db.work.Go(func() { db.live.poll(background) })
-	db.work.Go(func() { db.live.keepSnapshots(background) })
+	db.work.Go(func() { db.live.run(background) })
 	return db, nil
 }
 
@@ -166,7 +165,8 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 func (db *DB) Sync(ctx context.Context) error { return db.live.file.Follow(ctx) }
 
 // Close closes the database like [stardust.DB.Close]. Every write that returned is in
-// the bucket.
+// the bucket. If a bundle or snapshot is due after these writes, Close first writes it, for
+// at most Timeout; a failure of that goes to Problem.
 func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
@@ -199,9 +199,9 @@ type live struct {
 	witness witness
 
 	last    *link            // the last batch that the file has; the queue's goroutine uses it
-	number  atomic.Int64     // of that
-	bundled int64            // bundles are handled up to here; used only by poll
-	at      replica.Position // likewise for snapshots; used only by keepSnapshots
+	wrote   atomic.Bool      // whether it has appended any
+	bundled int64            // bundles are handled up to here; used by poll, then by finish
+	at      replica.Position // likewise for snapshots and keepSnapshots
 	looked  chan struct{}    // holds a token after each poll
 
 	// These say when to write; the queue's goroutine uses them.
@@ -240,7 +240,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		} else if err != nil {
 			return err
 		}
-		l.bundled, l.at = l.number.Load(), l.end()
+		l.bundled, l.at = l.number(), l.end()
 		l.bucket.again, l.witness.watched = again, l.witness.latest.Load()
 		if err := l.fetch(ctx); err != nil {
 			return err
@@ -270,6 +270,15 @@ func again(ctx context.Context, attempt int) bool {
 	return clock.Sleep(ctx, min(50*time.Millisecond<<min(attempt, 10), 5*time.Second)) == nil
 }
 
+// run does the background work until ctx ends.
+func (l *live) run(ctx context.Context) {
+	var snapshots sync.WaitGroup
+	snapshots.Go(func() { l.keepSnapshots(ctx) })
+	l.poll(ctx)
+	snapshots.Wait()
+	l.finish(context.WithoutCancel(ctx))
+}
+
 // poll follows the bucket until ctx ends. Failures are retried: meanwhile reads
 // show what the file has.
 func (l *live) poll(ctx context.Context) {
@@ -287,59 +296,16 @@ func (l *live) poll(ctx context.Context) {
 	}
 }
 
-// keepSnapshots writes snapshots when poll looks and one is due, until ctx ends. They
-// take a while, during which poll goes on.
-func (l *live) keepSnapshots(ctx context.Context) {
-	for {
-		select {
-		case <-l.looked:
-		case <-ctx.Done():
-			return
-		}
-		if err := l.snapshot(ctx); err != nil && ctx.Err() == nil {
-			l.bucket.tell(fmt.Errorf("write a snapshot, which only saves time: %w", err))
-		}
-	}
-}
-
-// snapshot writes a snapshot when it is due.
-func (l *live) snapshot(ctx context.Context) error {
-	at, err := l.file.Position(ctx)
-	if err != nil || !l.bucket.passes(l.at, at) {
-		return err
-	}
-	l.at = at
-	return l.bucket.snapshot(ctx, l.file, func(ctx context.Context, at replica.Position) (*link, error) {
-		last := l.number.Load()
-		if last == 0 {
-			return nil, nil
-		}
-		if end, err := l.bucket.mustGet(ctx, last); err != nil || !reaches(end.After, at) {
-			return nil, err // the file has just taken the next one
-		}
-		c := comparison{l.bucket, l.file, at}
-		_, found, err := c.search(ctx, last, func(l *link) (bool, error) { return reaches(l.After, at), nil })
-		if err != nil || found.After != at {
-			return nil, err
-		}
-		return found, nil
-	})
-}
-
 // look follows the bucket when there is something new, and writes the bundles that
 // are due.
 func (l *live) look(ctx context.Context) (came bool, err error) {
 	if err := l.witness.look(ctx, l.bucket); err != nil {
 		return false, err
 	}
-	n := l.number.Load()
-	if size := l.bucket.sizes[0]; n/size > l.bundled/size {
-		if err := l.bucket.bundle(ctx, n); err != nil {
-			return false, err
-		}
-		l.bundled = n
+	if err := l.bundles(ctx); err != nil {
+		return false, err
 	}
-	if more, err := l.bucket.has(ctx, n+1); err != nil || !more {
+	if more, err := l.bucket.has(ctx, l.number()+1); err != nil || !more {
 		return false, err
 	}
 	err = l.file.Follow(ctx)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/invariants"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -277,11 +276,11 @@ func (s *simulation) log() {
 	}
 }
 
-// TestSchedulesOfFiles runs 16 seeded schedules, 6 in short tests and under the race
-// detector, 1,000 with STARDUST_LONG=1.
+// TestSchedulesOfFiles runs 16 seeded schedules, 6 in short tests,
+// 1,000 with STARDUST_LONG=1.
 func TestSchedulesOfFiles(t *testing.T) {
 	count, first := 16, 1
-	if testing.Short() || invariants.Enabled {
+	if testing.Short() {
 		count = 6
 	}
 	if os.Getenv("STARDUST_LONG") != "" {

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/invariants"
 )
 
 // simulate runs the schedule of a seed.
@@ -26,7 +25,7 @@ func simulate(t *testing.T, seed int, compressor *batch.Compressor, live, keep b
 // schedules returns how many schedules to run, and the first.
 func schedules() (count, first int) {
 	count, first = 1000, 1
-	if testing.Short() || invariants.Enabled {
+	if testing.Short() {
 		count = 100
 	}
 	if n, err := strconv.Atoi(os.Getenv("STARDUST_SCHEDULES")); err == nil {
@@ -38,8 +37,8 @@ func schedules() (count, first int) {
 	return count, first
 }
 
-// TestSimulation runs seeded schedules: 1,000 of them, 100 in short tests and under
-// the race detector, 10,000 with STARDUST_LONG=1, as many as STARDUST_SCHEDULES says,
+// TestSimulation runs seeded schedules: 1,000 of them, 100 in short tests,
+// 10,000 with STARDUST_LONG=1, as many as STARDUST_SCHEDULES says,
 // or the one that STARDUST_SEED names, whose trace it prints when it fails.
 func TestSimulation(t *testing.T) {
 	count, first := schedules()

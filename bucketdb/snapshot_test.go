@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -270,6 +271,29 @@ func TestALiveDatabaseWritesSnapshots(t *testing.T) {
 		t.Error("there is no snapshot")
 	}
 	mustEqual(t, db.DB, mustClone(t, store))
+}
+
+// TestWritersThatNeverPollShortenTheLog checks commands: each opens, writes a little and closes.
+func TestWritersThatNeverPollShortenTheLog(t *testing.T) {
+	store, path := newStore(), filepath.Join(need.FastDir(t), "live")
+	for i := range 8 {
+		db := openLiveAt(t, store, path, &LiveOptions{sizes: fewBatches(), Every: time.Hour})
+		for j := range 3 {
+			name := fmt.Sprint(i, "-", j)
+			put(t, db.DB, name, []byte(name))
+		}
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	batches := len(pathsUnder(t, store, logPrefix))
+	if got, want := len(pathsUnder(t, store, bundlePrefix)), batches/4+batches/16; got != want {
+		t.Errorf("%d batches have %d bundles, want %d", batches, got, want)
+	}
+	if len(snapshotsOf(t, store)) == 0 {
+		t.Error("there is no snapshot")
+	}
+	mustEqual(t, openLiveAt(t, store, path, nil).DB, mustClone(t, store))
 }
 
 // sealedRows are the rows of an encrypted file.

@@ -44,7 +44,16 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	}
 	l.trip, l.lost = (3*l.trip+min(time.Since(began), longestTrip))/4, 0
 	l.reached(p.last)
+	l.wrote.Store(true)
 	return nil
+}
+
+// number returns the number of the last batch that the file has, to any goroutine.
+func (l *live) number() int64 {
+	if latest := l.witness.latest.Load(); latest != nil {
+		return latest.number
+	}
+	return 0
 }
 
 func (l *live) end() replica.Position {
@@ -58,7 +67,6 @@ func (l *live) reached(last *link) {
 	if last != nil {
 		last.data, last.Pack = nil, nil // nobody needs them any more
 		l.last = last
-		l.number.Store(last.Number)
 		l.witness.latest.Store(&mark{last.Number, last.sum})
 		l.turns.wrote(last.Writer)
 	}
@@ -67,7 +75,7 @@ func (l *live) reached(last *link) {
 // latest returns errTaken when there is a batch after the last one that the file has.
 func (l *live) latest(ctx context.Context) error {
 	for attempt := 0; ; attempt++ {
-		_, err := objectstore.Head(ctx, l.bucket.store, logPath(l.number.Load()+1))
+		_, err := objectstore.Head(ctx, l.bucket.store, logPath(l.number()+1))
 		switch {
 		case err == nil:
 			return errTaken
@@ -150,7 +158,7 @@ func (l *live) follower(ctx context.Context, apply func(plan func(*commit.Plan) 
 func (f *liveFollower) next(ctx context.Context) (came bool, err error) {
 	l := f.live
 	for attempt := 0; ; attempt++ {
-		next, err := f.bucket.get(ctx, l.number.Load()+1)
+		next, err := f.bucket.get(ctx, l.number()+1)
 		if errors.Is(err, objectstore.ErrNotFound) {
 			return false, nil
 		}
@@ -200,7 +208,7 @@ func (l *live) locate(ctx context.Context) error {
 		}
 	}
 	if l.last == nil {
-		l.number.Store(0)
+		l.witness.latest.Store(nil)
 	}
 	l.reached(l.last)
 	return nil

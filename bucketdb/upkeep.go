@@ -1,0 +1,79 @@
+package bucketdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// Upkeep is the bundles and snapshots that a live database writes beside its commits.
+
+// finish does the upkeep that is due, once polling has ended. Without it, writers that
+// close before their first poll, as commands do, would never do any.
+func (l *live) finish(ctx context.Context) {
+	if !l.wrote.Load() || l.witness.lost.Load() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
+	defer cancel()
+	if err := errors.Join(l.bundles(ctx), l.snapshot(ctx)); err != nil {
+		l.bucket.tell(fmt.Errorf("every write is in the bucket, but a bundle or snapshot, which only saves time, is not: %w", err))
+	}
+}
+
+// bundles writes the missing bundles when the log has passed a multiple of their size.
+func (l *live) bundles(ctx context.Context) error {
+	n, size := l.number(), l.bucket.sizes[0]
+	if n/size <= l.bundled/size {
+		return nil
+	}
+	if err := l.bucket.bundle(ctx, n); err != nil {
+		return err
+	}
+	l.bundled = n
+	return nil
+}
+
+// keepSnapshots writes snapshots when poll looks and one is due, until ctx ends. They
+// take a while, during which poll goes on.
+func (l *live) keepSnapshots(ctx context.Context) {
+	for {
+		select {
+		case <-l.looked:
+		case <-ctx.Done():
+			return
+		}
+		if err := l.snapshot(ctx); err != nil && ctx.Err() == nil {
+			l.bucket.tell(fmt.Errorf("write a snapshot, which only saves time: %w", err))
+		}
+	}
+}
+
+// snapshot writes a snapshot when it is due.
+func (l *live) snapshot(ctx context.Context) error {
+	at, err := l.file.Position(ctx)
+	if err != nil || !l.bucket.passes(l.at, at) {
+		return err
+	}
+	err = l.bucket.snapshot(ctx, l.file, func(ctx context.Context, at replica.Position) (*link, error) {
+		last := l.number()
+		if last == 0 {
+			return nil, nil
+		}
+		if end, err := l.bucket.mustGet(ctx, last); err != nil || !reaches(end.After, at) {
+			return nil, err // the file has just taken the next one
+		}
+		c := comparison{l.bucket, l.file, at}
+		_, found, err := c.search(ctx, last, func(l *link) (bool, error) { return reaches(l.After, at), nil })
+		if err != nil || found.After != at {
+			return nil, err
+		}
+		return found, nil
+	})
+	if ctx.Err() == nil { // or else it is left to finish
+		l.at = at
+	}
+	return err
+}
