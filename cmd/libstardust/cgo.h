@@ -12,6 +12,11 @@
 typedef const char stardust_const_char;
 typedef const stardust_watch stardust_const_watch;
 
+/* What result.c shares with handles.go and success.go. */
+enum { STARDUST_KIND_BITS = 3, STARDUST_KIND_DOCUMENT = 2, STARDUST_KIND_RESULT = 7, STARDUST_SUCCESSES = 256 };
+#define STARDUST_TAKEN ((uint64_t)1 << 63)
+extern uint64_t libstardust_successes[STARDUST_SUCCESSES];
+
 /* A context is a number to Go: it need not be a pointer. */
 static inline int stardust_run_progress(stardust_progress_fn fn, uintptr_t context, const stardust_progress *progress) {
 	return fn((void *)context, progress);

@@ -11,7 +11,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// kind is what a handle stands for. It is in the lowest bits of the number.
+// kind is what a handle stands for. It is in the lowest bits of the number. cgo.h repeats
+// the values for documents and results.
 type kind uint64
 
 const (

@@ -30,16 +30,14 @@ func give(d *stardust.Document, err error) C.stardust_result {
 	if d == nil && err == nil {
 		return 0
 	}
-	// One allocation, since nearly every document is taken.
-	both := new(struct {
-		result
-		document
-	})
-	r := &both.result
-	r.err = asError(err)
+	if err == nil {
+		if handle := succeed(d); handle != 0 {
+			return handle
+		}
+	}
+	r := &result{err: asError(err)}
 	if d != nil {
-		both.value = d
-		r.document = &both.document
+		r.document = &document{value: d}
 	}
 	handle := table.put(r)
 	if handle == 0 {

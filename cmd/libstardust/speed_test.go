@@ -73,8 +73,8 @@ func (l *library) testSpeed(t *testing.T) {
 	}
 	t.Logf("a call from Go took %.0f ns; from C %.0f more, by way of a result %.0f more", leastGo, least.call-leastGo, least.byResult-leastGo)
 	t.Logf("to enter Go and leave it took %.0f ns, on a coroutine's stack %.0f", least.crossing, least.elsewhere)
-	if least.call > most*leastGo {
-		t.Errorf("a call from C takes %.2f times as long as from Go, at most %v", least.call/leastGo, most)
+	if slower := max(least.call, least.byResult); slower > most*leastGo {
+		t.Errorf("a call from C takes %.2f times as long as from Go, at most %v", slower/leastGo, most)
 	}
 	if least.elsewhere > mostElsewhere*least.crossing {
 		t.Errorf("to enter Go from a coroutine takes %.0f times as long as from its thread, at most %v", least.elsewhere/least.crossing, mostElsewhere)

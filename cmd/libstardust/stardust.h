@@ -231,8 +231,8 @@ stardust_result stardust_db_plugin_call(stardust_db db, const char *plugin, cons
 
 /*
  * As stardust_db_plugin_call, but gives the document itself: the result of a
- * success is 0, with nothing to take or release, which saves the time of three
- * calls. The caller releases the document. Since version 1001.
+ * success is 0, with nothing to take or release. The caller releases the
+ * document. Since version 1001.
  */
 stardust_result stardust_db_call(stardust_db db, const char *plugin, const char *operation, stardust_document request, stardust_document *document);
 

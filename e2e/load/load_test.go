@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	clients  = 200
-	bodySize = 1 << 20
+	clients     = 200
+	bodySize    = 1 << 20
+	directories = 97
 	// maxMemory is the most a server may use, whatever its clients do.
 	maxMemory = 256 << 20
 )
@@ -85,7 +86,7 @@ func measure(t *testing.T, d time.Duration, to *target) figures {
 	}
 	f.WriteBytes, f.WriteSeconds = run(func() (int64, error) {
 		n := count.Add(1)
-		name := fmt.Sprintf("load/%d/%d", n%97, n)
+		name := fmt.Sprintf("load/%d/%d", n%directories, n)
 		if err := to.put(name, content(base, n)); err != nil {
 			return 0, err
 		}
@@ -194,41 +195,41 @@ func presigned(t *testing.T, c *http.Client, base string) *target {
 // nothing fails, and the rate is not far from the library's own.
 func TestTwoHundredClients(t *testing.T) {
 	d := phase(t)
-	s := start(t)
-	ctx := t.Context()
-	if err := plain(ctx, http.DefaultClient, s.base+"v1/directories/").put("load", nil); err != nil {
-		t.Fatal(err)
+	for name, path := range map[string]string{"JSON API": "v1/files/", "S3": "", "WebDAV": "dav/"} {
+		t.Run(name, func(t *testing.T) {
+			// Both begin with an empty database, so that both find room in the page cache.
+			own, s := library(t, d), start(t)
+			s.makeDirectories()
+			to := plain(t.Context(), manyConnections(t), s.base+path)
+			if name == "S3" {
+				to = presigned(t, manyConnections(t), s.base)
+			}
+			to.cpu = s.cpu
+			f := measure(t, d, to)
+			most := s.memory()
+			t.Logf("library: %+v\nserver: %+v\n%d MiB of memory; writes %.2f of the library's rate, %.2f of its processor time; reads %.2f, %.2f", own, f, most>>20,
+				f.WriteBytes/own.WriteBytes, f.WriteSeconds/own.WriteSeconds, f.ReadBytes/own.ReadBytes, f.ReadSeconds/own.ReadSeconds)
+			if f.Failed+own.Failed > 0 {
+				t.Errorf("%d requests failed, and %d calls of the library", f.Failed, own.Failed)
+			}
+			if min(f.WriteBytes/own.WriteBytes, f.ReadBytes/own.ReadBytes) < 0.7 {
+				t.Error("less than 0.7 of the library's rate")
+			}
+			if most > maxMemory {
+				t.Errorf("%d MiB of memory", most>>20)
+			}
+		})
 	}
-	if err := plain(ctx, http.DefaultClient, s.base+"v1/files/").put("load/97", []byte("x")); err != nil {
-		t.Fatal(err)
+}
+
+// makeDirectories makes those that measure writes to.
+func (s *server) makeDirectories() {
+	to := plain(s.t.Context(), http.DefaultClient, s.base+"v1/directories/")
+	err := to.put("load", nil)
+	for i := 0; i < directories && err == nil; i++ {
+		err = to.put(fmt.Sprintf("load/%d", i), nil)
 	}
-	for i := range 97 {
-		if err := plain(ctx, http.DefaultClient, s.base+"v1/directories/").put(fmt.Sprintf("load/%d", i), nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	own := library(t, d)
-	t.Logf("library: %+v", own)
-	c := manyConnections(t)
-	for name, to := range map[string]*target{
-		"JSON API": plain(ctx, c, s.base+"v1/files/"),
-		"S3":       presigned(t, c, s.base),
-		"WebDAV":   plain(ctx, c, s.base+"dav/"),
-	} {
-		to.cpu = s.cpu
-		_ = s.memory()
-		f := measure(t, d, to)
-		most := s.memory()
-		t.Logf("%s: %.0f MiB of memory; %+v\n  writes %.2f of the library's rate, %.2f of its processor time; reads %.2f, %.2f", name, float64(most)/(1<<20), f,
-			f.WriteBytes/own.WriteBytes, f.WriteSeconds/own.WriteSeconds, f.ReadBytes/own.ReadBytes, f.ReadSeconds/own.ReadSeconds)
-		if f.Failed+own.Failed > 0 {
-			t.Errorf("%s: %d requests failed, and %d calls of the library", name, f.Failed, own.Failed)
-		}
-		if min(f.WriteBytes/own.WriteBytes, f.ReadBytes/own.ReadBytes) < 0.7 {
-			t.Errorf("%s: less than 0.7 of the library's rate", name)
-		}
-		if most > maxMemory {
-			t.Errorf("%s: %d MiB of memory", name, most>>20)
-		}
+	if err != nil {
+		s.t.Fatal(err)
 	}
 }

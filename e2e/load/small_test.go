@@ -8,13 +8,14 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
 // rounds is how often measurements with and without an upload alternate, so that
 // background load affects both.
-const rounds = 5
+const rounds = 3
 
 // endless is a body that yields unique bytes until its context ends, and then an error.
 type endless struct {
@@ -22,7 +23,7 @@ type endless struct {
 	base []byte
 	rest []byte
 	n    uint64
-	sent int64
+	sent atomic.Int64
 }
 
 func (b *endless) Read(p []byte) (int, error) {
@@ -35,15 +36,15 @@ func (b *endless) Read(p []byte) (int, error) {
 	}
 	n := copy(p, b.rest)
 	b.rest = b.rest[n:]
-	b.sent += int64(n)
+	b.sent.Add(int64(n))
 	return n, nil
 }
 
-// slowest returns the 99th percentile read latency.
-func slowest(t *testing.T, d time.Duration, to *target, names []string) (p99 time.Duration, reads int) {
+// slowest returns the 99th percentile latency of reads that go on until done.
+func slowest(t *testing.T, to *target, names []string, done func() bool) (p99 time.Duration, reads int) {
 	t.Helper()
 	var took []time.Duration
-	for end := time.Now().Add(d); time.Now().Before(end); {
+	for len(took) == 0 || !done() {
 		began := time.Now()
 		if n, err := to.get(names[rand.IntN(len(names))]); err != nil || n != smallSize {
 			t.Fatalf("%d bytes, %v", n, err)
@@ -54,10 +55,10 @@ func slowest(t *testing.T, d time.Duration, to *target, names []string) (p99 tim
 	return took[len(took)*99/100], len(took)
 }
 
-// smallSize is the size of the files read during the upload.
-const smallSize = 4 << 10
+// The sizes of the files that are read, and of the upload meanwhile.
+const smallSize, largeSize = 4 << 10, 10 << 30
 
-// Small reads continue during an endless upload: their 99th percentile latency may grow
+// Small reads continue during an upload of 10 GiB: their 99th percentile latency may grow
 // at most fivefold.
 func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
 	d := phase(t)
@@ -76,7 +77,8 @@ func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
 	}
 	var ratios []float64
 	for range rounds {
-		without, _ := slowest(t, d/2, to, names)
+		began := time.Now()
+		without, _ := slowest(t, to, names, func() bool { return time.Since(began) > d/2 })
 		ctx, stop := context.WithCancel(t.Context())
 		body, done := &endless{ctx: ctx, base: bytes.Clone(base)}, make(chan struct{})
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, s.base+"v1/files/large", io.NopCloser(body))
@@ -85,14 +87,18 @@ func TestSmallReadsGoOnBesideALargeUpload(t *testing.T) {
 		}
 		go func() {
 			defer close(done)
+			defer stop()
 			if answer, err := http.DefaultClient.Do(request); err == nil { // it ends with the body's error
 				_ = answer.Body.Close()
 			}
 		}()
-		with, reads := slowest(t, d/2, to, names)
+		with, reads := slowest(t, to, names, func() bool { return body.sent.Load() >= largeSize || ctx.Err() != nil })
 		stop()
 		<-done
-		t.Logf("without %v, beside an upload of %d MiB %v (%d reads)", without, body.sent>>20, with, reads)
+		if body.sent.Load() < largeSize {
+			t.Fatalf("the upload ended after %d MiB", body.sent.Load()>>20)
+		}
+		t.Logf("without %v, beside an upload of %d MiB %v (%d reads)", without, body.sent.Load()>>20, with, reads)
 		ratios = append(ratios, float64(with)/float64(without))
 	}
 	slices.Sort(ratios)

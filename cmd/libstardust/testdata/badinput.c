@@ -10,6 +10,32 @@ static stardust_hold hold;
 static stardust_cancel cancel;
 static const char *dir;
 
+/* Results and their documents end in any order, however many are live. */
+static void many_results(void) {
+	enum { MANY = 900 };
+	stardust_result results[MANY];
+	stardust_document taken[MANY];
+	const uint64_t before = stardust_live_handles();
+	int i;
+	for (i = 0; i < MANY; i++) {
+		results[i] = stardust_db_info(db);
+		taken[i] = i % 3 == 0 ? 0 : stardust_result_take_document(results[i]);
+		if (i % 3 == 1) EXPECT(stardust_document_release(taken[i]) == STARDUST_OK);
+	}
+	EXPECT(stardust_live_handles() == before + MANY + MANY / 3);
+	for (i = 0; i < MANY; i++) {
+		EXPECT(stardust_result_release(results[i] | (uint64_t)1 << 63) == STARDUST_INVALID_ARGUMENT);
+		EXPECT(stardust_result_error(results[i], NULL) == STARDUST_OK);
+		if (i % 3 != 0) EXPECT(stardust_result_take_document(results[i]) == 0);
+		EXPECT(stardust_result_release(results[i]) == STARDUST_OK);
+		EXPECT(stardust_result_release(results[i]) == STARDUST_CLOSED);
+		EXPECT(stardust_result_error(results[i], NULL) == STARDUST_CLOSED);
+		EXPECT(stardust_result_take_document(results[i]) == 0);
+		if (i % 3 == 2) EXPECT(stardust_document_release(taken[i]) == STARDUST_OK);
+	}
+	EXPECT(stardust_live_handles() == before);
+}
+
 /* Calls every function with h where its handle goes, and expects a status.
  * skip names the kind of which h is a live handle. */
 static void every_call(uint64_t h, stardust_status want, char skip) {
@@ -290,6 +316,8 @@ void badinput(const char *directory, const char *argument) {
 	FAILS(STARDUST_CLOSED, stardust_stream_write(upload, "x", 1));
 	FAILS(STARDUST_CLOSED, stardust_stream_finish(upload));
 	FAILS(STARDUST_CLOSED, stardust_db_plugin_call(db, "objects", "get", taken));
+
+	many_results();
 
 	/* What outlives its database is closed with it, and ends all the same. */
 	OK(stardust_db_close(db));
