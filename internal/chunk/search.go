@@ -12,12 +12,12 @@ const (
 	maskAll = 0x9249249249249000 // from Normal on
 )
 
-// Four stretches are searched at a time, each by a hash of its own, since a single hash
+// Two stretches are searched at a time, each by a hash of its own, since a single hash
 // depends on its previous value at each byte. A cut is rare: where one is found, the
-// four are searched again one after the other, to find the first.
+// two are searched again one after the other, to find the first.
 const (
-	stretch = 4 << 10
-	lanes   = 4
+	stretch = 8 << 10
+	lanes   = 2
 )
 
 // search finds the first cut in a window that is longer than Min, and returns the window's
@@ -46,18 +46,23 @@ func searchFor(window []byte, from int, mask uint64) int {
 	return len(window)
 }
 
-// cuts reports whether there is a cut in the stretches from a place on.
+// cuts reports whether there is a cut in the stretches from a place on. The compiler unrolls no
+// loops, and a turn of this one costs as much as a step, so each turn takes four.
 func cuts(window []byte, from int, mask uint64) bool {
 	table := &fastcdc.G
 	all := (*[lanes * stretch]byte)(window[from:])
-	hashA, hashB := hashAt(window, from), hashAt(window, from+stretch)
-	hashC, hashD := hashAt(window, from+2*stretch), hashAt(window, from+3*stretch)
-	for i := range stretch {
-		hashA = hashA<<1 + table[all[i]]
-		hashB = hashB<<1 + table[all[i+stretch]]
-		hashC = hashC<<1 + table[all[i+2*stretch]]
-		hashD = hashD<<1 + table[all[i+3*stretch]]
-		if hashA&mask == 0 || hashB&mask == 0 || hashC&mask == 0 || hashD&mask == 0 {
+	a, b := hashAt(window, from), hashAt(window, from+stretch)
+	for i := 0; i <= stretch-4; i += 4 {
+		if a, b = a<<1+table[all[i]], b<<1+table[all[i+stretch]]; a&mask == 0 || b&mask == 0 {
+			return true
+		}
+		if a, b = a<<1+table[all[i+1]], b<<1+table[all[i+stretch+1]]; a&mask == 0 || b&mask == 0 {
+			return true
+		}
+		if a, b = a<<1+table[all[i+2]], b<<1+table[all[i+stretch+2]]; a&mask == 0 || b&mask == 0 {
+			return true
+		}
+		if a, b = a<<1+table[all[i+3]], b<<1+table[all[i+stretch+3]]; a&mask == 0 || b&mask == 0 {
 			return true
 		}
 	}

@@ -1,5 +1,5 @@
 // Package digest holds the one type that names payloads and chunks by their
-// bytes: [Digest].
+// bytes, [Digest], and computes two at a time: [WriteBoth].
 package digest
 
 import (

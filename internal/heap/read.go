@@ -13,6 +13,16 @@ import (
 // Read fills data, which must be of the chunk's size, and compares it with the
 // digest. The error wraps ErrCorrupt when the record is not that chunk.
 func (h *Heap) Read(loc Location, digest digest.Digest, data []byte) error {
+	err := h.ReadUnhashed(loc, digest, data)
+	if err == nil && sha256.Sum256(data) != digest {
+		return at(loc, mismatch(digest))
+	}
+	return err
+}
+
+// ReadUnhashed is Read for a caller that hashes data itself. Until it has, the bytes may be
+// anything.
+func (h *Heap) ReadUnhashed(loc Location, digest digest.Digest, data []byte) error {
 	if err := loc.check(data, loc.Size); err != nil {
 		return err
 	}
@@ -23,18 +33,14 @@ func (h *Heap) Read(loc Location, digest digest.Digest, data []byte) error {
 		return h.readPacked(loc, digest, data)
 	}
 	head, err := h.readHeader(loc, data)
-	switch {
-	case err != nil:
-		return err
-	case head.digest != digest || sha256.Sum256(data) != digest:
+	if err == nil && head.digest != digest {
 		return at(loc, mismatch(digest))
 	}
-	return nil
+	return err
 }
 
 func (h *Heap) readPacked(loc Location, digest digest.Digest, data []byte) error {
-	sum := sha256.New()
-	err := h.walkPacked(loc, func(head *header) error {
+	return h.walkPacked(loc, func(head *header) error {
 		if head.digest != digest {
 			return mismatch(digest)
 		}
@@ -42,17 +48,7 @@ func (h *Heap) readPacked(loc Location, digest digest.Digest, data []byte) error
 	}, func(i int, size int64) []byte {
 		begin := int64(i) * BlockSize
 		return data[begin : begin+size]
-	}, func(block []byte) error {
-		sum.Write(block)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if [sha256.Size]byte(sum.Sum(nil)) != digest {
-		return at(loc, mismatch(digest))
-	}
-	return nil
+	}, func([]byte) error { return nil })
 }
 
 func mismatch(digest digest.Digest) error {

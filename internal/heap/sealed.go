@@ -2,7 +2,6 @@ package heap
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"sync"
@@ -205,7 +204,7 @@ func (h *Heap) walkChunk(head *header, loc Location, into func(i int) []byte, us
 	})
 }
 
-// readSealedChunk is Read in an encrypted file.
+// readSealedChunk is ReadUnhashed in an encrypted file.
 func (h *Heap) readSealedChunk(loc Location, digest digest.Digest, data []byte) error {
 	head, err := h.readSealedHeader(loc)
 	if err != nil {
@@ -214,28 +213,19 @@ func (h *Heap) readSealedChunk(loc Location, digest digest.Digest, data []byte) 
 	if head.digest != digest {
 		return at(loc, mismatch(digest))
 	}
-	sum := sha256.New()
 	place := func(i int) []byte {
 		begin := int64(i) * BlockSize
 		return data[begin : begin+head.blockSize(i)]
 	}
 	if loc.packed() {
-		err = h.walkChunk(head, loc, place, func(block []byte) error {
-			sum.Write(block)
-			return nil
-		})
+		err = h.walkChunk(head, loc, place, func([]byte) error { return nil })
 	} else {
 		// The digest comes from an encrypted row and header, and covers the same bytes
 		// as the tags.
 		err = h.walkPieces(head, loc, 0, len(head.sums), func(i int, sealed []byte) error {
-			block := place(i)
-			head.sealed.Decrypt(block, sealed, uint32(i+1))
-			sum.Write(block)
+			head.sealed.Decrypt(place(i), sealed, uint32(i+1))
 			return nil
 		})
-	}
-	if err == nil && [sha256.Size]byte(sum.Sum(nil)) != digest {
-		err = mismatch(digest)
 	}
 	if err != nil {
 		return at(loc, err)

@@ -20,6 +20,13 @@ type buffer struct {
 	taken uint16  // of a slab, which pieces are in use
 }
 
+// use gives an empty buffer its first user, and returns its data, of a size.
+func (b *buffer) use(size int64) []byte {
+	b.refs.Store(1)
+	b.data = b.data[:size]
+	return b.data
+}
+
 // size returns what the buffer takes of the memory budget. A piece takes nothing;
 // its slab does.
 func (b *buffer) size() int64 {

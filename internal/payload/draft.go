@@ -69,18 +69,22 @@ func (d *Draft) Size() int64 { return d.published.Size }
 // whole stores a payload that is all in memory.
 func (d *Draft) whole(ctx context.Context, data []byte) error {
 	d.published.Size = int64(len(data))
-	d.published.Digest = sha256.Sum256(data)
+	whole := sha256.New()
 	for rest := data; len(rest) > 0; {
 		n := chunk.Cut(rest, true)
-		name := d.published.Digest // of the only chunk, which needs no second hash
-		if n < len(data) {
-			name = sha256.Sum256(rest[:n])
+		sum := whole // the first chunk needs no second hash
+		if len(rest) == len(data) {
+			whole.Write(rest[:n])
+		} else {
+			sum = sha256.New()
+			digest.WriteBoth(whole, rest[:n], sum, rest[:n])
 		}
-		if err := d.add(ctx, d.reserve(), name, rest[:n]); err != nil {
+		if err := d.add(ctx, d.reserve(), digest.Digest(sum.Sum(nil)), rest[:n]); err != nil {
 			return err
 		}
 		rest = rest[n:]
 	}
+	whole.Sum(d.published.Digest[:0])
 	return nil
 }
 

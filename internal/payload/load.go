@@ -3,6 +3,8 @@ package payload
 import (
 	"context"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 // loads are the chunks on their way into the cache. Reads that need one at the same time
@@ -34,15 +36,17 @@ func (l *loads) end(row int64) {
 // load reads a chunk into an empty buffer, verifies it and puts it into the cache. The
 // caller drops the buffer, also after an error.
 func (s *Store) load(ctx context.Context, at span, b *buffer) error {
-	b.refs.Store(1)
-	b.data = b.data[:at.size]
-	row, err := s.readChunk(ctx, at, b.data)
-	if err != nil {
-		return err
+	row, err := s.readChunk(ctx, at, b.use(at.size))
+	if err == nil {
+		s.loaded(&row, b)
 	}
+	return err
+}
+
+// loaded puts a chunk that was just verified into the cache.
+func (s *Store) loaded(row *catalog.Chunk, b *buffer) {
 	if row.Local() {
-		s.vouch(&row, b.data)
+		s.vouch(row, b.data)
 	}
-	s.keepChunk(at.row, b)
-	return nil
+	s.keepChunk(row.ID, b)
 }

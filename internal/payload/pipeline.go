@@ -3,6 +3,7 @@ package payload
 import (
 	"context"
 	"crypto/sha256"
+	"hash"
 	"runtime"
 	"sync"
 
@@ -22,8 +23,9 @@ const (
 )
 
 // pipeline hashes and stores the chunks of a large upload while the caller
-// fills the next buffer and cuts it. One goroutine hashes the payload, a few
-// hash and store chunks. The upload's goroutine calls all methods.
+// fills the next buffer and cuts it. One goroutine hashes the payload, and with it
+// the chunks where that is cheaper; a few hash the other chunks and store them all.
+// The upload's goroutine calls all methods.
 //
 // The pipeline holds one buffer for as long as it lives. The others go back to
 // the store as soon as nobody reads them.
@@ -36,7 +38,7 @@ type pipeline struct {
 	share *share
 
 	whole  chan piece // for the payload's hash, in order
-	chunks chan piece // for the chunks' hashes
+	chunks chan piece // to be stored
 	work   sync.WaitGroup
 
 	// After a flush that failed half-way: the buffer was added, and this is the rest.
@@ -56,9 +58,10 @@ type pipeline struct {
 	closing bool  // skip what is left
 }
 
-// piece is part of a buffer on its way through the pipeline.
+// piece is a chunk in a buffer, on its way through the pipeline.
 type piece struct {
 	data []byte
+	sum  hash.Hash // of data; nil until it is hashed
 	seq  int
 	from *buffer
 }
@@ -68,7 +71,7 @@ type piece struct {
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
 		store: s, draft: newDraft(s), share: s.processors.newShare(), buffers: 1,
-		whole:  make(chan piece, pipelineBuffers),
+		whole:  make(chan piece, 4*pipelineBuffers),
 		chunks: make(chan piece, 4*pipelineBuffers),
 	}
 	p.changed.L = &p.mu
@@ -82,10 +85,16 @@ func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 }
 
 func (p *pipeline) hashWhole() {
+	defer close(p.chunks)
 	h := sha256.New()
 	for piece := range p.whole {
-		p.share.hash(h, piece.data)
-		p.release(piece.from)
+		if digest.Interleaves() {
+			piece.sum = sha256.New()
+			p.share.steps(piece.data, func(part []byte) { digest.WriteBoth(h, part, piece.sum, part) })
+		} else {
+			p.share.steps(piece.data, func(part []byte) { h.Write(part) })
+		}
+		p.chunks <- piece
 	}
 	h.Sum(p.draft.published.Digest[:0])
 }
@@ -94,9 +103,11 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 	for piece := range p.chunks {
 		err := p.hindrance()
 		if err == nil {
-			h := sha256.New()
-			p.share.hash(h, piece.data)
-			p.share.run(func() { err = p.draft.add(ctx, piece.seq, digest.Digest(h.Sum(nil)), piece.data) })
+			if piece.sum == nil {
+				piece.sum = sha256.New()
+				p.share.steps(piece.data, func(part []byte) { piece.sum.Write(part) })
+			}
+			p.share.run(func() { err = p.draft.add(ctx, piece.seq, digest.Digest(piece.sum.Sum(nil)), piece.data) })
 		}
 		p.stored(piece, err)
 	}
@@ -156,14 +167,10 @@ func (p *pipeline) giveBack(b *buffer) {
 	}
 }
 
-// add sends a buffer through the pipeline: the unhashed bytes to the payload's hash,
-// and every chunk that can be cut. It returns the rest.
-func (p *pipeline) add(b *buffer, hashed int, final bool) (rest []byte) {
+// add sends every chunk that can be cut off a buffer through the pipeline, and returns the
+// rest.
+func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
 	p.share.nextBuffer()
-	if len(b.data) > hashed {
-		b.refs.Add(1)
-		p.whole <- piece{data: b.data[hashed:], from: b}
-	}
 	rest = b.data
 	for final || len(rest) >= chunk.Worthwhile {
 		var n int
@@ -172,17 +179,17 @@ func (p *pipeline) add(b *buffer, hashed int, final bool) (rest []byte) {
 			break
 		}
 		b.refs.Add(1)
-		p.send(piece{data: rest[:n], seq: p.draft.reserve(), from: b})
+		p.send(p.whole, piece{data: rest[:n], seq: p.draft.reserve(), from: b})
 		rest = rest[n:]
 	}
 	return rest
 }
 
-func (p *pipeline) send(chunk piece) {
+func (p *pipeline) send(to chan<- piece, chunk piece) {
 	p.mu.Lock()
 	p.pending++
 	p.mu.Unlock()
-	p.chunks <- chunk
+	to <- chunk
 }
 
 // retry sends the chunks again that could not be stored.
@@ -192,18 +199,18 @@ func (p *pipeline) retry() {
 	p.failed, p.err = nil, nil
 	p.mu.Unlock()
 	for _, chunk := range failed {
-		p.send(chunk)
+		p.send(p.chunks, chunk)
 	}
 }
 
 // flush adds a full buffer and returns one that begins with a copy of the rest. If no
 // more buffers are allowed, it waits for one to come free. After an error it is called
 // with the same buffer.
-func (p *pipeline) flush(b *buffer, hashed int) (*buffer, error) {
+func (p *pipeline) flush(b *buffer) (*buffer, error) {
 	if p.added {
 		p.retry()
 	} else {
-		p.rest, p.added = p.add(b, hashed, false), true
+		p.rest, p.added = p.add(b, false), true
 	}
 	next := p.another()
 	if next == nil {
@@ -265,11 +272,11 @@ func (p *pipeline) wait(current *buffer) (*buffer, error) {
 
 // finish adds the last buffer, waits until all is stored, gives back all memory
 // and returns the draft. After an error it is called again.
-func (p *pipeline) finish(b *buffer, hashed int, size int64) (*Draft, error) {
+func (p *pipeline) finish(b *buffer, size int64) (*Draft, error) {
 	if p.final {
 		p.retry()
 	} else {
-		p.add(b, hashed, true)
+		p.add(b, true)
 		p.final = true
 	}
 	p.mu.Lock()
@@ -290,7 +297,6 @@ func (p *pipeline) finish(b *buffer, hashed int, size int64) (*Draft, error) {
 // when somebody else has it.
 func (p *pipeline) end(current *buffer, reading bool) {
 	close(p.whole)
-	close(p.chunks)
 	p.work.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,7 +1,6 @@
 package payload
 
 import (
-	"hash"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -55,9 +54,9 @@ func (s *share) run(work func()) {
 	work()
 }
 
-// hash writes data to h, a step at a time.
-func (s *share) hash(h hash.Hash, data []byte) {
+// steps runs work on data, a step at a time.
+func (s *share) steps(data []byte, work func(part []byte)) {
 	for part := range slices.Chunk(data, step) {
-		s.run(func() { h.Write(part) })
+		s.run(func() { work(part) })
 	}
 }

@@ -4,17 +4,19 @@ import (
 	"container/list"
 	"context"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// readAheadChunks is how many chunks after the current one are read and
-// verified in advance, each on a goroutine of its own: two cores hash while the
-// caller uses the current one.
-const readAheadChunks = 2
+// readAheadChunks is how many chunks are read and verified in advance: two pairs, so that
+// at least two cores hash while the caller uses the current one.
+const readAheadChunks = 4
 
 // readAhead holds the chunk being read sequentially, and those that come next.
 type readAhead struct {
 	current *fetch
-	next    []*fetch // in order, adjacent
+	next    []*fetch    // in order, adjacent
+	planned []chunkRead // by plan, until launch
 	work    sync.WaitGroup
 }
 
@@ -57,10 +59,11 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 		a.close(r.store) // somebody needed the memory
 	}
 	whole := sequential || offset == 0
-	f, err := a.start(ctx, r, offset, true, whole)
+	f, err := a.plan(ctx, r, offset, true, whole)
 	if err != nil {
 		return err
 	}
+	a.launch(ctx, r.store)
 	if whole {
 		// The first chunk of a whole read counts as sequential, too.
 		a.next = append(a.next, f)
@@ -84,12 +87,16 @@ func (a *readAhead) enter(s *Store, f *fetch) error {
 // fill starts to read what comes after the chunks under way, as far as the
 // memory budget allows.
 func (a *readAhead) fill(ctx context.Context, r *Reader) {
-	for len(a.next) <= readAheadChunks {
+	if len(a.next) == readAheadChunks-1 {
+		return // until there is room for a pair
+	}
+	defer a.launch(ctx, r.store)
+	for len(a.next) < readAheadChunks {
 		end := a.next[len(a.next)-1].span.end()
 		if end >= r.payload.Size {
 			return
 		}
-		f, err := a.start(ctx, r, end, false, true)
+		f, err := a.plan(ctx, r, end, false, true)
 		if err != nil || f == nil {
 			return // the read itself will come across the error
 		}
@@ -97,10 +104,16 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 	}
 }
 
-// start begins to read the chunk at offset. If must is set, it returns the
+// launch starts the planned reads.
+func (a *readAhead) launch(ctx context.Context, s *Store) {
+	s.readAll(ctx, &a.work, a.planned)
+	a.planned = nil
+}
+
+// plan prepares to read the chunk at offset. If must is set, it returns the
 // error that prevents it; otherwise it returns nil when memory is short. whole
 // says that what follows will be read, too.
-func (a *readAhead) start(ctx context.Context, r *Reader, offset int64, must, whole bool) (*fetch, error) {
+func (a *readAhead) plan(ctx context.Context, r *Reader, offset int64, must, whole bool) (*fetch, error) {
 	at, err := r.locate(ctx, offset)
 	if err != nil {
 		return nil, err
@@ -120,14 +133,12 @@ func (a *readAhead) start(ctx context.Context, r *Reader, offset int64, must, wh
 	} else if f.buffer = r.store.memory.getAhead(at.size); f.buffer == nil {
 		return nil, nil
 	}
-	f.buffer.refs.Store(1)
-	f.buffer.data = f.buffer.data[:at.size]
 	if whole {
 		r.store.expect(ctx, at)
 	}
-	a.work.Go(func() {
+	a.planned = append(a.planned, chunkRead{at, f.buffer.use(at.size), func(_ catalog.Chunk, err error) {
 		defer close(f.done)
-		_, f.err = r.store.readChunk(ctx, at, f.buffer.data)
+		f.err = err
 		size := f.buffer.size()
 		if f.err != nil {
 			r.store.drop(f.buffer)
@@ -138,7 +149,7 @@ func (a *readAhead) start(ctx context.Context, r *Reader, offset int64, must, wh
 		if !must {
 			r.store.memory.settle(size)
 		}
-	})
+	}})
 	return f, nil
 }
 

@@ -3,6 +3,8 @@ package payload
 import (
 	"context"
 	"io"
+
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 // ReadAt serves random reads: from the cache of verified chunks, from a chunk that it
@@ -111,28 +113,34 @@ func (r *Reader) reach(ctx context.Context, at span) {
 		}
 	}
 	s.expect(ctx, at)
-	for _, next := range at.next[:min(len(at.next), readAheadChunks+1)] {
-		r.prefetch(ctx, span{row: next.Chunk, size: next.Size})
-	}
+	// This end moves by two chunks at every other call, so that they are read as a pair.
+	r.prefetch(ctx, at.next[:min(len(at.next), readAheadChunks+len(at.next)%2)])
 }
 
-// prefetch loads a chunk in the background, unless it is known or memory is short.
-func (r *Reader) prefetch(ctx context.Context, at span) {
+// prefetch loads the chunks that are not known in the background, as far as memory allows.
+func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 	s := r.store
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed.Load() || at.check() != nil || s.cache.has(at.row) || s.vouched.has(at.row) || s.loads.begin(at.row) != nil {
-		return
+	var reads []chunkRead
+	for _, c := range chunks {
+		at := span{row: c.Chunk, size: c.Size}
+		if r.closed.Load() || at.check() != nil || s.cache.has(at.row) || s.vouched.has(at.row) || s.loads.begin(at.row) != nil {
+			continue
+		}
+		b := s.memory.getAhead(at.size)
+		if b == nil {
+			s.loads.end(at.row)
+			break
+		}
+		reads = append(reads, chunkRead{at, b.use(at.size), func(row catalog.Chunk, err error) {
+			defer s.loads.end(at.row)
+			defer s.memory.settle(b.size())
+			defer s.drop(b)
+			if err == nil { // or else the read itself will come across it
+				s.loaded(&row, b)
+			}
+		}})
 	}
-	b := s.memory.getAhead(at.size)
-	if b == nil {
-		s.loads.end(at.row)
-		return
-	}
-	r.prefetches.Go(func() {
-		defer s.loads.end(at.row)
-		defer s.memory.settle(b.size())
-		defer s.drop(b)
-		_ = s.load(ctx, at, b) // the read itself will come across the error
-	})
+	s.readAll(ctx, &r.prefetches, reads)
 }

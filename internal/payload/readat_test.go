@@ -139,25 +139,42 @@ func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 	}
 }
 
+// Chunks are read alone, or as the first or the second of a pair.
 func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
 	p := newPlace(t, 64<<20)
 	data := noise.Bytes(1, 8<<20)
-	r := p.open(t, p.upload(t, data))
-	chunks := r.segment.Entries
-	good := chunks[0].Size + chunks[1].Size + chunks[2].Size
-	row, err := p.chunkRow(t.Context(), span{row: chunks[3].Chunk, size: chunks[3].Size})
-	if err == nil {
-		err = p.file.WriteAt(row.Offset+4096, []byte("damage"))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := make([]byte, len(data))
-	if n, err := r.ReadAt(t.Context(), got, 0); int64(n) != good || !IsDamage(err) || !bytes.Equal(got[:n], data[:n]) {
-		t.Errorf("%d bytes, %v; want %d and damage", n, err, good)
-	}
-	if r.Close(); p.Held() != 0 {
-		t.Errorf("a closed reader holds %d bytes", p.Held())
+	published, got := p.upload(t, data), make([]byte, len(data))
+	for _, damaged := range []int{4, 3, 2, 1} {
+		r := p.open(t, published)
+		chunks, good := r.segment.Entries, int64(0)
+		for _, c := range chunks[:damaged] {
+			good += c.Size
+		}
+		row, err := p.chunkRow(t.Context(), span{row: chunks[damaged].Chunk, size: chunks[damaged].Size})
+		if err != nil {
+			t.Fatal(err)
+		}
+		const at = 4096
+		write := func(text []byte) {
+			if err := p.file.WriteAt(Place(&row).End()-row.Size+at, text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write([]byte("damage"))
+		written := bytes.NewBuffer(got[:0])
+		if n, _, err := r.WriteTo(t.Context(), written); n != good || !IsDamage(err) || !bytes.Equal(written.Bytes(), data[:n]) {
+			t.Errorf("chunk %d: WriteTo gave %d bytes, %v; want %d and damage", damaged, n, err, good)
+		}
+		clear(got)
+		if n, err := r.ReadAt(t.Context(), got, 0); int64(n) != good || !IsDamage(err) || !bytes.Equal(got[:n], data[:n]) {
+			t.Errorf("chunk %d: ReadAt gave %d bytes, %v; want %d and damage", damaged, n, err, good)
+		}
+		if r.Close(); p.Held() != 0 {
+			t.Errorf("a closed reader holds %d bytes", p.Held())
+		}
+		write(data[good+at:][:len("damage")])
+		for p.uncache() || p.forgetVouched() {
+		}
 	}
 }
 

@@ -22,7 +22,6 @@ type Upload struct {
 	size  atomic.Int64
 
 	buffer  *buffer // nil once the draft is complete, and after the end
-	hashed  int     // buffer.data[:hashed] is in the pipeline's payload hash already
 	reading bool    // a caller's reader is filling the buffer
 
 	pipeline *pipeline // nil until the first buffer is full
@@ -161,11 +160,11 @@ func (u *Upload) flush(ctx context.Context) error {
 	if u.pipeline == nil {
 		u.pipeline = u.store.newPipeline(ctx, u.buffer)
 	}
-	b, err := u.pipeline.flush(u.buffer, u.hashed)
+	b, err := u.pipeline.flush(u.buffer)
 	if err != nil {
 		return err
 	}
-	u.buffer, u.hashed = b, len(b.data)
+	u.buffer = b
 	return nil
 }
 
@@ -220,7 +219,7 @@ func (u *Upload) complete(ctx context.Context) error {
 				return err
 			}
 		}
-		d, err := u.pipeline.finish(u.buffer, u.hashed, u.Size())
+		d, err := u.pipeline.finish(u.buffer, u.Size())
 		if err != nil {
 			return err
 		}

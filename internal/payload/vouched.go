@@ -14,9 +14,9 @@ const blockSize = heap.BlockSize
 
 // vouched is what a store remembers of a chunk that matched its digest, so that
 // a later read of a few bytes need not read all of it: its place, and a hash of
-// each block. The hashes are of the verified bytes, under a key that lives as
-// long as the store and is not in the file. So any change at that place is
-// noticed, even another whole record with matching checksums.
+// each block. The hashes are of the verified bytes, with a random seed that is not in
+// the file. So even another whole record with matching checksums is noticed at that
+// place. They are not cryptographic (decision 0074).
 type vouched struct {
 	location heap.Location
 	blocks   []uint64
