@@ -37,6 +37,9 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 	case !utf8.ValidString(name) || len(d.prefix)+len(name) > objectstore.MaxPathLength:
 		return nil, syscall.ENOENT // no key is
 	}
+	if listed, ok := d.bucket.recent.take(d.prefix+name, d.bucket.now()); ok {
+		return d.child(ctx, &listed, out), 0
+	}
 	found, ok, err := find(ctx, d.bucket.store, d.prefix, name)
 	switch {
 	case err != nil:

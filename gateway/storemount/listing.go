@@ -104,12 +104,21 @@ func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno
 	}
 }
 
+// maxDescribed is how many entries of a listing come with their attributes. Each takes a
+// node, which stays in memory until the kernel forgets it.
+const maxDescribed = 4096
+
 // Lookup implements fs.FileLookuper: the list said everything.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last.name != name {
 		return l.directory.Lookup(ctx, name, out)
+	}
+	if l.at > maxDescribed {
+		b := l.directory.bucket
+		b.recent.add(l.directory.prefix+name, l.last, b.now().Add(min(keepRecent, b.refresh)))
+		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	}
 	return l.directory.child(ctx, &l.last, out), 0
 }

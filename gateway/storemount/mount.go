@@ -98,6 +98,7 @@ type bucket struct {
 	now      func() time.Time
 	started  time.Time     // stands for the times of directories
 	nodes    atomic.Uint64 // of objects, made so far
+	recent   recent
 	uid, gid uint32
 }
 

@@ -42,8 +42,8 @@ func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) 
 		// The process would wait for itself, and not even a kill would end it.
 		return nil, fmt.Errorf("mount %s: it would hide %s, which the mount needs; choose another directory", dir, uses[i])
 	}
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		return nil, fmt.Errorf("this system has no FUSE (load the module fuse, or give the container /dev/fuse): %w", err)
+	if err := checkDevice("/dev/fuse"); err != nil {
+		return nil, err
 	}
 	if options.Logger == nil {
 		options.Logger = log.New(io.Discard, "", 0)
@@ -57,6 +57,14 @@ func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) 
 		return nil, fmt.Errorf("mount %s: %w", dir, err)
 	}
 	return &Mount{server, dir}, nil
+}
+
+// checkDevice says what to do if the FUSE device is missing.
+func checkDevice(path string) error {
+	if _, err := os.Stat(path); err != nil {
+		return fmt.Errorf("this system has no FUSE (load the module fuse, or give the container %s): %w", path, err)
+	}
+	return nil
 }
 
 // within reports whether a path leads through a directory, as it is written or by its links.
