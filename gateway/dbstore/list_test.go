@@ -64,3 +64,27 @@ func TestAPageCostsTheSameInALargerBucket(t *testing.T) {
 		}
 	}
 }
+
+func TestACommonPrefixCostsTheSameHoweverManyKeysItHas(t *testing.T) {
+	db := openDB(t)
+	handler := anonymous(t, db)
+	cost := func(bucket string, keys int) float64 {
+		files := fstest.MapFS{}
+		for i := range keys {
+			files[fmt.Sprintf("%s/dir/%04d", bucket, i)] = &fstest.MapFile{}
+		}
+		if _, err := db.Tree().Import(t.Context(), files, 0, nil); err != nil {
+			t.Fatal(err)
+		}
+		return testing.AllocsPerRun(2, func() {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/"+bucket+"?delimiter=/", nil))
+			if !strings.Contains(w.Body.String(), "<Prefix>dir/<") {
+				t.Fatalf("%d %s", w.Code, w.Body)
+			}
+		})
+	}
+	if few, many := cost("few", 40), cost("many", 600); many > 1.2*few {
+		t.Errorf("%.0f allocations for 40 keys, but %.0f for 600", few, many)
+	}
+}

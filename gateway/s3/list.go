@@ -16,8 +16,9 @@ const (
 	// maxRune sorts after every other character of a key.
 	maxRune = "\U0010FFFF"
 	// skipAfter is how many keys of one common prefix are read before a new list
-	// begins after them.
-	skipAfter = 64
+	// begins after them. A database reads 32 children at first and far more after that, so
+	// it is just below 32; a lower value would cost a remote store more requests.
+	skipAfter = 30
 )
 
 // listing asks for one page of the objects of a store.
