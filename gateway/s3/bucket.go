@@ -76,7 +76,7 @@ func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
 	}
 	all = slices.DeleteFunc(all, func(b *bucket) bool { return b.elsewhere })
 	for name, created := range names {
-		if validBucketName(name) && !slices.ContainsFunc(all, func(b *bucket) bool { return b.name == name }) {
+		if ValidBucketName(name) && !slices.ContainsFunc(all, func(b *bucket) bool { return b.name == name }) {
 			all = append(all, &bucket{name: name, created: created})
 		}
 	}
@@ -139,8 +139,9 @@ func (b *bucket) close(ctx context.Context) error {
 	return nil
 }
 
-// validBucketName reports whether the name follows S3's rules.
-func validBucketName(name string) bool {
+// ValidBucketName reports whether a name follows S3's rules: chiefly, 3 to 63 lower-case
+// letters, digits, dots and hyphens.
+func ValidBucketName(name string) bool {
 	if len(name) < 3 || len(name) > 63 {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -33,7 +34,7 @@ func parseCopySource(header string) (copySource, error) {
 	}
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	switch {
-	case !validBucketName(bucket):
+	case !ValidBucketName(bucket):
 		return copySource{}, s3err.CopySourceBucket.New().Argument("x-amz-copy-source", header)
 	case key == "":
 		return copySource{}, s3err.CopySourceIncomplete.New().Argument("x-amz-copy-source", key)
@@ -165,23 +166,42 @@ func (c copying) plain(to *bucket, conditions conditions) bool {
 		!c.replaceTags && conditions.none()
 }
 
+// attributes returns the copy's attributes, given those of the source. A website redirect
+// is never copied: it comes from the request alone.
+func (c copying) attributes(source objectstore.Attributes) objectstore.Attributes {
+	if c.replace {
+		a := c.put.Attributes.Clone()
+		reserve(&a, reservedChecksum, source.Metadata[reservedChecksum])
+		return a
+	}
+	a := source.Clone()
+	delete(a.Metadata, reservedRedirect)
+	reserve(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
+	return a
+}
+
+// inStore has the Store make the copy. It names attributes only if they differ from the
+// source's, since not every Store can replace them.
+func (x copies) inStore(c copying) error {
+	ctx := x.r.Context()
+	source, err := c.from.store.Get(ctx, c.path, &objectstore.GetOptions{Head: true, Extensions: c.get.Extensions})
+	if err != nil {
+		return err
+	}
+	o := &objectstore.CopyOptions{Mode: c.put.Mode, Extensions: c.put.Extensions}
+	if a := c.attributes(source.Attributes); c.replace || !maps.Equal(a.Metadata, source.Attributes.Metadata) {
+		o.Attributes = &a
+	}
+	return x.bucket.store.Copy(ctx, c.path, x.path, o)
+}
+
 // run has the Store copy where it can. Otherwise the bytes go through here:
 // from one read under the conditions into one write. So it is with a Store that
 // keeps versions, since Copy does not tell which version it wrote.
 func (x copies) run(c copying) (version string, err error) {
 	ctx := x.r.Context()
 	if !x.options.Versioned && c.plain(x.bucket, sourceConditions(x.header)) {
-		o := &objectstore.CopyOptions{Mode: c.put.Mode, Extensions: c.put.Extensions}
-		if c.replace {
-			result, err := c.from.store.Get(ctx, c.path, &objectstore.GetOptions{Head: true, Extensions: c.get.Extensions})
-			if err != nil {
-				return "", err
-			}
-			reserve(&c.put.Attributes, reservedChecksum, result.Attributes.Metadata[reservedChecksum])
-			o.Attributes = &c.put.Attributes
-		}
-		err := x.bucket.store.Copy(ctx, c.path, x.path, o)
-		if !errors.Is(err, objectstore.ErrUnsupported) {
+		if err := x.inStore(c); !errors.Is(err, objectstore.ErrUnsupported) {
 			return "", err
 		}
 	}
@@ -197,11 +217,7 @@ func (x copies) run(c copying) (version string, err error) {
 	if sum.value != "" {
 		result.Attributes = result.Attributes.WithMetadata(map[string]string{reservedChecksum: sum.text()})
 	}
-	if c.replace {
-		reserve(&c.put.Attributes, reservedChecksum, result.Attributes.Metadata[reservedChecksum])
-	} else {
-		c.put.Attributes = withoutRedirect(result.Attributes)
-	}
+	c.put.Attributes = c.attributes(result.Attributes)
 	if !c.replaceTags && c.get.Version == "" {
 		// A Store without tags has none to copy, and those of older versions are not known.
 		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/url"
-	"strings"
 
+	"github.com/stardustdb/stardust/gateway/internal/hostname"
 	"github.com/stardustdb/stardust/gateway/s3/internal/cors"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -99,10 +98,9 @@ func (x *exchange) allowUnsigned() error {
 	if x.identity.AccessKey != "" {
 		return nil
 	}
-	host := (&url.URL{Host: x.r.Host}).Hostname()
+	host := hostname.Of(x.r)
 	local, _ := x.context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	known := local == nil || !local.IP.IsLoopback() || net.ParseIP(host) != nil || strings.HasSuffix("."+host, ".localhost") ||
-		x.options.Domain != "" && strings.HasSuffix("."+host, "."+x.options.Domain)
+	known := local == nil || !local.IP.IsLoopback() || hostname.Fixed(host) || hostname.Within(host, x.options.Domain)
 	if !known || x.r.Header.Get("Origin") != "" && x.w.Header().Get("Access-Control-Allow-Origin") == "" {
 		return s3err.UnsignedFromElsewhere.New()
 	}

@@ -167,7 +167,7 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		o.Buckets[o.Bucket] = store
 	}
 	for name, store := range o.Buckets {
-		if !validBucketName(name) {
+		if !ValidBucketName(name) {
 			return o, fmt.Errorf("s3: bucket name %q is not valid: 3 to 63 lower-case letters, digits, \".\" and \"-\"", name)
 		}
 		if store == nil {

@@ -22,7 +22,7 @@ func (x *exchange) route() (operation, error) {
 			return operation{}, x.methodNotAllowed("SERVICE")
 		}
 		return operation{name: "ListBuckets", serve: buckets{x}.list, noBucket: true}, nil
-	case !validBucketName(x.bucketName):
+	case !ValidBucketName(x.bucketName):
 		return operation{}, s3err.InvalidBucketName.New().With("BucketName", x.bucketName)
 	case x.r.Method == http.MethodOptions:
 		return operation{name: "PreflightCORS", serve: x.preflight, open: true}, nil
