@@ -24,6 +24,8 @@ type Unfinished struct {
 	Offset  int64     `json:"offset"`  // how many bytes are safe
 	Active  bool      `json:"active"`  // bytes are arriving now
 	Expires time.Time `json:"expires"` // when it ends unless more bytes come
+
+	Metadata map[string]string `json:"metadata"` // what its creator sent as Upload-Metadata
 }
 
 // BeginUpload starts a resumable upload of a file of known size and returns its id. The

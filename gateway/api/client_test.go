@@ -321,6 +321,9 @@ func driveSeveral(t *testing.T, c *client.Client) {
 	if got, complete, err := c.Largest(ctx, "several", 2); err != nil || !complete || len(got) != 2 || got[0].Path != "/sub/three" || got[1].Path != "/one" {
 		t.Errorf("largest: %+v, %v, %v", got, complete, err)
 	}
+	if got, err := c.Sharing(ctx, "several/one", 0, 1000); err != nil || len(got.Chunks) != 1 || !got.Complete {
+		t.Errorf("sharing: %+v, %v", got, err)
+	}
 	before, complete, err := c.Growth(ctx)
 	if err != nil || !complete || len(before) == 0 {
 		t.Fatalf("growth: %+v, %v, %v", before, complete, err)

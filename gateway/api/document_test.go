@@ -2,10 +2,12 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
 )
 
@@ -44,6 +47,7 @@ func (d *documented) RoundTrip(r *http.Request) (*http.Response, error) {
 			d.t.Errorf("%s takes no parameter %s by the document", op.OperationID, name)
 		}
 	}
+	d.checkRequest(op, r)
 	resp, err := d.next.RoundTrip(r)
 	if err != nil {
 		return resp, err
@@ -98,13 +102,40 @@ func (d *documented) check(op *huma.Operation, resp *http.Response) {
 	}
 	_ = resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(text))
+	d.validate(op, content.Schema, huma.ModeReadFromServer, text)
+}
+
+// checkRequest validates a request's required parameters and its JSON body.
+func (d *documented) checkRequest(op *huma.Operation, r *http.Request) {
+	for _, p := range op.Parameters {
+		if p.Required && (p.In == "query" && !r.URL.Query().Has(p.Name) || p.In == "header" && r.Header.Get(p.Name) == "") {
+			d.t.Errorf("%s: the parameter %s is missing", op.OperationID, p.Name)
+		}
+	}
+	const kind = "application/json"
+	if r.Header.Get("Content-Type") != kind {
+		return
+	}
+	if op.RequestBody == nil || op.RequestBody.Content[kind] == nil {
+		d.t.Errorf("%s takes no JSON by the document", op.OperationID)
+		return
+	}
+	text, err := io.ReadAll(r.Body)
+	if err != nil {
+		d.t.Error(err)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(text))
+	d.validate(op, op.RequestBody.Content[kind].Schema, huma.ModeWriteToServer, text)
+}
+
+func (d *documented) validate(op *huma.Operation, schema *huma.Schema, mode huma.ValidateMode, text []byte) {
 	var value any
 	if err := json.Unmarshal(text, &value); err != nil {
 		d.t.Errorf("%s: %v in %s", op.OperationID, err, text)
 		return
 	}
 	result := &huma.ValidateResult{}
-	huma.Validate(d.doc.Components.Schemas, content.Schema, huma.NewPathBuffer([]byte("body"), 0), huma.ModeReadFromServer, value, result)
+	huma.Validate(d.doc.Components.Schemas, schema, huma.NewPathBuffer([]byte("body"), 0), mode, value, result)
 	for _, err := range result.Errors {
 		d.t.Errorf("%s: %v: %s", op.OperationID, err, text)
 	}
@@ -113,10 +144,46 @@ func (d *documented) check(op *huma.Operation, resp *http.Response) {
 // all fails the test for each documented operation that was not used.
 func (d *documented) all() {
 	for path, item := range d.doc.Paths {
-		for _, op := range []*huma.Operation{item.Get, item.Put, item.Post, item.Delete} {
+		for _, op := range []*huma.Operation{item.Get, item.Put, item.Post, item.Delete, item.Head, item.Patch} {
 			if op != nil && !d.succeded[op.OperationID] {
 				d.t.Errorf("%s (%s) was not driven to success", op.OperationID, path)
 			}
+		}
+	}
+}
+
+// Decoding ignores a member that only one side has, so no round trip would notice it.
+func TestTheClientsTypesHaveTheMembersOfTheDocument(t *testing.T) {
+	schemas := api.New(openDB(t), &api.Options{Uploads: t.TempDir()}).Document().Components.Schemas.Map()
+	for _, value := range []any{
+		client.Change{},
+		client.Commit{},
+		client.Fact{},
+		client.Found{},
+		client.GrowthPoint{},
+		client.Info{},
+		client.Outline{},
+		client.SharedChunk{},
+		client.SharedFile{},
+		client.Sharing{},
+		client.Transaction{},
+		client.Unfinished{},
+		client.Version{},
+	} {
+		of := reflect.TypeOf(value)
+		var got, want []string
+		for _, field := range reflect.VisibleFields(of) {
+			if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !field.Anonymous {
+				got = append(got, strings.ToLower(cmp.Or(name, field.Name)))
+			}
+		}
+		for name := range schemas[of.Name()].Properties {
+			want = append(want, strings.ToLower(name))
+		}
+		slices.Sort(got)
+		slices.Sort(want)
+		if !slices.Equal(got, want) {
+			t.Errorf("%v has %v, but the document has %v", of, got, want)
 		}
 	}
 }

@@ -25,6 +25,7 @@ func FuzzHeaders(f *testing.F) {
 			{"GET", "/v1/files/"},
 			{"GET", "/v1/outline/"},
 			{"GET", "/v1/largest/"},
+			{"GET", "/v1/sharing/"},
 			{"GET", "/v1/commits/"},
 			{"GET", "/v1/history/fuzzed"},
 		} {

@@ -96,6 +96,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addSeveral()
 	h.addOutlines()
 	h.addLargest()
+	h.addSharing()
 	h.addGrowth()
 	h.addHistory()
 	h.addChanges()
@@ -115,9 +116,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Security-Policy", contentPolicy)
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("Referrer-Policy", "no-referrer")
-	if h.area != nil {
-		h.area.Sweep() // also when nobody uploads any more
-	}
+	h.Sweep()
 	if may, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
 		r = r.WithContext(r.Context()) // a copy, whose body may be replaced
 		done, err := h.admit(w, r, may)
@@ -128,6 +127,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	h.mux.ServeHTTP(w, r)
+}
+
+// Sweep removes expired uploads. Every request does so too; call it now and then to free
+// their space while there are none.
+func (h *Handler) Sweep() {
+	if h.area != nil {
+		h.area.Sweep()
+	}
 }
 
 // OpenAPI returns the description of the interface, in JSON.

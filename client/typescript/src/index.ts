@@ -13,6 +13,7 @@ export type Found = Schemas['Found'];
 export type Info = Schemas['Info'];
 export type Outline = Schemas['Outline'];
 export type GrowthPoint = Schemas['GrowthPoint'];
+export type Sharing = Schemas['Sharing'];
 export type Transaction = Schemas['Transaction'];
 export type Unfinished = Schemas['Unfinished'];
 
@@ -140,6 +141,11 @@ export class Stardust {
   /** The largest files beneath a path. */
   largest(path: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
     return this.#json(address('largest', path, { ...options }));
+  }
+
+  /** The files that share chunks with a file. */
+  sharing(path: string, options: { at?: number; effort?: number } = {}): Promise<Sharing> {
+    return this.#json(address('sharing', path, { ...options }));
   }
 
   /** How the database grew over its revisions. */

@@ -499,6 +499,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/sharing/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Find the files that share chunks with a file.
+         * @description It looks in the file's directory first, then everywhere else that the client may see, and says whether it has seen all.
+         */
+        get: operations["sharing"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/transactions": {
         parameters: {
             query?: never;
@@ -925,6 +945,36 @@ export interface components {
             paths: string[] | null;
             /** @description Of directories, remove everything in them, too. */
             recursive?: boolean;
+        };
+        SharedChunk: {
+            /** @description A file of different content has it too. */
+            shared: boolean;
+            /** Format: int64 */
+            size: number;
+        };
+        SharedFile: {
+            /**
+             * Format: int64
+             * @description How much of the file in question it has.
+             */
+            bytes: number;
+            /** @description It begins with a slash. */
+            path: string;
+        };
+        Sharing: {
+            /** @description The file's first 8192 chunks, in order. */
+            chunks: components["schemas"]["SharedChunk"][] | null;
+            /**
+             * Format: int64
+             * @description How many other files were looked at.
+             */
+            compared: number;
+            /** @description Every chunk was compared with every file that the client may see. */
+            complete: boolean;
+            /** @description The paths of up to eight files of the same content. */
+            copies: string[] | null;
+            /** @description Up to eight files of different content, those that share the most first. */
+            files: components["schemas"]["SharedFile"][] | null;
         };
         TimedRecord: {
             /** @description A file's payload. */
@@ -2133,6 +2183,44 @@ export interface operations {
                 content: {
                     "application/dust": unknown;
                     "application/json": components["schemas"]["Findings"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    sharing: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number;
+                /** @description Look at no more than this many nodes and chunks; 100000 is the default and the most. */
+                effort?: number;
+            };
+            header?: never;
+            path: {
+                /** @description Names divided by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": unknown;
+                    "application/json": components["schemas"]["Sharing"];
                 };
             };
             /** @description An error */

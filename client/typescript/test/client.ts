@@ -43,6 +43,7 @@ ok('directories are made, listed, searched, moved, removed and packed');
 await stardust.write('several/one', '1');
 await stardust.write('several/two', '22');
 assert.equal((await stardust.largest('several', { limit: 1 })).found?.[0]?.path, '/two');
+assert.deepEqual((await stardust.sharing('several/two')).chunks, [{ size: 2, shared: false }]);
 assert.deepEqual((await stardust.outline('several')).count, 2);
 await stardust.moveInto('', ['several/one', 'several/two']);
 await stardust.removeAll(['one', 'two', 'several']);
