@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/server"
@@ -66,8 +67,8 @@ func newServeCommand(e *env) *cobra.Command {
 		Short:   "Serve databases to browsers, WebDAV clients and programs",
 		GroupID: groupTransfer,
 		Long: `Serve databases: a web page, an API under /v1/, WebDAV under /dav/ and S3, all on
-the same address. With several databases, each is served under its file name, and S3
-is unavailable. A missing database is created.
+the same address. With several databases, each is served under its file name, which
+is also its S3 bucket. A missing database is created.
 
 Without --users, anyone who can connect has full access, so the address must be on
 loopback. With --users FILE, created by stardust user add, people log in with
@@ -181,11 +182,11 @@ func (f *databaseServeFlags) limitMemory() (undo func()) {
 // sites opens the databases. The caller calls end, also after an error.
 func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, people *accounts.File, closing <-chan struct{}) (sites []*server.Site, end func() error, err error) {
 	var open []*opened
-	var endpoints []*s3.Handler
+	var endpoint *s3.Handler
 	end = func() error {
 		var all error
-		for _, endpoint := range endpoints {
-			all = errors.Join(all, endpoint.Close(context.Background()))
+		if endpoint != nil {
+			all = endpoint.Close(context.Background())
 		}
 		for _, db := range open {
 			all = errors.Join(all, db.close())
@@ -195,7 +196,8 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 	if e.upstream != "" && len(files) > 1 {
 		return nil, end, usagef("--upstream is for one database")
 	}
-	seen := make(map[string]bool)
+	var names []string
+	named := make(map[string]*stardust.DB)
 	for _, file := range files {
 		options := e.options(f.readOnly)
 		options.Logger = e.serviceLogger()
@@ -212,11 +214,17 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 		name := ""
 		if len(files) > 1 {
 			name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
-			if name == "" || seen[name] || strings.ContainsAny(name, "/%?# ") {
+			if name == "" || named[name] != nil || strings.ContainsAny(name, "/%?# ") {
 				return nil, end, usagef("%s: its name cannot be part of an address: give each database a plain name of its own", quote(file))
 			}
-			seen[name] = true
 		}
+		names, named[name] = append(names, name), db.DB
+	}
+	if endpoint, err = e.s3Handler(named, f, people); err != nil {
+		return nil, end, err
+	}
+	for i, name := range names {
+		file, db := files[i], open[i]
 		site := &server.Options{
 			Name: name, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
@@ -229,14 +237,8 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 				e.notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)
 			}
 		}
-		if f.s3 && name == "" {
-			endpoint, err := e.s3Handler(db.DB, f, people)
-			if err != nil {
-				return nil, end, err
-			}
-			if endpoint != nil {
-				site.S3, endpoints = endpoint, append(endpoints, endpoint)
-			}
+		if endpoint != nil {
+			site.S3 = endpoint
 		}
 		sites = append(sites, server.NewSite(db.DB, site))
 	}

@@ -8,36 +8,65 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
-// s3Handler returns the S3 endpoint of a database, nil when there are no keys that
-// clients could sign with.
-func (e *env) s3Handler(db *stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
-	options := s3.Options{
-		Region: f.region, CORSOrigins: f.origins, Clock: e.now, Logger: e.serviceLogger(),
-		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
-	}
-	// A read-only server may have its file open for writing, for what comes from a bucket.
-	allowed := func(_ context.Context, a s3.Access) bool { return !a.Write || !f.readOnly }
-	if people == nil {
-		access, secret := os.Getenv(envAccessKey), os.Getenv(envSecretKey)
-		if access == "" || secret == "" {
-			return nil, nil
-		}
-		options.Credentials, options.Authorize = map[string]string{access: secret}, allowed
-		return dbstore.NewHandler(db, options)
-	}
-	keys := people.Keys()
-	if len(keys) == 0 {
+// s3Handler returns the S3 endpoint of databases by their names, or nil if there are no
+// keys to sign with or no buckets to serve. A single database has no name, and its
+// top-level directories are the buckets. Otherwise each database is a bucket.
+func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
+	keys, single := s3Keys(people), databases[""]
+	if !f.s3 || len(keys) == 0 {
 		return nil, nil
 	}
-	options.Credentials = keys
-	options.Authorize = func(ctx context.Context, a s3.Access) bool {
-		path := ""
-		if a.Bucket != "" {
-			path = a.Bucket + "/" + a.Key
-		}
-		return allowed(ctx, a) && people.Allows(a.AccessKey, keys[a.AccessKey], path, a.Write, e.now())
+	options := s3.Options{
+		Credentials: keys, Region: f.region, CORSOrigins: f.origins, Clock: e.now, Logger: e.serviceLogger(),
+		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
 	}
-	return dbstore.NewHandler(db, options)
+	options.Authorize = func(_ context.Context, a s3.Access) bool {
+		// A read-only server may have its file open for writing, for what comes from a bucket.
+		if a.Write && f.readOnly {
+			return false
+		}
+		return people == nil || people.Allows(a.AccessKey, keys[a.AccessKey], accessedPath(a, single != nil), a.Write, e.now())
+	}
+	if single != nil {
+		return dbstore.NewHandler(single, options)
+	}
+	options.Buckets, options.Versioned = make(map[string]objectstore.Store), true
+	for name, db := range databases {
+		if !s3.ValidBucketName(name) {
+			e.notice("%s is not served over S3: a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens", quote(name))
+			continue
+		}
+		options.Buckets[name] = dbstore.New(db, "", &dbstore.Options{Now: e.now})
+	}
+	if len(options.Buckets) == 0 {
+		return nil, nil
+	}
+	return s3.NewHandler(nil, options)
+}
+
+// s3Keys returns the secret keys by access key, from the environment if there are no accounts.
+func s3Keys(people *accounts.File) map[string]string {
+	if people != nil {
+		return people.Keys()
+	}
+	access, secret := os.Getenv(envAccessKey), os.Getenv(envSecretKey)
+	if access == "" || secret == "" {
+		return nil
+	}
+	return map[string]string{access: secret}
+}
+
+// accessedPath returns the path in a database that a request is about, in the form that
+// [accounts.File.Allows] takes.
+func accessedPath(a s3.Access, bucketIsDirectory bool) string {
+	switch {
+	case a.Bucket == "":
+		return ""
+	case bucketIsDirectory:
+		return a.Bucket + "/" + a.Key
+	}
+	return "/" + a.Key
 }

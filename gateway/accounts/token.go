@@ -93,15 +93,15 @@ func (f *File) Keys() map[string]string {
 // Allows reports whether an S3 access key may read or write a path of the tree
 // now: its token is still there with the same secret, and the path is in its
 // directory. Calls about several directories, such as a list of buckets, have
-// the empty path, which every key may read; a bucket's path ends in a slash.
+// the empty path, which every key may read; a bucket's path ends in a slash,
+// and is "/" if the bucket is the whole tree.
 func (f *File) Allows(access, secret, path string, write bool, now time.Time) bool {
 	current, g, ok := f.Key(access, now)
 	if !ok || current != secret || write && !g.Write {
 		return false
 	}
 	root := strings.Trim(g.Root, "/")
-	path = strings.TrimLeft(path, "/")
 	// Not the directory's own name: as the prefix of a list it would show others
 	// that begin with it.
-	return root == "" || path == "" && !write || strings.HasPrefix(path, root+"/")
+	return root == "" || path == "" && !write || strings.HasPrefix(strings.TrimPrefix(path, "/"), root+"/")
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,15 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/gateway/internal/hostname"
+)
+
+const (
+	// healthPath answers for as long as the process is alive.
+	healthPath = "/healthz"
+	// sweepEvery is how often expired uploads are removed when no request does it.
+	sweepEvery = time.Minute
 )
 
 // ServerOptions are the options of [NewServer]. Zero fields have defaults.
@@ -26,7 +36,7 @@ type ServerOptions struct { //nolint:revive // Options are the site's
 	Hosts []string
 	// MaxConnections limits the connections per client address; the default is 256.
 	MaxConnections int
-	// MaxRequests limits concurrent requests; the default is 1024.
+	// MaxRequests limits concurrent requests, except for /healthz; the default is 1024.
 	MaxRequests int
 	// Stall ends a request whose client sends or reads nothing for this long; the
 	// default is a minute.
@@ -103,6 +113,10 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		})
 	}
 	serving.Go(func() error {
+		s.sweep(ended)
+		return nil
+	})
+	serving.Go(func() error {
 		<-ended.Done()
 		s.closing.Store(true)
 		wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.options.ShutdownTimeout)
@@ -113,6 +127,24 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		return nil
 	})
 	return serving.Wait()
+}
+
+// sweep removes expired uploads until ctx ends.
+func (s *Server) sweep(ctx context.Context) {
+	ticker := time.NewTicker(sweepEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		for _, site := range s.sites {
+			if site.api != nil {
+				site.api.Sweep()
+			}
+		}
+	}
 }
 
 func (s *Server) serve(server *http.Server, listener net.Listener) error {
@@ -146,6 +178,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.requests <- struct{}{}:
 		defer func() { <-s.requests }()
 	default:
+		if r.URL.Path == healthPath && !s.sites[0].isS3(r) {
+			break // a supervisor would restart a server that is only busy
+		}
 		c.Header().Set("Retry-After", "1")
 		s.sites[0].refuse(c, r, http.StatusServiceUnavailable, "busy", "too many requests are under way: try again in a second")
 		return
@@ -163,23 +198,19 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // knows reports whether a request names this server by a name that no stranger
 // can point at it.
 func (s *Server) knows(r *http.Request) bool {
-	host := r.Host
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.Trim(host, "[]")
+	host := hostname.Of(r)
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	return net.ParseIP(host) != nil || host == "localhost" || slices.Contains(s.options.Hosts, host) ||
-		local != nil && local.Network() == "unix"
+	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || local != nil && local.Network() == "unix"
 }
 
 func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 	if s.sites[0].isS3(r) { // a bucket may be called "metrics"
-		s.sites[0].ServeHTTP(w, r)
+		// Going through the bucket's own site counts the request against that database's memory.
+		cmp.Or(s.site(r.URL.Path), s.sites[0]).ServeHTTP(w, r)
 		return
 	}
 	switch r.URL.Path {
-	case "/healthz":
+	case healthPath:
 		plain(w, http.StatusOK, "ok")
 		return
 	case "/readyz":

@@ -211,6 +211,9 @@ func TestAPageOfAnotherSiteChangesNothing(t *testing.T) {
 	w.want(403, "GET", "/v1/files/", "", "Host", "evil.example")
 	w.want(200, "GET", "/v1/files/", "", "Host", "files.example")
 	w.want(200, "GET", "/v1/files/", "", "Host", "localhost:80")
+	for host, status := range map[string]int{"[::1]": 200, "[::1]:80": 200, "files.localhost": 200, "notlocalhost": 403, "localhost.evil.example": 403} {
+		w.want(status, "GET", "/v1/files/", "", "Host", host)
+	}
 	if after, err := w.db.Info(); err != nil || after.LastRevision != before.LastRevision || after.Payloads != before.Payloads {
 		t.Errorf("something changed: %+v, %v", after, err)
 	}

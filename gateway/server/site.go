@@ -30,8 +30,8 @@ type Options struct {
 	// needs the API.
 	WithoutAPI, WithoutPage, WithoutWebDAV bool
 	// S3 gets the requests that S3 clients signed, which it checks itself. Nil
-	// serves none. It needs a site without a name, since its paths begin with
-	// buckets.
+	// serves none. It sees whole paths, so the sites of one server share a handler
+	// whose buckets have their names.
 	S3 http.Handler
 	// MaxUpload bounds one body, in bytes; zero sets no bound.
 	MaxUpload int64
@@ -57,7 +57,7 @@ type Site struct {
 	db       *stardust.DB
 	options  Options
 	prefix   string // of paths, without a slash at the end
-	api      http.Handler
+	api      *api.Handler
 	page     http.Handler
 	dav      http.Handler
 	logins   *accounts.Logins
@@ -112,17 +112,17 @@ const (
 // ServeHTTP implements http.Handler.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	note := noteOf(r.Context())
-	path, ok := strings.CutPrefix(r.URL.Path, s.prefix)
-	if !ok || path == "" && s.prefix != "" {
-		http.Redirect(w, r, s.prefix+"/", http.StatusTemporaryRedirect)
-		return
-	}
 	r = r.WithContext(patience.Share(r.Context(), &s.lanes, patience.Interrupt(w)))
 	// A signed request does not rely on the browser's login, so a cross-origin page may
 	// send it if the bucket's CORS configuration allows.
 	if s.isS3(r) {
 		note.service = "s3"
 		s.options.S3.ServeHTTP(w, r)
+		return
+	}
+	path, ok := strings.CutPrefix(r.URL.Path, s.prefix)
+	if !ok || path == "" && s.prefix != "" {
+		http.Redirect(w, r, s.prefix+"/", http.StatusTemporaryRedirect)
 		return
 	}
 	// A page of another site must not change anything through the browser of
