@@ -34,7 +34,7 @@ try {
   await took('they are counted', () => page.waitForFunction(() => document.getElementById('list').getAttribute('aria-rowcount') === '1000000'), 30000);
   check('the list knows how many there are', await grid.getAttribute('aria-rowcount') === '1000000');
   await took('its end', async () => { await scroll(1); await row('n0999999').waitFor(); }, 5000);
-  await took('its middle', async () => { await scroll(0.5); await page.waitForFunction(() => document.querySelector('.row:not(.waiting) .name')?.textContent.startsWith('n')); }, 5000);
+  await took('its middle', async () => { await scroll(0.5); await page.getByRole('link', { name: /^n0(499|500)\d{3}$/ }).first().waitFor(); }, 5000);
   await took('the last by a key', async () => { await grid.focus(); await page.keyboard.press('End'); await row('n0999999').waitFor(); }, 5000);
   const frames = await grid.evaluate(async grid => {
     const times = [];
