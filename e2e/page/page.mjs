@@ -177,15 +177,17 @@ try {
   const disk = noise('disk', 8 << 20);
   await put('media/disk.img', disk.subarray(0, 4 << 20));
   await put('media/disk.img', disk);
-  await put('media/tail.img', disk.subarray(6 << 20));
+  await put('docs/tail.img', disk.subarray(6 << 20));
   await put('media/backup/copy.img', disk);
   await put('media/quiet.wav', silence(2));
   await page.goto(`${address}#/media`);
+  await page.route(/v1\/sharing\/.*effort=/, route => route.continue({ url: route.request().url().replace(/effort=\d+/, 'effort=1') }), { times: 1 });
   await row('disk.img').getByRole('link').click();
-  await page.getByText('Compared with 1 earlier version and 2 different files').waitFor();
+  await page.getByRole('button', { name: 'Look further' }).click();
+  await page.getByText('Compared with 1 earlier version and every other file').waitFor();
   const drawn = selector => page.locator(`.chunks ${selector}`).evaluateAll(rects => Math.round(rects.reduce((sum, rect) => sum + rect.width.baseVal.value, 0)));
   check('the chunks fill their picture', await drawn('rect') === 100);
-  for (const [selector, other, most] of [['.shared', 'earlier versions', 50], ['.sibling', 'tail.img', 25]]) {
+  for (const [selector, other, most] of [['.shared', 'earlier versions', 50], ['.elsewhere', '/docs/tail.img', 25]]) {
     const percent = await drawn(selector), legend = await page.locator(`.legend ${selector}`).textContent();
     check(`picture and legend agree on ${legend}`, percent > most / 2 && percent <= most && legend === `${percent} % shared with ${other}`);
   }

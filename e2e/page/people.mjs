@@ -44,6 +44,9 @@ try {
   await logIn('guest', 'correct horse');
   await row('guide.md').waitFor();
   check('a guest sees a directory as everything, and cannot upload', await page.getByRole('button', { name: 'Upload', exact: true }).isHidden());
+  await row('guide.md').getByRole('link').click();
+  await page.getByText('Compared with every other file').waitFor();
+  check("a guest sees a file's chunks", await page.locator('.chunks rect').count() === 1);
 
   await fresh(directory);
   await row('guide.md').getByRole('link').click();

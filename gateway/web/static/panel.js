@@ -4,7 +4,7 @@ import * as api from './api.js';
 import { client } from './api.js';
 import { compare } from './diff.js';
 import { fill } from './preview.js';
-import { drawChunks, drawCopies } from './sharing.js';
+import { drawSharing } from './sharing.js';
 
 // shown is the file or directory whose details are open.
 export let shown = null;
@@ -31,7 +31,7 @@ export function tell(text, again) {
 
 export async function details(path, item, { at, write, restorable, whole, actions }) {
   const directory = item.kind === 'directory', name = item.name || 'This file';
-  const preview = h('div', { class: 'preview' }), versions = h('ul', { class: 'versions', 'aria-label': 'Versions' }), chunks = h('div', { class: 'sharing' }), copies = h('div', { class: 'sharing' });
+  const preview = h('div', { class: 'preview' }), versions = h('ul', { class: 'versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
   const download = h('button', { class: 'primary', onclick: () => save(path, directory, at) }, directory ? 'Download as zip' : 'Download');
   show(title(name), directory ? '' : preview,
     h('div', { class: 'buttons' }, download, ...(write && !at ? [h('button', { onclick: actions.rename }, 'Rename'), h('button', { onclick: actions.move }, 'Move'), h('button', { class: 'danger', onclick: actions.remove }, 'Delete')] : []),
@@ -39,7 +39,7 @@ export async function details(path, item, { at, write, restorable, whole, action
       actions.share ? h('button', { onclick: actions.share }, 'Share') : null),
     h('dl', { class: 'facts' }, ...[['Size', directory ? '' : `${size(item.size)}${item.size >= 1024 ? ` (${item.size.toLocaleString()} bytes)` : ''}`], ['Changed', when(item.time)], ['Revision', item.revision], ['SHA-256', item.digest?.['#sha256'] ?? '']]
       .filter(([, value]) => value !== '' && value !== undefined).flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, String(value))])),
-    chunks, copies, item.entity ? h('h3', {}, 'Versions') : '', versions);
+    sharing, item.entity ? h('h3', {}, 'Versions') : '', versions);
   shown = item;
   if (!directory) fill(preview, path, at, item);
   try {
@@ -50,7 +50,7 @@ export async function details(path, item, { at, write, restorable, whole, action
         h('button', { onclick: () => fill(preview, path, version.revision, version) }, 'View'),
         h('button', { onclick: () => save(path, false, version.revision) }, 'Save'),
         i > 0 && restorable ? h('button', { onclick: () => restore(path, version.revision) }, 'Restore') : null))));
-    if (whole && !directory) await Promise.all([drawChunks(chunks, path, at, all.filter(version => !at || version.revision <= at)), drawCopies(copies, item, at)]);
+    if (!directory) await drawSharing(sharing, path, all.filter(version => !at || version.revision <= at), { at, whole });
   } catch (error) { say(error.message); }
 }
 

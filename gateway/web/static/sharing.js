@@ -1,58 +1,63 @@
-// What a file shares with its earlier versions and with other files. It is asked for by
-// digest, which the server allows only to those who may see the whole database.
+// What a file shares with its earlier versions and with other files.
 import { h } from './dom.js';
 import { client } from './api.js';
 
 // These bound the requests that opening a file makes.
-const mostVersions = 5, mostEntries = 200, mostSiblings = 8, mostCopies = 5;
+const mostVersions = 5, mostCopies = 5, firstEffort = 10000;
 
-const sha256 = ({ digest }) => digest['#sha256'];
-const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`;
-const chunksOf = async ({ digest }) => (await client.call('manifest', { digest })).chunks ?? [];
-const digestsOf = async file => new Set((await chunksOf(file)).map(sha256));
-
-// siblingsOf picks the files beside a file that are closest to it in size, except its
-// copies. complete is whether the whole directory was considered.
-async function siblingsOf(path, at, file) {
-  const entries = await client.page(path.split('/').slice(0, -1).join('/'), { at, limit: mostEntries });
-  const distance = other => Math.abs(other.size - file.size);
-  const others = entries.filter(other => other.size && sha256(other) !== sha256(file)).sort((a, b) => distance(a) - distance(b));
-  return { siblings: others.slice(0, mostSiblings), complete: entries.length < mostEntries };
-}
+const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`;
+const digestsOf = async ({ digest }) => ((await client.call('manifest', { digest })).chunks ?? []).map(chunk => chunk.digest['#sha256']);
+const total = chunks => chunks.reduce((sum, chunk) => sum + chunk.size, 0);
+const link = (path, at) => h('a', { href: `#/${path.split('/').slice(1, -1).map(encodeURIComponent).join('/')}${at ? `?at=${at}` : ''}` }, path);
 
 function picture(chunks, size, classOf) {
   let offset = 0;
   const svg = h('svg', { class: 'chunks', viewBox: '0 0 100 10', preserveAspectRatio: 'none', role: 'img', 'aria-label': 'Chunks of this version' });
-  for (const chunk of chunks) {
-    svg.append(h('rect', { class: classOf(chunk), x: 100 * offset / size, width: 100 * chunk.size / size, height: 10 }));
+  for (const [i, chunk] of chunks.entries()) {
+    svg.append(h('rect', { class: classOf(chunk, i), x: 100 * offset / size, width: 100 * chunk.size / size, height: 10 }));
     offset += chunk.size;
   }
   return svg;
 }
 
-// drawChunks draws the chunks of the first of a file's versions, which is the newest,
-// colored by where else they occur.
-export async function drawChunks(place, path, at, [file, ...older]) {
-  if (!file?.size) return;
-  const versions = older.slice(0, mostVersions), { siblings, complete } = await siblingsOf(path, at, file);
-  const [chunks, inVersions, inSiblings] = await Promise.all([chunksOf(file), Promise.all(versions.map(digestsOf)), Promise.all(siblings.map(digestsOf))]);
-  const occurs = (chunk, sets) => sets.some(set => set.has(sha256(chunk)));
-  const bytesIn = sets => chunks.filter(chunk => occurs(chunk, sets)).reduce((sum, chunk) => sum + chunk.size, 0);
-  const percent = bytes => `${Math.round(100 * bytes / file.size)} %`;
-  const related = siblings.map(({ name }, i) => ({ name, bytes: bytesIn([inSiblings[i]]) })).filter(({ bytes }) => bytes);
-  place.replaceChildren(h('h3', {}, count(chunks.length, 'chunk')),
-    picture(chunks, file.size, chunk => (occurs(chunk, inVersions) ? 'shared' : occurs(chunk, inSiblings) ? 'sibling' : 'own')),
-    h('ul', { class: 'legend' },
-      versions.length ? h('li', { class: 'shared' }, `${percent(bytesIn(inVersions))} shared with earlier versions`) : null,
-      ...related.map(({ name, bytes }) => h('li', { class: 'sibling' }, `${percent(bytes)} shared with ${name}`))),
-    h('small', {}, `Compared with ${versions.length ? `${count(versions.length, 'earlier version')} and ` : ''}${count(siblings.length, 'different file')} in this directory, the closest in size${complete ? '' : ` among its first ${mostEntries} entries`}.`));
+// inVersions says of each chunk of a file whether one of the versions has it.
+async function inVersions(file, versions) {
+  if (!versions.length) return [];
+  const [own, ...others] = await Promise.all([file, ...versions].map(digestsOf)), known = new Set(others.flat());
+  return own.map(digest => known.has(digest));
 }
 
-// drawCopies names the other files of the same content, which is stored once.
-export async function drawCopies(place, file, at) {
+// copiesOf finds files of the same content by an index, which misses none in a large database.
+async function copiesOf(file, at) {
   const others = (await client.call('files', { digest: file.digest }, at)).filter(entity => entity !== file.entity);
-  if (!others.length) return;
   const paths = await Promise.all(others.slice(0, mostCopies).map(entity => client.call('path', { entity }, at)));
-  const link = path => h('a', { href: `#/${path.slice(0, -1).map(encodeURIComponent).join('/')}${at ? `?at=${at}` : ''}` }, `/${path.join('/')}`);
-  place.replaceChildren(h('h3', {}, `Stored once with ${count(others.length, 'other file')}`), h('ul', { class: 'copies' }, ...paths.map(path => h('li', {}, link(path)))));
+  return { label: count(others.length, 'other file'), paths: paths.map(names => `/${names.join('/')}`) };
+}
+
+// draw draws the chunks of the first of a file's versions, which is the newest,
+// colored by where else they occur, and names its copies. Only those who may see the whole
+// database can ask by digest, as inVersions and copiesOf do.
+async function draw(place, path, [file, ...older], { at, whole, effort }, further) {
+  if (!file?.size) return;
+  const versions = whole ? older.slice(0, mostVersions) : [];
+  const [{ chunks, files, copies, compared, complete }, old] = await Promise.all([client.sharing(path, { at, effort }), inVersions(file, versions)]);
+  const same = whole ? await copiesOf(file, at) : { label: 'other files', paths: copies };
+  const size = total(chunks), percent = bytes => `${Math.round(100 * bytes / size)} %`;
+  const own = total(chunks.filter((chunk, i) => !old[i] && !chunk.shared));
+  place.replaceChildren(h('h3', {}, `${size < file.size ? 'The first ' : ''}${count(chunks.length, 'chunk')}`),
+    picture(chunks, size, (chunk, i) => (old[i] ? 'shared' : chunk.shared ? 'elsewhere' : 'own')),
+    h('ul', { class: 'legend' },
+      versions.length ? h('li', { class: 'shared' }, `${percent(total(chunks.filter((_, i) => old[i])))} shared with earlier versions`) : null,
+      ...files.map(other => h('li', { class: 'elsewhere' }, `${percent(other.bytes)} shared with `, link(other.path, at))),
+      own && own < size ? h('li', {}, `${percent(own)} not shared`) : null),
+    h('small', {}, `Compared with ${versions.length ? `${count(versions.length, 'earlier version')} and ` : ''}${complete ? 'every other file' : `${count(compared, 'other file')}; the comparison is partial`}. `,
+      !complete && effort ? h('button', { class: 'link', onclick: further }, 'Look further') : null));
+  if (same.paths.length) place.append(h('h3', {}, `Stored once with ${same.label}`), h('ul', { class: 'copies' }, ...same.paths.map(path => h('li', {}, link(path, at)))));
+}
+
+// drawSharing begins with a quick comparison, and offers a longer one. A failure shows in
+// place: the file may just have been deleted, and a message would replace the offer to undo.
+export function drawSharing(place, path, versions, view) {
+  const attempt = effort => draw(place, path, versions, { ...view, effort }, () => attempt()).catch(error => place.replaceChildren(h('small', {}, error.message)));
+  return attempt(firstEffort);
 }

@@ -9,12 +9,12 @@ const width = 560, height = 150;
 export async function storage(goTo) {
   const info = await client.info();
   const rows = info.bounded ? [['Last revision', info.lastRevision]] : [['Files', info.files ?? 0], ['Directories', info.directories ?? 0], ['Payloads', info.payloads ?? 0], ['Chunks', info.chunks ?? 0], ['Database file', size(info.fileSize)], ['Last revision', info.lastRevision]];
-  const bars = [['Content of all versions', info.payloadBytes ?? 0], ['Stored after sharing and compression', info.storedBytes ?? 0]], most = Math.max(1, ...bars.map(([, n]) => n));
+  const bars = [['Distinct content', info.payloadBytes ?? 0], ['Stored after sharing and compression', info.storedBytes ?? 0]], most = Math.max(1, ...bars.map(([, n]) => n));
   const growth = h('div', { class: 'growth' }), largest = h('div', { class: 'bars' }, h('p', {}, 'Looking at the files…'));
   show(title('Storage'),
     info.bounded ? h('p', {}, 'You see a part of the database; its totals are not told.') : h('div', { class: 'bars' }, ...bars.map(([name, n]) => bar(name, size(n), n / most)),
       h('p', {}, info.payloadBytes ? `Sharing and compression save ${Math.max(0, Math.floor(100 * (1 - info.storedBytes / info.payloadBytes)))} %.` : '')),
-    h('dl', { class: 'facts' }, ...rows.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value.toLocaleString())])),
+    h('dl', { class: 'facts totals' }, ...rows.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value.toLocaleString())])),
     info.bounded ? '' : growth, h('h3', {}, 'Largest files'), largest);
   await Promise.all([info.bounded ? null : drawGrowth(growth), drawLargest(largest, goTo)]);
 }
@@ -40,10 +40,10 @@ async function drawGrowth(place) {
   const x = i => width * i / (points.length - 1), y = n => height - (height - 6) * n / top;
   const line = member => points.map((point, i) => `${i ? 'L' : 'M'}${x(i).toFixed(1)} ${y(point[member]).toFixed(1)}`).join('');
   const area = member => `${line(member)}L${width} ${height}L0 ${height}Z`;
-  const told = `From revision ${points[0].revision} to ${last.revision}: the files grew from ${size(points[0].bytes)} to ${size(last.bytes)}, all versions to ${size(last.written)}.`;
+  const told = `From revision ${points[0].revision} to ${last.revision}: the files grew from ${size(points[0].bytes)} to ${size(last.bytes)}, the total ever written to ${size(last.written)}.`;
   place.replaceChildren(h('h3', {}, 'Growth over revisions'),
     h('svg', { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': told }, ...[['written', 'written'], ['live', 'bytes']].flatMap(([name, member]) => [h('path', { class: `${name} area`, d: area(member) }), h('path', { class: name, d: line(member) })])),
     h('div', { class: 'axis' }, h('span', {}, when(points[0].time)), h('span', {}, when(last.time))),
-    h('ul', { class: 'legend' }, h('li', { class: 'live' }, `Files now: ${size(last.bytes)}`), h('li', { class: 'written' }, `All versions: ${size(last.written)}`)),
+    h('ul', { class: 'legend' }, h('li', { class: 'live' }, `Files now: ${size(last.bytes)}`), h('li', { class: 'written' }, `Ever written, with copies: ${size(last.written)}`)),
     complete ? '' : h('p', {}, 'The history is long: ask again in a moment for the rest.'));
 }
