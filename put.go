@@ -170,3 +170,38 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 	}
 	return newRecord(&n), nil
 }
+
+// PutJoined is [Tree.Put] of the bytes of published payloads, one after the other. It reads
+// them to find the digest of the whole, but keeps their chunks instead of cutting again, so
+// that next to nothing is written. Parts may be uploaded in any order, or at the same time.
+// They stay published; see [ForgetOptions.Unnamed].
+//
+// It takes 4 MiB of the memory budget. It also returns StatusNotFound when a part is not
+// published, and StatusEvaluationFailed when one is damaged.
+func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
+	const op = "objects.put"
+	file, err := v.newFile(path, options)
+	if err == nil {
+		err = v.read(file.Check)
+	}
+	payloads := make([]catalog.Payload, len(parts))
+	for i := 0; i < len(parts) && err == nil; i++ {
+		payloads[i], err = v.payloadInfo(parts[i])
+	}
+	if err != nil {
+		return Record{}, withOp(op, err)
+	}
+	ctx, end, err := v.db.task(v.context())
+	if err != nil {
+		return Record{}, withOp(op, err)
+	}
+	var n catalog.Node
+	d, err := v.db.engine.Payloads.Join(ctx, payloads)
+	if err == nil {
+		n, err = v.db.engine.Put(ctx, d, file)
+	}
+	if err := end(err); err != nil {
+		return Record{}, withOp(op, err)
+	}
+	return newRecord(&n), nil
+}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -49,6 +50,16 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		if err != nil {
 			return err
 		}
+		after, err := s.checkQuietly(ctx, e)
+		if err != nil {
+			return err
+		}
+		still := make(map[stardust.Digest]bool)
+		for _, p := range after.DamagedPayloads {
+			still[p.Digest] = true
+		}
+		// Payloads share chunks, so one that was not found may have been healed with another.
+		lost = slices.DeleteFunc(lost, func(p stardust.DamagedPayload) bool { return !still[p.Digest] })
 		for _, p := range lost {
 			e.println("not found: " + p.Digest.String() + " (" + humanSize(p.Size) + ")")
 		}
@@ -57,11 +68,10 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		if len(lost) > 0 {
 			return errors.New("some of what is damaged was not found in " + from)
 		}
-		report, err = s.checkQuietly(ctx, e)
-		if err == nil && report.Damaged > 0 {
-			err = errors.New(plural(report.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")
+		if after.Damaged > 0 {
+			return errors.New(plural(after.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")
 		}
-		return err
+		return nil
 	})
 }
 

@@ -343,7 +343,7 @@ func TestPartsBecomeOnePayloadWhoseChunksAreStoredOnce(t *testing.T) {
 	if got := get(t, c, &awss3.GetObjectInput{Key: aws.String("big")}); got != want.String() {
 		t.Errorf("%d bytes came back, want %d", len(got), want.Len())
 	}
-	if more := after.ChunkBytes - before.ChunkBytes; more > int64(want.Len())/2 {
+	if more := after.ChunkBytes - before.ChunkBytes; more > int64(want.Len())/10 {
 		t.Errorf("completing stored %d more bytes of %d", more, want.Len())
 	}
 	// The parts cost space until they are forgotten, and would keep the object's chunks.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -119,8 +117,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 }
 
 // CompleteMultipart implements objectstore.MultipartStore. It reads the parts
-// again to find the digest of the whole; only the chunks at the parts' borders
-// are new.
+// again to find the digest of the whole, which keeps their chunks.
 func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	if options == nil {
 		options = &objectstore.CompleteOptions{}
@@ -148,16 +145,15 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	}
 	w := write{path: path, mode: options.Mode, update: options.UpdateVersion, attributes: u.options.Attributes.WithMetadata(options.Metadata), tags: u.options.Tags}
 	var size int64
-	for _, p := range chosen {
-		size += p.Size
+	digests := make([]stardust.Digest, len(chosen))
+	for i, p := range chosen {
+		size, digests[i] = size+p.Size, p.digest
 	}
 	result, err := s.write(ctx, w, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
 		if len(chosen) == 1 {
 			return tree.PutPublished(in, chosen[0].digest, o)
 		}
-		whole := &concatenation{parts: chosen, open: func(d stardust.Digest) (*patience.Reader, error) { return s.lanes.Open(ctx, tree, d) }}
-		defer whole.close()
-		return s.lanes.Put(ctx, tree, in, &exact{r: whole, left: size}, o, nil)
+		return s.lanes.PutJoined(ctx, tree, in, digests, o)
 	}, size)
 	if err != nil {
 		return nil, err
@@ -182,43 +178,6 @@ func (u *upload) choose(parts []objectstore.Part) ([]part, error) {
 		chosen[i] = u.parts[want.Number]
 	}
 	return chosen, nil
-}
-
-// concatenation reads payloads one after the other.
-type concatenation struct {
-	open   func(stardust.Digest) (*patience.Reader, error)
-	parts  []part
-	reader *patience.Reader
-}
-
-func (c *concatenation) Read(p []byte) (int, error) {
-	for {
-		if c.reader == nil {
-			if len(c.parts) == 0 {
-				return 0, io.EOF
-			}
-			var err error
-			if c.reader, err = c.open(c.parts[0].digest); err != nil {
-				return 0, err
-			}
-			c.parts = c.parts[1:]
-		}
-		n, err := c.reader.Read(p)
-		if err == io.EOF {
-			c.close()
-			err = nil
-		}
-		if n > 0 || err != nil {
-			return n, err
-		}
-	}
-}
-
-func (c *concatenation) close() {
-	if c.reader != nil {
-		_ = c.reader.Close() // of a reader
-		c.reader = nil
-	}
 }
 
 // AbortMultipart implements objectstore.MultipartStore.

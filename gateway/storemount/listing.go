@@ -105,8 +105,8 @@ func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno
 }
 
 // maxDescribed is how many entries of a listing come with their attributes. Each takes a
-// node, which stays in memory until the kernel forgets it.
-const maxDescribed = 4096
+// node, which stays in memory until the kernel forgets it; each of the others may cost a request.
+const maxDescribed = 100_000
 
 // Lookup implements fs.FileLookuper: the list said everything.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
@@ -115,8 +115,7 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	if l.last.name != name {
 		return l.directory.Lookup(ctx, name, out)
 	}
-	if l.at > maxDescribed {
-		b := l.directory.bucket
+	if b := l.directory.bucket; l.at > b.described {
 		b.recent.add(l.directory.prefix+name, l.last, b.now().Add(min(keepRecent, b.refresh)))
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	}

@@ -15,37 +15,39 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-func liveHeap() int64 {
+// liveObjects counts objects, since bytes vary with how many buffers the FUSE server has in use.
+func liveObjects() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
+	return int64(m.HeapObjects)
 }
 
 func TestALargeDirectoryIsListedInBoundedMemory(t *testing.T) {
-	const filled, more = maxDescribed + 2*maxRecent, 2 * maxRecent
+	const described = 100
+	const filled, more = described + 2*maxRecent, 2 * maxRecent
 	keys := make([]string, filled+more)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("%05d", i)
 	}
 	var seconds atomic.Int64
 	store := storeOf(t, keys...)
-	dir, err := os.Open(mounted(t, store, &Options{Now: func() time.Time { return time.Unix(seconds.Load(), 0) }}))
+	dir, err := os.Open(mounted(t, store, &Options{described: described, Now: func() time.Time { return time.Unix(seconds.Load(), 0) }}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	heapAfter := func(n int) int64 {
+	objectsAfter := func(n int) int64 {
 		if names, err := dir.Readdirnames(n); err != nil || len(names) != n {
 			t.Fatalf("%d of %d names: %v", len(names), n, err)
 		}
-		return liveHeap()
+		return liveObjects()
 	}
-	before := heapAfter(filled - maxRecent/2)
-	if each := (heapAfter(more) - before) / more; each > 100 {
-		t.Errorf("each further name takes %d bytes", each)
+	before := objectsAfter(filled - maxRecent/2)
+	if kept := objectsAfter(more) - before; kept > more/2 {
+		t.Errorf("%d further names keep %d objects", more, kept)
 	}
-	if _, err := os.Stat(filepath.Join(dir.Name(), keys[maxDescribed])); err != nil {
+	if _, err := os.Stat(filepath.Join(dir.Name(), keys[described])); err != nil {
 		t.Errorf("an entry listed long ago: %v", err)
 	}
 

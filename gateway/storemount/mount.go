@@ -3,6 +3,7 @@
 package storemount
 
 import (
+	"cmp"
 	"log/slog"
 	"os"
 	"sync/atomic"
@@ -35,6 +36,8 @@ type Options struct {
 	Log *slog.Logger
 	// Now is the clock that says how old names are; nil means time.Now.
 	Now func() time.Time
+
+	described uint64 // in place of maxDescribed, for tests
 }
 
 // Mount is a mounted store.
@@ -53,7 +56,7 @@ func New(store objectstore.Store, dir string, options *Options) (*Mount, error) 
 	}
 	b := &bucket{
 		store: store, refresh: options.Refresh, log: options.Log, now: options.Now,
-		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()),
+		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()), described: cmp.Or(options.described, maxDescribed),
 	}
 	if b.now == nil {
 		b.now = time.Now //nolint:forbidigo // the default clock
@@ -92,14 +95,15 @@ func (m *Mount) Unmount() error { return m.mount.Unmount() }
 
 // bucket is what all nodes of a mount have in common.
 type bucket struct {
-	store    objectstore.Store
-	refresh  time.Duration
-	log      *slog.Logger
-	now      func() time.Time
-	started  time.Time     // stands for the times of directories
-	nodes    atomic.Uint64 // of objects, made so far
-	recent   recent
-	uid, gid uint32
+	store     objectstore.Store
+	refresh   time.Duration
+	log       *slog.Logger
+	now       func() time.Time
+	started   time.Time     // stands for the times of directories
+	nodes     atomic.Uint64 // of objects, made so far
+	described uint64        // see maxDescribed
+	recent    recent
+	uid, gid  uint32
 }
 
 func (b *bucket) fillDirectory(out *fuse.Attr) {

@@ -102,19 +102,24 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 	if err != nil || !first {
 		return err
 	}
-	c := draftChunk{first: seq, digest: name, size: int64(len(data))}
-	if c.stored, err = d.store.lookUp(ctx, name, data); err != nil {
+	c, err := d.keep(ctx, name, data)
+	if err != nil {
 		return err
 	}
-	if c.fresh() {
-		if c.location, err = d.store.heap.Append(name, data); err != nil {
-			return err
-		}
-	}
+	c.first = seq
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.chunks[i] = c
 	return nil
+}
+
+// keep gives a chunk a new record, unless the file has an intact one.
+func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+	c = draftChunk{digest: name, size: int64(len(data))}
+	if c.stored, err = d.store.lookUp(ctx, name, data); err == nil && c.fresh() {
+		c.location, err = d.store.heap.Append(name, data)
+	}
+	return c, err
 }
 
 // claim records a chunk at its position and reports whether this is its first
@@ -142,9 +147,14 @@ func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool, err er
 // once, when a commit is tried again: the last run counts.
 func (d *Draft) Publish(tx *catalog.Tx) error {
 	d.surplus = d.surplus[:0]
+	_, found, err := tx.Payload(d.published.Digest)
+	if err != nil {
+		return err
+	}
+	d.published.Deduplicated = found
 	rows := make([]int64, len(d.chunks))
 	for i := range d.chunks {
-		row, used, err := d.chunks[i].publish(tx)
+		row, used, err := d.chunks[i].publish(tx, found)
 		if err != nil {
 			return err
 		}
@@ -153,10 +163,8 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 		}
 		rows[i] = row
 	}
-	_, found, err := tx.Payload(d.published.Digest)
-	d.published.Deduplicated = found
-	if err != nil || found {
-		return err
+	if found {
+		return nil
 	}
 	payload := catalog.Payload{Digest: d.published.Digest, Size: d.published.Size}
 	return tx.PutPayload(&payload, func(yield func(catalog.ChunkRef) bool) {
@@ -170,11 +178,14 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 
 // publish returns the row of a chunk, and whether it references the draft's own record.
 // What was seen when the chunk was stored may have changed: the row is looked up again.
-func (c *draftChunk) publish(tx *catalog.Tx) (row int64, used bool, err error) {
+// If the payload exists, perhaps cut in other places, it only heals and adds no row.
+func (c *draftChunk) publish(tx *catalog.Tx, exists bool) (row int64, used bool, err error) {
 	there, found, err := tx.ChunkByDigest(c.digest)
 	switch {
 	case err != nil:
 		return 0, false, err
+	case !found && exists:
+		return 0, false, nil
 	case !found && !c.fresh():
 		return 0, false, fail(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
 	case !found:

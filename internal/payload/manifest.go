@@ -1,6 +1,10 @@
 package payload
 
-import "github.com/stardustdb/stardust/internal/catalog"
+import (
+	"context"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
 
 // Run returns the chunks of the run of a payload's manifest that begins at an
 // offset, and where it ends in the payload.
@@ -22,4 +26,26 @@ func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Ch
 		}
 	}
 	return chunks, segment.End(), nil
+}
+
+// eachChunk calls fn with the chunks of a payload in order, and where each begins. It holds
+// no transaction meanwhile.
+func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *catalog.Chunk, start int64) error) error {
+	for at := int64(0); at < p.Size; {
+		var chunks []catalog.Chunk
+		err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+			chunks, _, err = Run(v, p, at)
+			return err
+		})
+		for i := 0; i < len(chunks) && err == nil; i++ {
+			if err = CheckSize(&chunks[i]); err == nil {
+				err = fn(&chunks[i], at)
+			}
+			at += chunks[i].Size
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

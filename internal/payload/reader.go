@@ -62,7 +62,7 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 			segment, err = gone, nil
 		}
 		if err != nil {
-			return span{}, r.gone(ctx, err)
+			return span{}, r.store.gone(ctx, &r.payload, err)
 		}
 		r.mu.Lock()
 		r.segment = segment
@@ -80,17 +80,17 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 
 // gone explains the apparent damage that a reader meets when its payload no
 // longer exists because another process forgot it.
-func (r *Reader) gone(ctx context.Context, err error) error {
+func (s *Store) gone(ctx context.Context, p *catalog.Payload, err error) error {
 	if !IsDamage(err) {
 		return err
 	}
 	found := true
-	look := r.store.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		_, found, err = v.FindPayload(r.payload.ID)
+	look := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		_, found, err = v.FindPayload(p.ID)
 		return err
 	})
 	if look == nil && !found {
-		return fail(ErrForgotten, "payload %v was forgotten while it was read", r.payload.Digest)
+		return fail(ErrForgotten, "payload %v was forgotten while it was read", p.Digest)
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	}
 	data, err := r.ahead.at(ctx, r, r.position)
 	if err != nil {
-		return 0, r.gone(ctx, err)
+		return 0, r.store.gone(ctx, &r.payload, err)
 	}
 	n := copy(p, data)
 	r.position += int64(n)
@@ -136,7 +136,7 @@ func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (total int64, target,
 		}
 		data, err := r.ahead.at(ctx, r, r.position)
 		if err != nil {
-			return total, nil, r.gone(ctx, err)
+			return total, nil, r.store.gone(ctx, &r.payload, err)
 		}
 		r.writing = true
 		n, err := w.Write(data)

@@ -202,8 +202,16 @@ func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 	return d, nil
 }
 
-// complete stores what remains in the buffer and gives back the buffers.
+// complete makes the draft ready to be published.
 func (u *Upload) complete(ctx context.Context) error {
+	if err := u.storeRest(ctx); err != nil {
+		return err
+	}
+	return u.draft.heal(ctx, nil)
+}
+
+// storeRest stores what remains in the buffer and gives back the buffers.
+func (u *Upload) storeRest(ctx context.Context) error {
 	switch {
 	case u.err != nil:
 		return u.err

@@ -24,6 +24,21 @@ func (l *Lanes) Put(ctx context.Context, tree stardust.Tree, path string, body i
 	return record, err
 }
 
+// PutJoined is [stardust.Tree.PutJoined] in a lane, waiting for memory.
+func (l *Lanes) PutJoined(ctx context.Context, tree stardust.Tree, path string, parts []stardust.Digest, options *stardust.PutOptions) (record stardust.Record, err error) {
+	lanes := l.under(ctx).lanes
+	lane, err := lanes.enter(ctx, nil)
+	if err != nil {
+		return record, err
+	}
+	defer lanes.leave(lane)
+	err = wait(ctx, func() (err error) {
+		record, err = tree.PutJoined(path, parts, options)
+		return err
+	})
+	return record, err
+}
+
 // Interrupt returns a function that aborts a read of a request's body that is under
 // way, for Put and Publish.
 func Interrupt(w http.ResponseWriter) func() {
