@@ -56,6 +56,8 @@ func (h *Handler) addCalls() {
 		}, func(ctx context.Context, in *callInput) (*documentOutput, error) {
 			return h.call(ctx, &c, in)
 		})
+		// huma adds this type for every raw body, but a call refuses it.
+		delete(h.Document().Paths["/v1/objects/"+c.name].Post.RequestBody.Content, binaryType)
 	}
 }
 

@@ -53,9 +53,11 @@ func (h *Handler) addDirectories() {
 // operation declares a write that takes a document.
 func (h *Handler) operation(id, path, summary, description string) huma.Operation {
 	h.documents[path] = mayWrite
+	responses := h.responses(h.schema(Record{}), "200")
+	delete(responses["200"].Content, typeDUST) // huma writes the answer, and knows only JSON
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, Description: description,
-		Tags: []string{"files"}, MaxBodyBytes: h.options.MaxDocument, Responses: h.responses(h.schema(Record{}), "200"),
+		Tags: []string{"files"}, MaxBodyBytes: h.options.MaxDocument, Responses: responses,
 		// admit has read the body. A deadline that nobody clears would cancel a long write.
 		BodyReadTimeout: -1,
 	}

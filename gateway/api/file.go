@@ -20,7 +20,7 @@ func (h *Handler) addFiles() {
 			"its name's ending says when no browser would run that. A directory is the records of its children in name order, or with format=tar or zip " +
 			"everything beneath it. With limit, a Link header of rel=next leads to the records that follow.",
 		Parameters: []*huma.Param{
-			pathParam(), atParam(),
+			pathParam(), atParam(), headerParam("Range"), headerParam("If-None-Match"),
 			queryParam("inline", &huma.Schema{Type: "boolean"}, "Of a file: for showing rather than saving."),
 			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "Of a directory: everything beneath it as one stream."),
 			queryParam("only", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, "Of an archive: only the children of these names, with what is beneath them."),

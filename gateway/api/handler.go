@@ -87,6 +87,11 @@ func New(db *stardust.DB, options *Options) *Handler {
 	config.DocsPath, config.SchemasPath = "", "" // their pages load scripts from elsewhere
 	config.CreateHooks = nil                     // no $schema member in answers
 	config.Transformers = []huma.Transformer{problemTransformer}
+	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+		"token":    {Type: "http", Scheme: "bearer"},
+		"password": {Type: "http", Scheme: "basic"},
+	}
+	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may ask for neither
 	h.api = humago.New(h.mux, config)
 	h.addCalls()
 	h.addPayloads()

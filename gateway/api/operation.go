@@ -52,9 +52,10 @@ func (h *Handler) bytesResponses(description string) map[string]*huma.Response {
 	}
 }
 
-// documents is content of a schema in both formats.
+// documents is content of a schema in both formats. Generators join the types of all
+// formats, so one without a schema would leave the whole body untyped.
 func documents(schema *huma.Schema) map[string]*huma.MediaType {
-	return map[string]*huma.MediaType{typeJSON: {Schema: schema}, typeDUST: {}}
+	return map[string]*huma.MediaType{typeJSON: {Schema: schema}, typeDUST: {Schema: schema}}
 }
 
 // responses are those of an operation that answers with a document, or with
@@ -66,6 +67,16 @@ func (h *Handler) responses(schema *huma.Schema, statuses ...string) map[string]
 		if schema != nil {
 			responses[status].Content = documents(schema)
 		}
+	}
+	return responses
+}
+
+// headerResponses are those of an operation whose answer is in its headers.
+func (h *Handler) headerResponses(status string, names ...string) map[string]*huma.Response {
+	responses := h.responses(nil, status)
+	responses[status].Headers = make(map[string]*huma.Header)
+	for _, name := range names {
+		responses[status].Headers[name] = &huma.Header{Schema: &huma.Schema{Type: "string"}}
 	}
 	return responses
 }

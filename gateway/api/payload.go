@@ -23,6 +23,7 @@ func (h *Handler) addPayloads() {
 		Description: "The ETag is the digest; ranges and conditions are HTTP's. Every byte is verified before it is sent: damage ends the connection.",
 		Parameters: []*huma.Param{
 			{Name: "digest", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "The payload's SHA-256, 64 hexadecimal digits."},
+			headerParam("Range"), headerParam("If-None-Match"),
 		},
 		Responses: h.bytesResponses("The payload"),
 	}, h.getPayload)

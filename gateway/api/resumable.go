@@ -123,13 +123,13 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 			headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest"),
 		},
 		RequestBody: chunk,
-		Responses:   h.responses(nil, "201"),
+		Responses:   h.headerResponses("201", "Location"),
 	}, create)
 	h.describe(huma.Operation{
 		OperationID: "upload-offset", Method: http.MethodHead, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
 		Summary:    "Say where an upload goes on: the header Upload-Offset.",
 		Parameters: []*huma.Param{version, id},
-		Responses:  h.responses(nil, "200"),
+		Responses:  h.headerResponses("200", "Upload-Offset", "Upload-Length"),
 	}, offset)
 	h.describe(huma.Operation{
 		OperationID: "upload-append", Method: http.MethodPatch, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
@@ -137,7 +137,7 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 		Description: "Bytes that arrive count even when the connection breaks. With the last, the file is written, and the answer has its ETag and Stardust-Revision.",
 		Parameters:  []*huma.Param{version, id, require(headerParam("Upload-Offset"))},
 		RequestBody: chunk,
-		Responses:   h.responses(nil, "204"),
+		Responses:   h.headerResponses("204", "Upload-Offset"),
 	}, add)
 	h.describe(huma.Operation{
 		OperationID: "upload-cancel", Method: http.MethodDelete, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},

@@ -1163,7 +1163,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Commit"][] | null;
                     "application/json": components["schemas"]["Commit"][] | null;
                 };
             };
@@ -1197,7 +1197,6 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1230,7 +1229,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1240,7 +1239,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1273,7 +1272,10 @@ export interface operations {
                 /** @description Of a directory: add to each record the time of its revision. */
                 times?: boolean;
             };
-            header?: never;
+            header?: {
+                Range?: string;
+                "If-None-Match"?: string;
+            };
             path: {
                 /** @description Names divided by slashes; empty for the root directory. */
                 path: string;
@@ -1347,7 +1349,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1357,7 +1359,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1422,7 +1424,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Growth"];
                     "application/json": components["schemas"]["Growth"];
                 };
             };
@@ -1458,7 +1460,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Version"][] | null;
                     "application/json": components["schemas"]["Version"][] | null;
                 };
             };
@@ -1525,7 +1527,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Findings"];
                     "application/json": components["schemas"]["Findings"];
                 };
             };
@@ -1559,7 +1561,6 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1617,9 +1618,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["ChildrenRequest"];
                 "application/json": components["schemas"]["ChildrenRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1630,7 +1630,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"][] | null;
                     "application/json": components["schemas"]["Record"][] | null;
                 };
             };
@@ -1657,9 +1657,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["CreateRequest"];
                 "application/json": components["schemas"]["CreateRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1670,7 +1669,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"][] | null;
                     "application/json": components["schemas"]["Record"][] | null;
                 };
             };
@@ -1697,9 +1696,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["DigestRequest"];
                 "application/json": components["schemas"]["DigestRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1710,7 +1708,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": number[] | null;
                     "application/json": number[] | null;
                 };
             };
@@ -1737,9 +1735,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["EntityRequest"];
                 "application/json": components["schemas"]["EntityRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1750,7 +1747,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1777,9 +1774,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["LookupRequest"];
                 "application/json": components["schemas"]["LookupRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1790,7 +1786,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1817,9 +1813,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["DigestRequest"];
                 "application/json": components["schemas"]["DigestRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1830,7 +1825,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Manifest"];
                     "application/json": components["schemas"]["Manifest"];
                 };
             };
@@ -1857,9 +1852,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["MoveEntityRequest"];
                 "application/json": components["schemas"]["MoveEntityRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1870,7 +1864,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -1897,9 +1891,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["EntityRequest"];
                 "application/json": components["schemas"]["EntityRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1910,7 +1903,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": string[] | null;
                     "application/json": string[] | null;
                 };
             };
@@ -1937,9 +1930,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["RemoveEntityRequest"];
                 "application/json": components["schemas"]["RemoveEntityRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1950,7 +1942,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": null;
                     "application/json": null;
                 };
             };
@@ -1977,9 +1969,8 @@ export interface operations {
         };
         requestBody: {
             content: {
-                "application/dust": unknown;
+                "application/dust": components["schemas"]["UpdateRequest"];
                 "application/json": components["schemas"]["UpdateRequest"];
-                "application/octet-stream": string;
             };
         };
         responses: {
@@ -1990,7 +1981,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
                 };
             };
@@ -2026,7 +2017,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Outline"];
                     "application/json": components["schemas"]["Outline"];
                 };
             };
@@ -2062,7 +2053,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Published"];
                     "application/json": components["schemas"]["Published"];
                 };
             };
@@ -2080,7 +2071,10 @@ export interface operations {
     "objects-open": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                Range?: string;
+                "If-None-Match"?: string;
+            };
             path: {
                 /** @description The payload's SHA-256, 64 hexadecimal digits. */
                 digest: string;
@@ -2181,7 +2175,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Findings"];
                     "application/json": components["schemas"]["Findings"];
                 };
             };
@@ -2219,7 +2213,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Sharing"];
                     "application/json": components["schemas"]["Sharing"];
                 };
             };
@@ -2282,7 +2276,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/dust": unknown;
+                    "application/dust": components["schemas"]["Unfinished"][] | null;
                     "application/json": components["schemas"]["Unfinished"][] | null;
                 };
             };
@@ -2320,6 +2314,7 @@ export interface operations {
             /** @description Done */
             201: {
                 headers: {
+                    Location?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -2382,6 +2377,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    "Upload-Length"?: string;
+                    "Upload-Offset"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -2418,6 +2415,7 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    "Upload-Offset"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
