@@ -94,28 +94,46 @@ func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
 }
 
 // The client compiles, with every check, to the copy that the page runs, and drives
-// every operation of a real server.
+// every operation of a real server. So does a client made from the document alone.
 func TestTheTypeScriptClientWorks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles TypeScript")
 	}
 	need.Ask(t, need.TypeScript)
 	node := need.Program(t, need.Node)
+	out := t.TempDir()
+	readFile(t, filepath.Join("typescript", "src", "index.ts"))                        // so that an edit invalidates go test's cached result
+	run(t, node, "--no-opt", tool("tsc"), "-p", "tsconfig.test.json", "--outDir", out) // too short a run for optimizing to pay
+	const header = "// Code generated from client/typescript/src/index.ts. DO NOT EDIT.\n"
+	compiled := append([]byte(header), readFile(t, filepath.Join(out, "src", "index.js"))...)
+	checkCurrent(t, filepath.Join("..", "gateway", "web", "static", "vendor", "stardust.js"), compiled)
+	if err := os.WriteFile(filepath.Join(out, "package.json"), []byte(`{"type":"module"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	modules, err := filepath.Abs(filepath.Join("typescript", "node_modules"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(modules, filepath.Join(out, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"client", "generated"} {
+		t.Run(name, func(t *testing.T) {
+			readFile(t, filepath.Join("typescript", "test", name+".ts")) // for go test's cache, as above
+			drive(t, node, filepath.Join(out, "test", name+".js"))
+		})
+	}
+}
+
+// drive runs a script with the address and a token of a fresh server.
+func drive(t *testing.T, node, script string) {
+	t.Helper()
 	people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	token, err := people.AddToken(accounts.Token{Name: "program", Write: true}, false)
 	if err != nil {
-		t.Fatal(err)
-	}
-	out := t.TempDir()
-	readFile(t, filepath.Join("typescript", "src", "index.ts")) // so that an edit invalidates go test's cached result
-	run(t, tool("tsc"), "-p", "tsconfig.test.json", "--outDir", out)
-	const header = "// Code generated from client/typescript/src/index.ts. DO NOT EDIT.\n"
-	compiled := append([]byte(header), readFile(t, filepath.Join(out, "src", "index.js"))...)
-	checkCurrent(t, filepath.Join("..", "gateway", "web", "static", "vendor", "stardust.js"), compiled)
-	if err := os.WriteFile(filepath.Join(out, "package.json"), []byte(`{"type":"module"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -126,7 +144,7 @@ func TestTheTypeScriptClientWorks(t *testing.T) {
 	site := server.NewSite(openDB(t), &server.Options{Accounts: people, Uploads: filepath.Join(t.TempDir(), "uploads"), Closing: ctx.Done()})
 	served := make(chan error, 1)
 	go func() { served <- server.NewServer([]*server.Site{site}, nil).Serve(ctx, listener) }()
-	t.Logf("%s", run(t, node, filepath.Join(out, "test", "client.js"), "http://"+listener.Addr().String(), token))
+	t.Logf("%s", run(t, node, script, "http://"+listener.Addr().String(), token))
 	cancel()
 	if err := <-served; err != nil {
 		t.Error(err)
