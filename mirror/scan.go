@@ -16,7 +16,7 @@ import (
 )
 
 // scanner finds local copies of objects that others have deleted remotely (RFC
-// 0034, Remote Scan).
+// 0034, Remote Scan) or that were overwritten there.
 type scanner struct {
 	m  *Mirror
 	mu sync.Mutex // one scan at a time
@@ -38,8 +38,9 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 }
 
 // Scan makes one remote scan now: it removes the local copies of objects that
-// are no longer in the remote. It returns what it did, and an error that joins
-// those of the LIST calls that failed; their local copies are left alone.
+// are no longer in the remote, and refetches those that were overwritten. It
+// returns what it did, and an error that joins those of the LIST and HEAD calls
+// that failed; their local copies are left alone.
 func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
 	leave, err := m.enter("scan", "")
 	if err != nil {
@@ -78,13 +79,19 @@ func (s *scanner) scan(ctx context.Context) (ScanResult, error) {
 			break
 		}
 		result.Prefixes++
-		absent, err := s.absent(ctx, parent, groups[parent])
+		absent, changed, err := s.compare(ctx, parent, groups[parent])
 		if err != nil {
 			result.Failed++
 			errs = errors.Join(errs, err)
 			continue
 		}
 		result.Removed += s.remove(absent)
+		for _, x := range changed {
+			errs = errors.Join(errs, s.renew(ctx, x, &result))
+			if ctx.Err() != nil {
+				break
+			}
+		}
 	}
 	result.Finished = m.options.Clock.Now()
 	bump(&m.counters.ScanRemoved, int64(result.Removed))
@@ -149,17 +156,23 @@ func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstor
 // begins a new list at the second: about a page.
 const scanLeap = 1000
 
-// absent returns the suspects under a parent that the remote doesn't have, or
-// has with other bytes. It lists from the first local name to the last and
-// holds no more than a page.
-func (s *scanner) absent(ctx context.Context, parent string, suspects []suspect) (absent []suspect, err error) {
+// compare returns the suspects under a parent that the remote doesn't list, and
+// those that it lists as another version. It lists from the first local name to
+// the last and holds no more than a page.
+func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect) (absent, changed []suspect, err error) {
 	prefix := ""
 	if parent != "" {
 		prefix = parent + "/"
 	}
 	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
-	judge := func(x suspect, listed bool) error {
-		gone, err := s.isGone(ctx, x, listed)
+	judge := func(x suspect, listed *objectstore.ObjectMeta) error {
+		if listed != nil {
+			if x.differsFrom(listed) {
+				changed = append(changed, x)
+			}
+			return nil
+		}
+		gone, err := s.isGone(ctx, x)
 		if gone {
 			absent = append(absent, x)
 		}
@@ -168,16 +181,16 @@ func (s *scanner) absent(ctx context.Context, parent string, suspects []suspect)
 	for from := 0; from < len(suspects); {
 		next, err := s.listFrom(ctx, prefix, suspects, from, judge)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		from = next
 	}
-	return absent, nil
+	return absent, changed, nil
 }
 
 // listFrom makes one list that begins at suspect number next, and judges those
 // that it passes. It returns the number of the suspect to continue with.
-func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, next int, judge func(suspect, bool) error) (int, error) {
+func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, next int, judge func(suspect, *objectstore.ObjectMeta) error) (int, error) {
 	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[next].path)}
 	var last objectstore.Path
 	others := 0
@@ -191,7 +204,7 @@ func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspec
 		last = object.Path
 		for ; next < len(suspects) && suspects[next].path < object.Path; next++ {
 			others = 0
-			if err := judge(suspects[next], false); err != nil {
+			if err := judge(suspects[next], nil); err != nil {
 				return 0, err
 			}
 		}
@@ -200,7 +213,7 @@ func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspec
 			return next, nil
 		case suspects[next].path == object.Path:
 			others = 0
-			if err := judge(suspects[next], true); err != nil {
+			if err := judge(suspects[next], new(object)); err != nil {
 				return 0, err
 			}
 			if next++; next == len(suspects) {
@@ -213,7 +226,7 @@ func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspec
 		}
 	}
 	for ; next < len(suspects); next++ {
-		if err := judge(suspects[next], false); err != nil {
+		if err := judge(suspects[next], nil); err != nil {
 			return 0, err
 		}
 	}
@@ -233,12 +246,39 @@ func justBefore(path objectstore.Path) string {
 	return stem
 }
 
-// isGone reports whether the object of a local copy was deleted. listed says
-// whether the list had it.
-func (s *scanner) isGone(ctx context.Context, x suspect, listed bool) (bool, error) {
-	if listed {
-		return false, nil
+// differsFrom reports whether the copy's size or ETag shows it to be of another version.
+func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
+	e := x.entry
+	return e != nil && (e.Size != object.Size || e.ETag() != "" && object.ETag != "" && !e.IsOf(object.ETag))
+}
+
+// renew refetches a copy that was listed as another version, and counts it in result. It
+// removes the copy only if that fails: a policy may rely on the path staying local.
+func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) error {
+	m := s.m
+	// Some stores spell an ETag differently in lists.
+	object, err := m.head(ctx, x.path)
+	switch {
+	case errors.Is(err, objectstore.ErrNotFound):
+	case err != nil:
+		return err
+	case !x.differsFrom(&object) || m.local.Index.Get(x.path) != x.entry:
+		return nil
+	case !m.ordering.idle(x.path):
+		return nil // a refetch would undo a queued eviction; the next scan looks again
+	default:
+		m.logger.Warn("refetching overwritten object", "path", x.path)
+		if m.await(ctx, m.downloads.launch(x.path, demand{force: true})) == nil {
+			result.Refetched++
+			return nil
+		}
 	}
+	result.Removed += s.remove([]suspect{x})
+	return nil
+}
+
+// isGone reports whether an object that was not listed was deleted.
+func (s *scanner) isGone(ctx context.Context, x suspect) (bool, error) {
 	if _, err := objectstore.ParsePath(string(x.path)); err == nil {
 		return true, nil
 	}
@@ -265,7 +305,7 @@ func (s *scanner) remove(suspects []suspect) int {
 				mu.Lock()
 				removed++
 				mu.Unlock()
-				s.m.logger.Info("removing the local copy of a deleted object", "path", x.path)
+				s.m.logger.Info("removing the local copy of a deleted or overwritten object", "path", x.path)
 			}
 		}})
 	}

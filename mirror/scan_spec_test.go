@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -244,5 +246,51 @@ func TestScanLeavesForeignAndTemporaryFilesAlone(t *testing.T) {
 		if result, err := e.m.Scan(e.Context()); err != nil || result.Local != 0 || len(e.files()) != 2 {
 			t.Errorf("scan: %+v, %v; files %v", result, err, e.files())
 		}
+	})
+}
+
+func TestScanReplacesACopyWhoseOverwriteLandedLate(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "old")
+		e.put("a/y", "same")
+		e.remote.setHook(func(context.Context, call) error { return io.ErrUnexpectedEOF })
+		if _, err := e.m.Put(e.Context(), "a/x", objectstore.Bytes([]byte("new")), nil); err == nil {
+			e.Fatal("the answer was not lost")
+		}
+		e.remote.setHook(nil)
+		e.fetch("a/x")
+		e.store("a/x", "new") // the request arrives at last
+		e.reopen()
+		if result, err := e.m.Scan(e.Context()); err != nil || result.Refetched != 1 {
+			e.Fatalf("%+v, %v", result, err)
+		}
+		e.wantLocal("a/x", "new")
+		if n := e.remote.count("head", "a/y") + e.remote.count("get", "a/y"); n != 0 {
+			e.Errorf("%d calls for an unchanged object", n)
+		}
+	})
+}
+
+func TestScanRemovesAStaleCopyThatItCannotReplace(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "old")
+		e.store("a/x", "new")
+		e.failOn(vfs.OpWrite, ".x.obj.", syscall.ENOSPC)
+		if result, err := e.m.Scan(e.Context()); err != nil || result.Removed != 1 {
+			e.Fatalf("%+v, %v", result, err)
+		}
+		e.wantAbsent("a/x")
+	})
+}
+
+func TestScanKeepsACopyWhoseETagOnlyListsSpellDifferently(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.remote.body = func(_ call, result *objectstore.GetResult) { result.Meta.ETag += "-gzip" }
+		e.store("a/x", "bytes")
+		e.fetch("a/x")
+		if _, err := e.m.Scan(e.Context()); err != nil || e.remote.count("get", "a/x") != 1 {
+			e.Fatalf("%d downloads, %v", e.remote.count("get", "a/x"), err)
+		}
+		e.wantLocal("a/x", "bytes")
 	})
 }

@@ -20,6 +20,9 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 					return aboutStore(f.upstream, err)
 				}
 				e.printf("%s looked at, %d removed.\n", objects(int64(result.Local)), result.Removed)
+				if result.Refetched > 0 {
+					e.printf("%s overwritten upstream and downloaded again.\n", objects(int64(result.Refetched)))
+				}
 				return nil
 			})
 		},
