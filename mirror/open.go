@@ -21,7 +21,7 @@ const LockName = local.LockName
 // closes the Mirror, and the remote afterwards.
 //
 // It returns [InvalidConfig] for an invalid option, a directory in use by
-// another mirror, of another remote, or of a newer format, all of which it
+// another mirror, of another or an unknown remote, or of a newer format, all of which it
 // leaves as they are, and [Local] when the directory cannot be made or read.
 func Open(ctx context.Context, dir string, remote objectstore.Store, policy Policy, options *Options) (*Mirror, error) {
 	invalid := func(err error) error {
@@ -52,7 +52,8 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	if err := m.options.VFS.MkdirAll(dir); err != nil {
 		return nil, invalid(local.Fail("make the directory", "", err))
 	}
-	m.lock, err = local.Lock(m.options.VFS, filepath.Join(dir, local.LockName), m.options.Identity)
+	adopt := options != nil && options.Identity != ""
+	m.lock, err = local.Lock(m.options.VFS, filepath.Join(dir, local.LockName), m.options.Identity, adopt)
 	if err != nil {
 		if refused, ok := errors.AsType[*local.Refusal](err); ok {
 			err = &InvalidConfig{Message: refused.Message, Source: refused.Source}

@@ -70,7 +70,8 @@ type Options struct {
 	// kernel would send unchecked bytes.
 	Verify bool
 	// Identity is the name of the remote that is kept in LOCK: a directory of
-	// another remote is refused. Empty means the remote's String.
+	// another remote is refused. Empty means the remote's String. Copies in a
+	// directory that has lost its LOCK are adopted only if Identity is set.
 	Identity string
 	// IndexInterval is how often the startup index is written when the local
 	// copies have changed, besides at Close; zero means five minutes.

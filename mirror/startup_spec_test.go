@@ -173,6 +173,30 @@ func TestDirectoryOfAnotherRemoteOrANewerFormatIsRefusedAndLeftAlone(t *testing.
 	}
 }
 
+func TestCopiesWithoutALockAreAdoptedOnlyUnderAGivenIdentity(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/x", "bytes")
+		e.close()
+		if err := e.disk.Remove(dir + "/LOCK"); err != nil {
+			e.Fatal(err)
+		}
+		for range 2 { // the first attempt leaves an empty LOCK
+			m, err := e.build(e.Context())
+			if err == nil {
+				err = m.Close()
+			}
+			if _, ok := errors.AsType[*mirror.InvalidConfig](err); !ok {
+				e.Fatalf("copies of an unknown remote: %v", err)
+			}
+		}
+		e.options = func(o *mirror.Options) { o.Identity = e.remote.String() }
+		e.open()
+		e.options = nil
+		e.reopen()
+		e.wantLocal("a/x", "bytes")
+	})
+}
+
 func TestIdentityIsTheRemotesNameOrTheOneGiven(t *testing.T) {
 	bubbleWith(t, func(o *mirror.Options) { o.Identity = "s3://bucket/prefix" }, func(e *env) {
 		data, err := e.disk.ReadFile(dir + "/LOCK")

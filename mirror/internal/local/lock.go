@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/stardustdb/stardust/mirror/vfs"
@@ -21,8 +22,9 @@ type lockDocument struct {
 }
 
 // Lock locks the directory and makes sure that it is of the remote that
-// identity names. A directory that it refuses is left as it is.
-func Lock(fs vfs.FS, name, identity string) (vfs.Lock, error) {
+// identity names. Copies of an unknown remote are refused unless adopt is set. A
+// directory that it refuses gains at most an empty LOCK.
+func Lock(fs vfs.FS, name, identity string, adopt bool) (vfs.Lock, error) {
 	lock, err := fs.Lock(name)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
@@ -30,7 +32,7 @@ func Lock(fs vfs.FS, name, identity string) (vfs.Lock, error) {
 	case err != nil:
 		return nil, Fail("lock the directory", "", err)
 	}
-	if err := checkLock(lock, name, identity); err != nil {
+	if err := checkLock(fs, lock, name, identity, adopt); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock, nil
@@ -38,12 +40,17 @@ func Lock(fs vfs.FS, name, identity string) (vfs.Lock, error) {
 
 // checkLock compares the contents of LOCK, and writes them where there are
 // none, as in a new directory.
-func checkLock(lock vfs.Lock, name, identity string) error {
+func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) error {
 	data, err := lock.Contents()
 	if err != nil {
 		return Fail("read "+name, "", err)
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
+		if !adopt {
+			if err := checkNoCopies(fs, name, identity); err != nil {
+				return err
+			}
+		}
 		return Fail("write "+name, "", writeLock(lock, identity))
 	}
 	var doc lockDocument
@@ -54,6 +61,19 @@ func checkLock(lock vfs.Lock, name, identity string) error {
 		return &Refusal{Message: fmt.Sprintf("%s has format %d, this version knows up to %d; upgrade, or choose another directory", name, doc.Format, dirFormat)}
 	case !sameRemote(doc.Identity, identity):
 		return &Refusal{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, doc.Identity, identity)}
+	}
+	return nil
+}
+
+// checkNoCopies refuses a directory that has local copies beside its empty LOCK.
+func checkNoCopies(fs vfs.FS, name, identity string) error {
+	for file, err := range fs.List(filepath.Dir(name)) {
+		if err != nil {
+			return Fail("list the directory", "", err)
+		}
+		if kind, _, _ := Classify(file.Name); file.Regular && kind == ObjectFile {
+			return &Refusal{Message: fmt.Sprintf("%s does not say which remote the directory's copies come from; choose another directory, or give the identity %q if they come from this one", name, identity)}
+		}
 	}
 	return nil
 }
