@@ -1,5 +1,6 @@
 // Package newfile gives a finished file the name under which others find it,
-// and never takes another file's.
+// and never takes another file's. A file that is meant to replace another gets
+// its owner and permissions from [TakeOver].
 package newfile
 
 import (

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/newfile"
 )
 
 // Save writes a file under a temporary name and renames it over any existing file, so
@@ -50,7 +51,7 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 		err = write(file)
 	}
 	if err == nil && old != nil {
-		mode, err = takeOver(file, old)
+		mode, err = newfile.TakeOver(file, old)
 	}
 	if err == nil {
 		lost = r.restore(file, old != nil || kept.HasMode, mode, kept)

@@ -56,7 +56,7 @@ func (s *Store) copy(from, to objectstore.Path, options *objectstore.CopyOptions
 	if options.Attributes != nil {
 		d.Attributes = options.Attributes.Clone()
 	}
-	t, err := s.writeTemp(!d.empty(), func(file *os.File) error {
+	t, err := s.writeTemp(to, !d.empty(), func(file *os.File) error {
 		n, err := io.Copy(file, source.Body.(objectstore.FileBody).File())
 		if err == nil && n != source.Meta.Size {
 			err = io.ErrUnexpectedEOF

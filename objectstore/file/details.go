@@ -82,7 +82,7 @@ func (s *Store) writeDetails(path objectstore.Path, d details, current *objectst
 	if err != nil {
 		return err
 	}
-	t, err := s.writeTemp(false, func(f *os.File) error { _, err := f.Write(data); return err })
+	t, err := s.writeTemp("", false, func(f *os.File) error { _, err := f.Write(data); return err })
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,8 @@
 // costs nothing to keep and reveals every overwrite: writes install a new file,
 // whose inode differs from the one it replaces and whose time, set to the
 // nanosecond, is never used twice. The last digit of those nanoseconds says
-// whether attributes or tags are kept for this version.
+// whether attributes or tags are kept for this version. The new file keeps the
+// permissions of the one it replaces.
 //
 // A path that is a directory of others cannot be an object as well: with "a/b" stored,
 // writing "a" fails with ErrUnsupported, and the other way round. Paths must be proper

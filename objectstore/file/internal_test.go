@@ -43,7 +43,7 @@ func TestFullDiskLeavesNoTemporaryFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	_, err = s.writeTemp(false, func(file *os.File) error {
+	_, err = s.writeTemp("", false, func(file *os.File) error {
 		if _, err := file.WriteString("some of it"); err != nil {
 			return err
 		}

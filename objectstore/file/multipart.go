@@ -56,7 +56,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if _, err := s.readUpload(path, id); err != nil {
 		return objectstore.Part{}, err
 	}
-	t, err := s.writeTemp(false, s.writeBody(ctx, body))
+	t, err := s.writeTemp(path, false, s.writeBody(ctx, body))
 	if err != nil {
 		return objectstore.Part{}, err
 	}
@@ -105,7 +105,7 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		return nil, err
 	}
 	d := details{Attributes: u.Attributes.WithMetadata(options.Metadata), Tags: u.Tags}
-	t, err := s.writeTemp(!d.empty(), func(file *os.File) error { return s.joinParts(ctx, file, id, parts) })
+	t, err := s.writeTemp(path, !d.empty(), func(file *os.File) error { return s.joinParts(ctx, file, id, parts) })
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = objectstore.ErrUploadNotFound // completed or aborted meanwhile

@@ -33,7 +33,7 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 		return nil, err
 	}
 	d := details{Attributes: options.Attributes.Clone(), Tags: maps.Clone(options.Tags)}
-	t, err := s.writeTemp(!d.empty(), s.writeBody(ctx, body))
+	t, err := s.writeTemp(path, !d.empty(), s.writeBody(ctx, body))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,10 +22,15 @@ type temp struct {
 
 // writeTemp makes a temporary file, complete and synced, with what write
 // writes; detailed says whether it will be an object with details. The caller
-// installs or removes it.
-func (s *Store) writeTemp(detailed bool, write func(*os.File) error) (_ *temp, err error) {
+// installs or removes it. If it holds content for a path, which may be empty, it
+// takes the owner and permissions of the file that is there.
+func (s *Store) writeTemp(path objectstore.Path, detailed bool, write func(*os.File) error) (_ *temp, err error) {
 	t := &temp{name: tempDir + "/" + rand.Text()}
-	open := func() (*os.File, error) { return s.root.OpenFile(t.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o666) }
+	old, mode := s.replaced(path), fs.FileMode(0o666)
+	if old != nil {
+		mode = 0o600
+	}
+	open := func() (*os.File, error) { return s.root.OpenFile(t.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, mode) }
 	file, err := open()
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := s.root.MkdirAll(tempDir, 0o777); err != nil {
@@ -48,6 +54,12 @@ func (s *Store) writeTemp(detailed bool, write func(*os.File) error) (_ *temp, e
 	if err := s.root.Chtimes(t.name, now, now); err != nil {
 		return nil, err
 	}
+	if old != nil {
+		if mode, err = newfile.TakeOver(file, old); err != nil {
+			return nil, err
+		}
+		_ = file.Chmod(mode) // some file systems refuse; the file then stays private
+	}
 	if !s.options.NoSync {
 		if err := file.Sync(); err != nil {
 			return nil, err
@@ -59,6 +71,16 @@ func (s *Store) writeTemp(detailed bool, write func(*os.File) error) (_ *temp, e
 	}
 	t.etag, t.size = etag(info), info.Size()
 	return t, nil
+}
+
+// replaced returns the file that a write of path would replace, or nil.
+func (s *Store) replaced(path objectstore.Path) fs.FileInfo {
+	if path != "" {
+		if info, err := s.root.Stat(fileName(path)); err == nil && info.Mode().IsRegular() {
+			return info
+		}
+	}
+	return nil
 }
 
 // removeTemp is best effort: the file may be installed already, or the next

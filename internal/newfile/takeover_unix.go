@@ -1,19 +1,17 @@
 //go:build unix
 
-package transfer
+package newfile
 
 import (
 	"io/fs"
 	"os"
 	"syscall"
-
-	"github.com/stardustdb/stardust/internal/attributes"
 )
 
-// takeOver gives a new file the owner of the one that it will replace, and returns
+// TakeOver gives a new file the owner of the one that it will replace, and returns
 // the permissions that it is to have. Where the owner may not be set, nobody gains
 // access by it: the group keeps its permissions only when it is the same group.
-func takeOver(file *os.File, old fs.FileInfo) (fs.FileMode, error) {
+func TakeOver(file *os.File, old fs.FileInfo) (fs.FileMode, error) {
 	mode := old.Mode().Perm()
 	if st, ok := old.Sys().(*syscall.Stat_t); ok {
 		now, err := file.Stat()
@@ -32,11 +30,4 @@ func takeOver(file *os.File, old fs.FileInfo) (fs.FileMode, error) {
 		}
 	}
 	return mode, nil
-}
-
-// owns reports whether a file belongs to an owner.
-func (r *restorer) owns(info fs.FileInfo, o *attributes.Owner) bool {
-	st, ok := info.Sys().(*syscall.Stat_t)
-	uid, gid := r.numbers(o)
-	return ok && int(st.Uid) == uid && int(st.Gid) == gid
 }

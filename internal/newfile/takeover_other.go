@@ -1,0 +1,11 @@
+//go:build !unix
+
+package newfile
+
+import (
+	"io/fs"
+	"os"
+)
+
+// TakeOver returns the permissions of the file that a new one will replace.
+func TakeOver(_ *os.File, old fs.FileInfo) (fs.FileMode, error) { return old.Mode().Perm(), nil }
