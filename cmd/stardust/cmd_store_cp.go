@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
-	"io/fs"
+	"maps"
 	"net/url"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/file"
 )
 
 func newStoreCpCommand(e *env) *cobra.Command {
@@ -55,7 +56,9 @@ func (e *env) copyOne(ctx context.Context, fromURL, toURL string) error {
 }
 
 func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
-	return e.withPrefix(ctx, fromURL, false, func(from objectstore.Store) error {
+	unlisted := make(map[string]error)
+	source := file.Options{MustExist: true, Unlisted: func(name string, reason error) { unlisted[name] = reason }}
+	return e.withPrefixOptions(ctx, fromURL, source, func(from objectstore.Store) error {
 		return e.withPrefix(ctx, toURL, true, func(to objectstore.Store) error {
 			if lies(to.String(), from.String()) {
 				return usagef("%s lies in %s: the copy would never end", redacted(toURL), redacted(fromURL))
@@ -69,7 +72,7 @@ func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
 			b.done(size)
 			if err == nil {
 				e.printf("%s copied (%s).\n", objects(count), humanSize(size))
-				err = e.reportUnlisted(fromURL)
+				err = aboutStore(fromURL, e.reportUnlisted(unlisted))
 			}
 			if err == nil && count == 0 {
 				e.notice("there is nothing under %s; without --recursive one object is copied", e.name(redacted(fromURL)))
@@ -105,28 +108,15 @@ func checkOverlap(ctx context.Context, from, to objectstore.Store) error {
 	return nil
 }
 
-// reportUnlisted names the files of a local directory whose names no object can have.
-func (e *env) reportUnlisted(rawURL string) error {
-	l, err := locate(rawURL, false)
-	if err != nil || l.directory() == "" {
-		return err
-	}
-	var count int64
-	top := l.directory() + string(filepath.Separator)
-	err = filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return err
-		}
-		if _, err := objectstore.ParsePath(filepath.ToSlash(strings.TrimPrefix(path, top))); err != nil {
-			count++
-			e.notice("not copied: %v", err)
-		}
+// reportUnlisted names the local files and directories whose names no object can have.
+func (e *env) reportUnlisted(unlisted map[string]error) error {
+	if len(unlisted) == 0 {
 		return nil
-	})
-	if err == nil && count > 0 {
-		err = errors.New(plural(count, "file has a name", "files have names") + " that no object can have")
 	}
-	return aboutStore(rawURL, err)
+	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
+		e.notice("not copied: %s: %v", quote(name), unlisted[name])
+	}
+	return errors.New(plural(int64(len(unlisted)), "file or directory has a name", "files or directories have names") + " that no object can have")
 }
 
 // copier copies objects from one store to another and tells a bar.

@@ -20,7 +20,7 @@ func (e *env) withStore(ctx context.Context, rawURL string, fn func(objectstore.
 // with it. Transient failures are retried a few times. A local directory that is
 // missing is made, unless it must exist.
 func (e *env) openStore(ctx context.Context, text, storeURL string, exists bool, fn func(objectstore.Store) error) error {
-	store, end, err := openURL(ctx, text, storeURL, exists, commandRetries)
+	store, end, err := openURL(ctx, text, storeURL, file.Options{MustExist: exists}, commandRetries)
 	if err != nil {
 		return err
 	}
@@ -33,8 +33,8 @@ func (e *env) openStore(ctx context.Context, text, storeURL string, exists bool,
 
 // openURL is openStore for a store that the caller closes. Failed calls are
 // repeated up to retries times.
-func openURL(ctx context.Context, text, storeURL string, exists bool, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := registry(file.Options{MustExist: exists}).Open(ctx, storeURL, &storeurl.Options{
+func openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
+	store, closer, err := registry(files).Open(ctx, storeURL, &storeurl.Options{
 		Retry: &retry.Options{MaxRetries: retries},
 	})
 	if err != nil {
@@ -46,7 +46,12 @@ func openURL(ctx context.Context, text, storeURL string, exists bool, retries ob
 // withPrefix opens everything under a URL as a store. A local directory that is missing
 // is made when it is to be written to, and refused otherwise.
 func (e *env) withPrefix(ctx context.Context, rawURL string, write bool, fn func(objectstore.Store) error) error {
-	store, end, err := openPrefix(ctx, rawURL, write, commandRetries)
+	return e.withPrefixOptions(ctx, rawURL, file.Options{MustExist: !write}, fn)
+}
+
+// withPrefixOptions is withPrefix with options for a local directory.
+func (e *env) withPrefixOptions(ctx context.Context, rawURL string, files file.Options, fn func(objectstore.Store) error) error {
+	store, end, err := openPrefix(ctx, rawURL, files, commandRetries)
 	if err != nil {
 		return err
 	}
@@ -57,20 +62,20 @@ func (e *env) withPrefix(ctx context.Context, rawURL string, write bool, fn func
 	return aboutStore(rawURL, err)
 }
 
-// openPrefix is withPrefix for a store that the caller closes. Failed calls are
+// openPrefix is withPrefixOptions for a store that the caller closes. Failed calls are
 // repeated up to retries times.
-func openPrefix(ctx context.Context, rawURL string, write bool, retries objectstore.Retries) (objectstore.Store, func() error, error) {
+func openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	l, err := locate(rawURL, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	store, end, err := openURL(ctx, rawURL, l.store, !write, retries)
+	store, end, err := openURL(ctx, rawURL, l.store, files, retries)
 	if err != nil {
 		return nil, nil, err
 	}
 	below, err := l.prefix()
 	if err == nil && below != "" {
-		if !write {
+		if files.MustExist {
 			err = l.checkDirectory()
 		}
 		store = prefix.New(store, below)

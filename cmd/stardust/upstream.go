@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/objectstore"
+	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
 
 // upstreamRetries is how often a command repeats a call to --upstream: whoever
@@ -131,7 +132,7 @@ func (e *env) refresh(ctx context.Context, db *opened) error {
 	if err != nil {
 		return err
 	}
-	store, end, err := openPrefix(ctx, e.upstream, false, objectstore.NoRetries)
+	store, end, err := openPrefix(ctx, e.upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
 	if err != nil {
 		return err
 	}
@@ -188,7 +189,7 @@ func (e *env) storeOnDemand(url string, db *opened) func(context.Context) (objec
 		mu.Lock()
 		defer mu.Unlock()
 		if store == nil {
-			made, end, err := openPrefix(ctx, url, false, upstreamRetries)
+			made, end, err := openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
 			if err != nil {
 				return nil, err
 			}
@@ -251,7 +252,7 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 	if err != nil {
 		return nil, err
 	}
-	store, end, err := openPrefix(ctx, e.upstream, true, upstreamRetries)
+	store, end, err := openPrefix(ctx, e.upstream, filestore.Options{}, upstreamRetries)
 	if err != nil {
 		return nil, err
 	}

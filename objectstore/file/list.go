@@ -16,7 +16,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 		options = &objectstore.ListOptions{}
 	}
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		l := &lister{store: s, prefix: options.Prefix, offset: options.Offset, batch: batchSize}
+		l := &lister{store: s, prefix: options.Prefix, offset: options.Offset, batch: batchSize, unlisted: s.options.Unlisted}
 		l.object = func(meta objectstore.ObjectMeta) bool { return yield(meta, nil) }
 		l.dir = func(ctx context.Context, dir string) (bool, error) { return l.walk(ctx, dir) }
 		if _, err := l.start(ctx); err != nil {
@@ -55,6 +55,7 @@ type lister struct {
 	store          *Store
 	prefix, offset string
 	batch          int
+	unlisted       func(name string, reason error) // may be nil
 	// object and dir handle what is met; false stops the walk.
 	object func(objectstore.ObjectMeta) bool
 	dir    func(ctx context.Context, dir string) (bool, error)
@@ -90,6 +91,9 @@ func (l *lister) walk(ctx context.Context, dir string) (goOn bool, err error) {
 	last := ""
 	for {
 		batch, more, err := readBatch(l.store.root, dir, l.batch, func(key string) bool {
+			if last == "" && key != folderFile { // later batches meet the same names
+				l.reportInvalid(base + key)
+			}
 			return key > last && l.wanted(base+key)
 		})
 		if l.store.isMissing(err) {
@@ -116,6 +120,16 @@ func (l *lister) walk(ctx context.Context, dir string) (goOn bool, err error) {
 			return true, nil
 		}
 		last = batch[len(batch)-1].key
+	}
+}
+
+// reportInvalid tells unlisted of a path under the prefix that no object can have.
+func (l *lister) reportInvalid(path string) {
+	if l.unlisted == nil || !strings.HasPrefix(path, l.prefix) {
+		return
+	}
+	if err := checkPath(objectstore.Path(path)); err != nil {
+		l.unlisted(path, err)
 	}
 }
 

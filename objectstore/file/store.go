@@ -43,6 +43,9 @@ type Options struct {
 	MinPartSize int64
 	// Now is the clock of LastModified; nil means time.Now.
 	Now func() time.Time
+	// Unlisted, if set, is told of each file or directory that a List passes over because
+	// no object can have its name, and why. Concurrent lists call it concurrently.
+	Unlisted func(name string, reason error)
 }
 
 // Store keeps objects as files. It implements [objectstore.MultipartStore] and
