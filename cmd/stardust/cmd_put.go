@@ -282,6 +282,9 @@ func localSize(local string) (int64, error) {
 // It refuses the files of the session's own database, whatever their names.
 func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Reader, end func(), err error) {
 	if local == "-" {
+		if err := e.checkInput(); err != nil {
+			return nil, nil, err
+		}
 		f, ok := e.in.(*os.File)
 		if ok && owns(s, f) {
 			return nil, nil, about("standard input", errOwnFile)

@@ -39,6 +39,9 @@ func (e *env) upload(ctx context.Context, local, rawURL string, create bool) err
 		mode = objectstore.Create
 	}
 	if local == "-" {
+		if err := e.checkInput(); err != nil {
+			return err
+		}
 		return e.withObject(ctx, rawURL, "", true, func(store objectstore.Store, path objectstore.Path) error {
 			w := partWriter{store: store, path: path, mode: mode, bar: e.newBar("put", 0)}
 			err := w.unknown(ctx, interruptible(ctx, e.in))

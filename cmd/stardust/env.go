@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -50,6 +51,14 @@ func newEnv() *env {
 		now:         time.Now,
 		indexes:     indexDir(),
 	}
+}
+
+// checkInput refuses a closed standard input, which would be stored as an empty file.
+func (e *env) checkInput() error {
+	if f, ok := e.in.(*os.File); ok && wasClosed(f) {
+		return errors.New("standard input is closed; to store an empty file, redirect it with </dev/null")
+	}
+	return nil
 }
 
 // printf writes a part of the command's result. A broken stream shows when run
