@@ -7,6 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
 )
 
 // prune removes the entries of the export's directories that are not in the tree.
@@ -165,7 +167,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	}
 	if p.besideDatabase(in, baseOf(s.path)) {
 		s.stays = true
-		p.skip(join(p.base, s.path), errors.New("is named after the database that is exported; it stays"))
+		p.skip(join(p.base, s.path), errors.New("belongs to the database that is exported; it stays"))
 		return nil, nil
 	}
 	s.directory = info.IsDir()
@@ -179,17 +181,32 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	return p.names(s.path)
 }
 
-// besideDatabase reports whether a name is the database's with a suffix, as are those of its
-// unfinished uploads and of logs that were set aside.
+// besideDatabase reports whether a name is that of one of the database's side files.
 func (p *pruner) besideDatabase(in *openDir, name string) bool {
 	for i, c := range name {
-		if i > 0 && (c == '.' || c == '-') {
+		if i > 0 && (c == '.' || c == '-') && isSideSuffix(name[i:]) {
 			if info, err := in.root.Lstat(name[:i]); err == nil && p.from.Owns(info) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// isSideSuffix reports whether Stardust appends suffix to a database's name: for a server's
+// uploads and locks, the files of a repair, and logs, including those that were set aside.
+func isSideSuffix(suffix string) bool {
+	if slices.Contains([]string{".uploads", ".locks", ".locks.new"}, suffix) {
+		return true
+	}
+	for _, repair := range []string{".damaged", ".repaired.partial", ".repaired"} {
+		if suffix = strings.TrimPrefix(suffix, repair); suffix == "" {
+			return true
+		}
+	}
+	suffix = strings.TrimPrefix(suffix, "-stardust")
+	return suffix == "-wal" || suffix == "-shm" ||
+		strings.HasPrefix(suffix, "-wal.foreign-") || strings.HasPrefix(suffix, "-wal.damaged-")
 }
 
 // remove removes one name, and reports it.
