@@ -129,7 +129,7 @@ type SalvageReport struct {
 	// Incomplete lists payloads with missing parts, whether or not a file references
 	// them.
 	Incomplete []Digest
-	// Unsure are entities whose latest state is not known. They are in the
+	// Unsure are entities whose latest state or place is not known. They are in the
 	// directory lost+found in their last known state.
 	Unsure []int64
 	// Orphans are payloads, and pieces of incomplete ones, whose names are lost or that

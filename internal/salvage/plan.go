@@ -31,7 +31,7 @@ type Plan struct {
 	LostFiles []LostFile
 	// Incomplete are payloads with missing parts, whether files reference them or not.
 	Incomplete []digest.Digest
-	// Unsure are nodes whose latest state is not known; they are in the lost and
+	// Unsure are nodes whose latest state or place is not known; they are in the lost and
 	// found directory, in their last known state.
 	Unsure []int64
 	// Orphans are payloads without a name that are there as well.
@@ -122,12 +122,14 @@ func (p *payloads) hints(known []*catalog.Transaction) {
 // payloads there.
 func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 	t.extra = nil
+	plan.Unsure = t.detached()
 	for entity, n := range t.nodes {
 		if entity != t.attic && n.live && (e.unclear[entity] > n.revision || !e.surely(entity, n.revision)) {
 			plan.Unsure = append(plan.Unsure, entity)
 		}
 	}
 	slices.Sort(plan.Unsure)
+	plan.Unsure = slices.Compact(plan.Unsure)
 	for _, entity := range plan.Unsure {
 		t.toLostAndFound(entity)
 	}

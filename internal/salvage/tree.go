@@ -236,6 +236,32 @@ func (t *tree) toLostAndFound(entity int64) {
 		catalog.String(entity, catalog.AttributeName, to.name))
 }
 
+// detached returns the topmost nodes that the root does not reach: those whose parent is
+// gone or is a file, and one of each loop.
+func (t *tree) detached() (tops []int64) {
+	climbedFrom := make(map[int64]int64, len(t.nodes))
+	for _, start := range slices.Sorted(maps.Keys(t.nodes)) {
+		for at := start; t.nodes[at].live; at = t.nodes[at].parent {
+			if from, seen := climbedFrom[at]; seen {
+				if from == start {
+					tops = append(tops, at)
+				}
+				break
+			}
+			climbedFrom[at] = start
+			parent := t.nodes[at].parent
+			if parent == catalog.Root {
+				break
+			}
+			if n := t.nodes[parent]; n == nil || n.file {
+				tops = append(tops, at)
+				break
+			}
+		}
+	}
+	return tops
+}
+
 // maxName is how many bytes a name may have.
 const maxName = 4096
 
