@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -77,7 +78,10 @@ func (b *bench) importOnce(source string) (took cost, files int64, err error) {
 
 // importInto opens a database, imports into it and closes it. No file may fail.
 func (b *bench) importInto(path string, source fs.FS, options *stardust.ImportOptions) (*stardust.TransferReport, error) {
-	db, err := openDB(path)
+	db, err := stardust.Open(path, &stardust.Options{
+		Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
+		Now:     func() time.Time { return time.Now().Add(time.Minute) }, //nolint:forbidigo // an import does not trust the times of fresh files
+	})
 	if err != nil {
 		return nil, err
 	}

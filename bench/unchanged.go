@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -18,7 +17,6 @@ func unchanged(b *bench) error {
 	if err := writeSmallFiles(source, b.objects); err != nil {
 		return err
 	}
-	time.Sleep(2 * time.Second) //nolint:forbidigo // an import does not trust the times of younger files
 	root, err := os.OpenRoot(source)
 	if err != nil {
 		return err
