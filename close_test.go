@@ -189,7 +189,7 @@ func TestCloseDuringHeavyUse(t *testing.T) {
 					if err == nil {
 						continue
 					}
-					if !errors.Is(err, stardust.StatusClosed) {
+					if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Status != stardust.StatusClosed || e.Op == "" {
 						t.Errorf("%v", err)
 					}
 					return

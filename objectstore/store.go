@@ -10,6 +10,8 @@ import (
 //
 // A Store is strongly consistent: once a write returns, later reads and lists see it. A
 // conditional write succeeds for at most one of several racing callers.
+//
+// Callers retry only errors that [IsTransient] recognizes; any other error is final.
 type Store interface {
 	// Get reads an object, a range of it, or with options.Head only its
 	// metadata. The caller closes the result's Body when there is one.

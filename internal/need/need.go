@@ -109,7 +109,7 @@ func entries() []entry {
 		{GCCSanitizers, "faults of memory in the C library", "apt-get install gcc", sanitizers("gcc")},
 		{ClangSanitizers, "the same with clang", "apt-get install clang libclang-rt-dev", sanitizers("clang")},
 		{Attributes, "what runs versitygw", "set TMPDIR to a file system with extended attributes", attributes},
-		{Mount, "a full local disk under the sidecar", "run as root", mount},
+		{Mount, "full disks and bind mounts", "run as root", mount},
 		{Ordinary, "read-only places, as an ordinary user meets them", "run as another user than root", ordinary},
 		{Case, "names that differ in case or spelling as files", "set TMPDIR to a file system that tells case apart", caseSensitive},
 		{Symlinks, "symbolic links", "set TMPDIR to a file system with symbolic links", symlinks},
