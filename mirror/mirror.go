@@ -153,6 +153,8 @@ func (m *Mirror) takeTurn(ctx context.Context, kind turnKind, paths ...objectsto
 		select {
 		case <-ready[i]:
 		case <-ctx.Done():
+		}
+		if ctx.Err() != nil { // even if the turn has come: select would choose at random
 			for _, t := range turns {
 				m.ordering.cancel(t)
 			}
