@@ -272,6 +272,9 @@ func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) erro
 			result.Refetched++
 			return nil
 		}
+		if err := ctx.Err(); err != nil {
+			return m.fail("scan", x.path, err)
+		}
 	}
 	result.Removed += s.remove([]suspect{x})
 	return nil

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -171,7 +172,10 @@ func (s *simulation) checkScanned(strict bool) {
 	l := s.life
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for path := range entries(l.mirror) {
+	for path, local := range entries(l.mirror) {
+		if now, err := objectstore.Head(context.Background(), s.store, path); err == nil && now.ETag != local.ETag {
+			s.fail(fmt.Sprintf("cleanup: %q has the ETag %s after a scan, and %s in the remote", path, local.ETag, now.ETag))
+		}
 		if !s.object(path).remote {
 			s.fail(fmt.Sprintf("cleanup: %q is local after a scan, and not in the remote", path))
 		}

@@ -42,6 +42,7 @@ type object struct {
 	loose, looseEnded int
 	remote            bool // it is in the remote
 	deletions         int
+	stores            int  // each gives it another ETag
 	deleted           bool // by anyone, since the last quiet moment or before
 	rotten            bool // its local copy may have been damaged
 	rotted            int  // when it was last
@@ -215,6 +216,7 @@ func (s *simulation) stored(o *op, path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.object(path).remote = true
+	s.object(path).stores++
 	s.mutated(path)
 	if o != nil {
 		o.committed = true
@@ -239,6 +241,20 @@ func (s *simulation) removed(path objectstore.Path) {
 	ob.remote, ob.deleted = false, true
 	ob.deletions++
 	s.mutated(path)
+}
+
+// scanAsked is told that a scan has learned an object's ETag by a HEAD. If the object was
+// written more than once, the scan may refetch it, and removes the copy if that fails.
+func (s *simulation) scanAsked(l *life, path objectstore.Path) {
+	if s.hasEnded(l) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ob := s.object(path); ob.stores > 1 {
+		ob.allowed++
+		ob.deleted = true // the version that is local was
+	}
 }
 
 // downloadBegins is told of a GET that a download makes.

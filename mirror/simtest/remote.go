@@ -123,6 +123,9 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 		}
 		return nil, err
 	}
+	if o := opOf(ctx); options.Head && (o == nil || o.kind == opScan) {
+		r.s.scanAsked(r.l, path)
+	}
 	if result.Body != nil {
 		result.End += v.lie
 		result.Meta.Size += v.lie
