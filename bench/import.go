@@ -80,7 +80,7 @@ func (b *bench) importOnce(source string) (took cost, files int64, err error) {
 func (b *bench) importInto(path string, source fs.FS, options *stardust.ImportOptions) (*stardust.TransferReport, error) {
 	db, err := stardust.Open(path, &stardust.Options{
 		Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
-		Now:     func() time.Time { return time.Now().Add(time.Minute) }, //nolint:forbidigo // an import does not trust the times of fresh files
+		Now:     func() time.Time { return time.Now().Add(time.Minute) }, // an import does not trust the times of fresh files
 	})
 	if err != nil {
 		return nil, err
