@@ -126,7 +126,7 @@ func (f *logFile) Truncate(size int64) error {
 			return writeError(err)
 		}
 	}
-	return f.File.Truncate(size)
+	return writeError(f.File.Truncate(size))
 }
 
 // Sync implements vfs.File. The first one makes the log's name durable too.
