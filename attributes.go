@@ -152,7 +152,7 @@ func (db *DB) changes(members []dust.Member) ([]commit.Change, error) {
 		case db.options.Plugins.Objects == nil:
 			err = &Error{
 				Status: StatusUnavailable, Code: CodePluginRequired,
-				Message: m.Name + ": the database does not enable objects; open it with plugins {objects {}}",
+				Message: m.Name + ": the database does not enable objects; open it with Options.Plugins.Objects set, or as a document plugins {objects {}}",
 			}
 		default:
 			if c.Digest, err = request.DigestOf(m.Value, true); err != nil {

@@ -383,3 +383,34 @@ func TestTooManyNodesAreRefusedAndTheLimitIsNot(t *testing.T) {
 		t.Errorf("%d nodes", len(made))
 	}
 }
+
+// Positions count from 1 and brackets from 0, so the error gives the file's index too.
+func TestUnderAFileNamesBothNodes(t *testing.T) {
+	db := open(t)
+	digest := upload(t, db, []byte("x"))
+	_, err := tryCreate(t, db, `[{name a digest {#sha256 "`+digest.String()+`"}} {name b under 1}]`)
+	for _, want := range []string{"nodes[0]", "nodes[1]"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error that names %s", err, want)
+		}
+	}
+}
+
+func TestAMissingPluginNamesTheGoOption(t *testing.T) {
+	db := openAt(t, filepath.Join(t.TempDir(), "db"), &stardust.Options{})
+	_, resolve := db.Tree().Resolve("a")
+	_, patch := db.Patch(1, parse(t, `{stardust/object/digest {#sha256 "`+digestOf(nil).String()+`"}}`), 0)
+	for _, err := range []error{resolve, patch} {
+		if err == nil || !strings.Contains(err.Error(), "Options.Plugins.Objects") {
+			t.Errorf("got %v, want an error that names the option", err)
+		}
+	}
+}
+
+func TestAFailedResolveReturnsNoRecord(t *testing.T) {
+	db := open(t)
+	create(t, db, `[{name a}]`)
+	if r, err := db.Tree().Resolve("a/missing"); statusOf(err) != stardust.StatusNotFound || r != (stardust.Record{}) {
+		t.Errorf("got %+v, %v; want the zero record and not_found", r, err)
+	}
+}

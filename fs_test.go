@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"testing/fstest"
 
@@ -230,5 +231,20 @@ func TestTenThousandLevelsOfDirectories(t *testing.T) {
 	}
 	if _, err := db.Objects().Move(1, parent-1, "x", 0, false); statusOf(err) != stardust.StatusInvalidArgument {
 		t.Errorf("a move into the depth of itself: %v", err)
+	}
+}
+
+func TestFSFilesHaveNoWriteMethods(t *testing.T) {
+	db := open(t)
+	put(t, db, "a", []byte("x"))
+	f, err := db.Tree().FS().Open("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for _, name := range []string{"Write", "ReadFrom", "Finish"} {
+		if _, has := reflect.TypeOf(f).MethodByName(name); has {
+			t.Errorf("%T has the method %s", f, name)
+		}
 	}
 }

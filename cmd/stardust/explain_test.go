@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -72,5 +74,23 @@ func TestExitCodes(t *testing.T) {
 		if message := complaint(got, test.err); message != test.message {
 			t.Errorf("%s: %q, want %q", test.name, message, test.message)
 		}
+	}
+}
+
+func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
+	const advice = "open it read-only"
+	err := &stardust.Error{Status: stardust.StatusUnavailable, Code: stardust.CodeReadOnly, Err: errors.New(advice)}
+	if got := explain(openFailure("my.stardust", err)); !strings.Contains(got, "my.stardust") || strings.Contains(got, advice) {
+		t.Errorf("got %q, want the file's name without the library's advice", got)
+	}
+}
+
+func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
+	e, _ := testEnv()
+	err := e.write(t.Context(), filepath.Join(t.TempDir(), "my.stardust"), true, func(*session) error {
+		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: syscall.ENOSPC}
+	})
+	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(explain(err), "my.stardust") {
+		t.Errorf("got %v, want a full disk and the file's name", err)
 	}
 }
