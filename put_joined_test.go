@@ -1,11 +1,13 @@
 package stardust
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/payload"
 )
 
 // putInParts uploads data in parts of the given sizes and joins them.
@@ -88,4 +90,31 @@ func TestAJoinedPayloadIsHealedByItsBytes(t *testing.T) {
 	damage()
 	putInParts(t, s.db, data, 1500<<10, 1572<<10)
 	mustBeWhole()
+}
+
+func TestHealingAPayloadThatIsForgottenMeanwhileLeavesNoChunk(t *testing.T) {
+	s, ctx := openSession(t), t.Context()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	forgetAll := func() {
+		must(s.db.Tree().Put("joined", bytes.NewReader(nil), nil))
+		must(s.db.Forget(ctx, &ForgetOptions{KeepLast: 1, Unnamed: true}))
+	}
+	data := noise.Bytes(1, 600<<10)
+	flip(t, s.path, chunkOf(t, s.db, putInParts(t, s.db, data, 300<<10, 300<<10).Chunks[0].Digest))
+	u, err := s.db.engine.Payloads.NewUpload(ctx)
+	must(u, err)
+	must(u.Write(ctx, data))
+	must(u.Finish(ctx, func(d *payload.Draft) error {
+		forgetAll()
+		return s.db.engine.Publish(ctx, d)
+	}))
+	forgetAll()
+	if info, err := s.db.Info(); err != nil || info.Chunks != 0 {
+		t.Errorf("%d chunks are left: %v", info.Chunks, err)
+	}
 }

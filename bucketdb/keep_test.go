@@ -427,3 +427,10 @@ func TestAFileThatKeepsPacksFetchesEachOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFileThatStartsADatabaseKeepsWhatItIsTold(t *testing.T) {
+	db := openLive(t, newStore(), &LiveOptions{Keep: 1 << 20})
+	if keep, err := Kept(t.Context(), db.DB); err != nil || keep != 1<<20 {
+		t.Errorf("it keeps %v: %v", keep, err)
+	}
+}

@@ -219,15 +219,17 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	_, _ = io.ReadFull(l.push.random, l.writer[:]) // it never fails
 	for {
 		pull := &puller{db: l.file, options: l.pull, report: new(Report)}
-		if err := advise(pull.run(ctx, store), pullRights); err != nil {
-			if err = l.mayBegin(ctx, err); err != nil {
-				return err
-			}
+		pulled := advise(pull.run(ctx, store), pullRights)
+		if err := l.mayBegin(ctx, pulled); err != nil {
+			return err
 		}
 		push := &pusher{db: l.file, options: l.push, report: new(Report)}
 		err := advise(push.run(ctx, store), pushRights)
 		if err != nil && !errors.Is(err, ErrBehind) {
 			return err
+		}
+		if pulled != nil && l.pull.Keep != 0 {
+			continue // the database exists now, and it is the pull that applies Keep
 		}
 		// Others may have written since the pull, and may keep writing: the file
 		// follows them later.
@@ -252,8 +254,8 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 	}
 }
 
-// mayBegin returns nil if a pull failed only because the file is to start the database. A
-// replica starts none: more likely the URL is wrong, or a disk is not mounted.
+// mayBegin returns nil if a pull succeeded, or failed only because the file is to start the
+// database. A replica starts none: more likely the URL is wrong, or a disk is not mounted.
 func (l *live) mayBegin(ctx context.Context, pulled error) error {
 	if !errors.Is(pulled, ErrNoDatabase) {
 		return pulled

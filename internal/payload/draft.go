@@ -51,6 +51,7 @@ type draftChunk struct {
 	stored   stored
 	location heap.Location // of the new record, unless the stored one is intact
 	size     int64
+	heals    bool // it is not one of the draft's own, but of an equal payload
 }
 
 // fresh reports whether the chunk has a record of the draft's own.
@@ -111,6 +112,16 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 	defer d.mu.Unlock()
 	d.chunks[i] = c
 	return nil
+}
+
+// addStored appends a chunk that has a row and was just verified. Nothing else may be adding.
+func (d *Draft) addStored(row *catalog.Chunk) error {
+	seq := d.reserve()
+	i, first, err := d.claim(seq, row.Digest)
+	if first {
+		d.chunks[i] = draftChunk{first: seq, digest: row.Digest, size: row.Size, stored: stored{*row, intact}}
+	}
+	return err
 }
 
 // keep gives a chunk a new record, unless the file has an intact one.
@@ -184,7 +195,7 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool) (row int64, used bool,
 	switch {
 	case err != nil:
 		return 0, false, err
-	case !found && exists:
+	case !found && (exists || c.heals):
 		return 0, false, nil
 	case !found && !c.fresh():
 		return 0, false, fail(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)

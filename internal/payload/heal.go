@@ -2,6 +2,7 @@ package payload
 
 import (
 	"context"
+	"errors"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
@@ -48,7 +49,9 @@ func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 
 // healChunk gives the draft a new record for a chunk, if the stored one is damaged or missing.
 func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, own *draftReader, start int64) error {
-	if err := own.read(ctx, data, start); err != nil {
+	if err := own.read(ctx, data, start); errors.Is(err, ErrNotLocal) {
+		return nil // the file has a bucket, which heals it
+	} else if err != nil {
 		return err
 	}
 	if digest.Of(data) != c.Digest {
@@ -56,6 +59,7 @@ func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, ow
 	}
 	other, err := d.keep(ctx, c.Digest, data)
 	if err == nil && other.fresh() {
+		other.heals = true
 		d.known[c.Digest] = uint32(len(d.chunks))
 		d.chunks = append(d.chunks, other)
 	}

@@ -41,7 +41,7 @@ func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byt
 			if err := s.ReadChunk(ctx, c.ID, buffer[:c.Size]); err != nil {
 				return err
 			}
-			return j.add(ctx, c.Digest, buffer[:c.Size])
+			return j.add(ctx, c, buffer[:c.Size])
 		})
 		if err != nil {
 			return s.gone(ctx, &parts[i], err)
@@ -56,20 +56,22 @@ func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byt
 }
 
 // add takes a chunk as it is, unless it is short or must fill up a short one before it.
-func (j *joiner) add(ctx context.Context, name digest.Digest, data []byte) error {
+func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	j.whole.Write(data)
-	if missing := chunk.Min - len(j.short); len(j.short) > 0 && len(data) >= missing {
+	if len(j.short) == 0 && len(data) >= chunk.Min {
+		return j.draft.addStored(c)
+	}
+	if missing := chunk.Min - len(j.short); len(data) >= missing {
 		j.short, data = append(j.short, data[:missing]...), data[missing:]
 		if err := j.flush(ctx); err != nil {
 			return err
 		}
-		name = digest.Of(data)
 	}
 	if len(data) < chunk.Min {
 		j.short = append(j.short, data...)
 		return nil
 	}
-	return j.draft.add(ctx, j.draft.reserve(), name, data)
+	return j.draft.add(ctx, j.draft.reserve(), digest.Of(data), data)
 }
 
 // flush makes a chunk of the short bytes, if there are any.

@@ -87,7 +87,7 @@ func (p *payloads) find(ctx context.Context, d digest.Digest) (*Payload, error) 
 	if _, ok := p.broken[d]; ok {
 		return nil, nil
 	}
-	found := p.single(d)
+	var found *Payload // by its manifest first: a joined payload may also exist as one chunk
 	for _, id := range p.ids[d] {
 		if found != nil {
 			break
@@ -96,6 +96,9 @@ func (p *payloads) find(ctx context.Context, d digest.Digest) (*Payload, error) 
 		if found, err = p.assemble(ctx, d, id); err != nil {
 			return nil, err
 		}
+	}
+	if found == nil {
+		found = p.single(d)
 	}
 	if found == nil {
 		var err error
