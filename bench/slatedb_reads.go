@@ -58,7 +58,7 @@ func slateReads(b *bench) error {
 	if err != nil {
 		return err
 	}
-	defer closeSidecar() //nolint:errcheck // measured, not kept
+	defer func() { _ = closeSidecar() }()
 
 	bareURL, closeBare, err := b.serveBare(local, files)
 	if err != nil {

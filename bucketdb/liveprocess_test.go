@@ -132,7 +132,7 @@ func (p *wire) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	fate := rand.IntN(100) //nolint:gosec // not security sensitive
+	fate := rand.IntN(100)
 	if fate < 30 {
 		wait(time.Duration(fate) * time.Millisecond)
 	}

@@ -178,7 +178,7 @@ func (im *importing) checkMounted(s *session, from string, source fs.FS, entity 
 		return nil
 	}
 	if names, err := fs.ReadDir(source, "."); err != nil || len(names) > 0 {
-		return nil //nolint:nilerr // the import tells
+		return nil // the import tells
 	}
 	for _, err := range s.tree.Children(entity) {
 		if err != nil {

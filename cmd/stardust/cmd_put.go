@@ -215,7 +215,7 @@ func (p *putting) putSymlink(e *env, s *session, d destination, local string, in
 // metadata cannot be kept.
 func (p *putting) knownOf(local string) (*attributes.File, error) {
 	if info, err := os.Stat(local); local == "-" || err != nil || !info.Mode().IsRegular() {
-		return nil, nil //nolint:nilerr // its content is stored all the same
+		return nil, nil // its content is stored all the same
 	}
 	file, err := os.Open(local)
 	if err != nil {

@@ -61,7 +61,7 @@ func (p place) lasting() (string, error) {
 func (p place) other(file string) error {
 	one, err := os.Stat(file)
 	if err != nil || p.file == "" {
-		return nil //nolint:nilerr // opening it will say what is wrong
+		return nil // opening it will say what is wrong
 	}
 	if two, err := os.Stat(p.file); err == nil && os.SameFile(one, two) {
 		return usagef("%s is the database itself", quote(p.text))

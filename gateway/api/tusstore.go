@@ -121,7 +121,7 @@ func (s *tusStore) GetUpload(ctx context.Context, id string) (handler.Upload, er
 
 // AsTerminatableUpload implements handler.TerminaterDataStore.
 func (s *tusStore) AsTerminatableUpload(u handler.Upload) handler.TerminatableUpload {
-	return u.(*tusUpload) //nolint:forcetypeassert // the store makes no others
+	return u.(*tusUpload) // the store makes no others
 }
 
 // tell adds information about the stored file to the final response.
@@ -132,7 +132,7 @@ func (s *tusStore) tell(event handler.HookEvent) (handler.HTTPResponse, error) {
 	}
 	record, err := s.h.now(event.Context).Resolve(path)
 	if err != nil {
-		return handler.HTTPResponse{}, nil //nolint:nilerr // somebody has moved it already
+		return handler.HTTPResponse{}, nil // somebody has moved it already
 	}
 	return tusHeader("ETag", etag(record.Digest)).MergeWith(tusHeader("Stardust-Revision", revisionHeader(record.Revision))), nil
 }

@@ -20,7 +20,7 @@ func (h *Handler) apart(r *http.Request) error {
 	}
 	to, err := url.Parse(r.Header.Get("Destination"))
 	if err != nil {
-		return nil //nolint:nilerr // the library refuses it
+		return nil // the library refuses it
 	}
 	place := func(p string) string {
 		return strings.TrimSuffix(path.Clean("/"+strings.TrimPrefix(p, h.options.Prefix)), "/") + "/"

@@ -67,7 +67,7 @@ func (r *room) trim(ctx context.Context) error {
 		return err
 	}
 	if r.most, err = strconv.ParseInt(keep, 10, 64); err != nil {
-		return nil //nolint:nilerr // there is no longer a bound
+		return nil // there is no longer a bound
 	}
 	takes, err := r.db.parts.Heap.Used()
 	if err != nil || takes <= max(r.most, r.left) {

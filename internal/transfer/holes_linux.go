@@ -68,7 +68,7 @@ func (r *holesReader) next() error {
 	}
 	if err != nil {
 		r.data, r.end = r.at, math.MaxInt64
-		return nil //nolint:nilerr // it knows of no holes
+		return nil // it knows of no holes
 	}
 	end, err := r.file.Seek(data, unix.SEEK_HOLE)
 	if err != nil {

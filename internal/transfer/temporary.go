@@ -39,7 +39,7 @@ func IsTemporary(name string) bool {
 func RemoveTemporaries(root *os.Root) error {
 	dir, err := root.Open(".")
 	if err != nil {
-		return nil //nolint:nilerr // write-only directories exist; nothing is known to lie there
+		return nil // write-only directories exist; nothing is known to lie there
 	}
 	defer func() { _ = dir.Close() }() // only read from
 	var errs []error
@@ -70,7 +70,7 @@ func removeLeftover(root *os.Root, name string) error {
 	}
 	file, err := openRegular(root, name, info)
 	if err != nil {
-		return nil //nolint:nilerr // another user's, who will remove it, or gone
+		return nil // another user's, who will remove it, or gone
 	}
 	defer func() { _ = file.Close() }() // nothing was written
 	if held, _ := lock(file); !held {
