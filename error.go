@@ -196,7 +196,7 @@ func asError(err error) error {
 		return nil
 	}
 	var e *Error
-	var r *tree.Refusal
+	var r *tree.RefusedError
 	var f *catalog.ForgottenError
 	var open *engine.OpenError
 	var exists *engine.ExistsError
@@ -245,7 +245,7 @@ func asError(err error) error {
 }
 
 // refused gives a refusal the status and code of its reason.
-func refused(r *tree.Refusal) error {
+func refused(r *tree.RefusedError) error {
 	e := &Error{Message: r.Message}
 	switch r.Reason {
 	case tree.Missing:

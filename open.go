@@ -29,7 +29,7 @@ import (
 // reports an operating system error.
 func Open(path string, options *Options) (*DB, error) {
 	const op = "open"
-	o := options.normal()
+	o := options.normalize()
 	if o.MemoryBudget < 0 {
 		return nil, withOp(op, invalid("MemoryBudget: %d bytes; it cannot be negative", o.MemoryBudget))
 	}

@@ -153,8 +153,8 @@ func parseEncryption(r *request.Request) *Encryption {
 	return e
 }
 
-// normal returns the options with the defaults filled in.
-func (o *Options) normal() Options {
+// normalize returns the options with the defaults filled in.
+func (o *Options) normalize() Options {
 	n := orZero(o)
 	if n.MemoryBudget == 0 {
 		n.MemoryBudget = DefaultMemoryBudget

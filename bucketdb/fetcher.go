@@ -50,7 +50,7 @@ type Fetcher struct {
 type rowsOfContent interface {
 	partialRows
 	ReadRecord(ctx context.Context, c *catalog.Chunk, data []byte) error
-	SetRemote(r payload.Remote)
+	SetUpstream(r payload.Upstream)
 }
 
 // FetchOptions are the options of [Fetch]. A nil pointer means the zero value.
@@ -139,7 +139,7 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 			problem(err)
 		}
 	})
-	f.file.SetRemote(remote{f})
+	f.file.SetUpstream(chunkSource{f})
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (f *Fetcher) Close() {
 	if again {
 		return
 	}
-	f.file.SetRemote(nil)
+	f.file.SetUpstream(nil)
 	f.stop()
 	f.work.Wait()
 	impatience := time.AfterFunc(lastEviction, f.stopEvicting)
@@ -189,14 +189,14 @@ func (f *Fetcher) decompressor() (c *batch.Compressor, err error) {
 	return f.compressor, err
 }
 
-// remote is a Fetcher as the database sees it.
-type remote struct{ f *Fetcher }
+// chunkSource is a Fetcher as the database sees it.
+type chunkSource struct{ f *Fetcher }
 
-// Used implements payload.Remote.
-func (r remote) Used(chunk int64) { r.f.keeper.Used(chunk) }
+// Used implements payload.Upstream.
+func (r chunkSource) Used(chunk int64) { r.f.keeper.Used(chunk) }
 
-// Expect implements payload.Remote.
-func (r remote) Expect(ctx context.Context, chunks []replica.ChunkRef) {
+// Expect implements payload.Upstream.
+func (r chunkSource) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	f := r.f
 	if f.keep == KeepAll || f.coming(chunks[0].Chunk) {
 		return
@@ -221,8 +221,8 @@ func (f *Fetcher) coming(row int64) bool {
 	return flying || f.keeper.Has(row)
 }
 
-// Read implements payload.Remote.
-func (r remote) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
+// Read implements payload.Upstream.
+func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	f := r.f
 	l, w := f.join(c.ID, data)
 	for l == nil {

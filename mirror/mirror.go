@@ -78,13 +78,13 @@ func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.Lis
 
 // Copy fails with [Unsupported]: it could overwrite a mirrored path.
 func (m *Mirror) Copy(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.fail(objectstore.OpCopy, from, &Unsupported{"copy"})
+	return m.fail(objectstore.OpCopy, from, &Unsupported{objectstore.OpCopy})
 }
 
 // Rename fails with [Unsupported]: it could overwrite a mirrored path, and
 // would leave the source's local copy behind.
 func (m *Mirror) Rename(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return m.fail(objectstore.OpRename, from, &Unsupported{"rename"})
+	return m.fail(objectstore.OpRename, from, &Unsupported{objectstore.OpRename})
 }
 
 // Tags implements objectstore.TagReader: it asks the remote.

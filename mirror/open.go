@@ -54,7 +54,7 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	}
 	m.lock, err = local.Lock(m.options.VFS, filepath.Join(dir, local.LockName), m.options.Identity)
 	if err != nil {
-		if refused, ok := errors.AsType[*local.Refusal](err); ok {
+		if refused, ok := errors.AsType[*local.RefusedError](err); ok {
 			err = &InvalidConfig{Message: refused.Message, Source: refused.Source}
 		}
 		return nil, invalid(err)

@@ -23,14 +23,14 @@ const (
 	maxChanges = 10
 )
 
-// startOver says that a download must begin again from the first byte.
-type startOver struct {
+// startOverError says that a download must begin again from the first byte.
+type startOverError struct {
 	cause   error
 	changed bool // the object changed, so there is nothing to wait for
 }
 
-func (s *startOver) Error() string { return "download must start over: " + s.cause.Error() }
-func (s *startOver) Unwrap() error { return s.cause }
+func (s *startOverError) Error() string { return "download must start over: " + s.cause.Error() }
+func (s *startOverError) Unwrap() error { return s.cause }
 
 // download downloads a flight's object into a temporary file and installs it. It
 // retries after transient errors, resumes after interruptions, and starts over when the
@@ -49,7 +49,7 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 		if err == nil {
 			return s.Install(ctx, md)
 		}
-		var again *startOver
+		var again *startOverError
 		switch {
 		case errors.Is(err, objectstore.ErrNotFound) && f.askAgain():
 		case !errors.As(err, &again):
@@ -271,14 +271,14 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 			// So they don't count as progress.
 			retries, disownments = disownments, disownments+1
 		}
-		var again *startOver
+		var again *startOverError
 		switch {
 		case errors.As(err, &again):
 			return err
 		case isChanged(err):
-			return &startOver{err, true}
+			return &startOverError{err, true}
 		case !t.ranged || disowned:
-			return &startOver{err, false}
+			return &startOverError{err, false}
 		}
 		if err := t.d.pause(ctx, t.f, &retries, err); err != nil {
 			return err
@@ -300,7 +300,7 @@ func (t *transfer) reach(ctx context.Context, src *source, at, end int64) error 
 	}
 	if result.Body == nil || result.Start != at || result.End != end || result.Meta.Size != t.size || result.Meta.ETag != t.etag {
 		src.close()
-		return &startOver{fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
+		return &startOverError{fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
 			result.Start, result.End, result.Meta.Size, result.Meta.ETag, at, end, t.size, t.etag), true}
 	}
 	return nil

@@ -72,16 +72,16 @@ func NonRetryable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &nonRetryable{err}
+	return &nonRetryableError{err}
 }
 
-type nonRetryable struct{ err error }
+type nonRetryableError struct{ err error }
 
-func (n *nonRetryable) Error() string { return n.err.Error() }
-func (n *nonRetryable) Unwrap() error { return n.err }
+func (n *nonRetryableError) Error() string { return n.err.Error() }
+func (n *nonRetryableError) Unwrap() error { return n.err }
 
 // IsNonRetryable reports whether err carries the mark of [NonRetryable].
 func IsNonRetryable(err error) bool {
-	var n *nonRetryable
+	var n *nonRetryableError
 	return errors.As(err, &n)
 }

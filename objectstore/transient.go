@@ -16,16 +16,16 @@ func Transient(err error, after time.Duration) error {
 	if err == nil {
 		return nil
 	}
-	return &transient{err, max(0, after)}
+	return &transientError{err, max(0, after)}
 }
 
-type transient struct {
+type transientError struct {
 	err   error
 	after time.Duration
 }
 
-func (t *transient) Error() string { return t.err.Error() }
-func (t *transient) Unwrap() error { return t.err }
+func (t *transientError) Error() string { return t.err.Error() }
+func (t *transientError) Unwrap() error { return t.err }
 
 // IsTransient reports whether a retry of the call that failed with err may succeed. It
 // is the one rule that every retry loop over Stores goes by:
@@ -44,7 +44,7 @@ func IsTransient(err error) bool {
 	if err == nil || IsNonRetryable(err) {
 		return false
 	}
-	if _, ok := errors.AsType[*transient](err); ok {
+	if _, ok := errors.AsType[*transientError](err); ok {
 		return true
 	}
 	for _, final := range [...]error{
@@ -73,7 +73,7 @@ func IsTransient(err error) bool {
 // RetryAfter returns how long the store asked callers to wait before they
 // repeat the call that failed with err, or zero when it did not say.
 func RetryAfter(err error) time.Duration {
-	if marked, ok := errors.AsType[*transient](err); ok {
+	if marked, ok := errors.AsType[*transientError](err); ok {
 		return marked.after
 	}
 	return 0

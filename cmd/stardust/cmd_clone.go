@@ -35,7 +35,7 @@ encrypted one.`,
   stardust clone s3://backups/photos photos.stardust --keep 20GB
   stardust clone photos.stardust secret.stardust --encrypt`,
 		Args:    arguments(2, 2),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			from, err := findPlace(args[0])

@@ -39,7 +39,7 @@ Any problems are listed, and the exit code is then 1.`,
 		Example: `  stardust fsck s3://backups/photos
   stardust fsck s3://backups/photos --read`,
 		Args:    arguments(1, 1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := findPlace(args[0])
 			if err != nil {

@@ -37,7 +37,7 @@ Unlike push, gc needs permission to delete.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos`,
 		Args:    arguments(1, 1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := findPlace(args[0])
 			if err != nil {

@@ -22,7 +22,7 @@ writes are durable in the bucket before they return. serve puts the mirror behin
 S3 endpoint; the other commands work on a mirror's directory while nothing else has
 it open.`,
 		Args:    arguments(0, -1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE:    runGroup,
 	}
 	cmd.AddCommand(

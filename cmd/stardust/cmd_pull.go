@@ -29,7 +29,7 @@ have diverged, nothing is changed and the error says where they diverged.
   stardust pull photos.stardust s3://backups/photos --at 1200
   stardust pull photos.stardust --keep all`,
 		Args:    arguments(1, 2),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			err := e.write(ctx, args[0], false, func(s *session) error {

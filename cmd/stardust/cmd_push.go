@@ -35,7 +35,7 @@ whether or not FILE is encrypted.`,
   stardust push photos.stardust s3://backups/photos --follow
   stardust push photos.stardust s3://backups/photos --encrypt`,
 		Args:    arguments(1, 2),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p.toOrigin = len(args) < 2
 			err := e.readBeside(cmd.Context(), args[0], func(db *stardust.DB) error {

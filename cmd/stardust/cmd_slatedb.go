@@ -19,7 +19,7 @@ func newSlateDBCommand(e *env) *cobra.Command {
 use. URL is the database's root in its store, such as s3://bucket/path/to/db or
 file:///var/db.`,
 		Args:    arguments(0, -1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE:    runGroup,
 	}
 	cmd.AddCommand(

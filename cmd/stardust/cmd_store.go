@@ -14,7 +14,7 @@ with / or ./ and is taken literally. For S3, credentials, region and endpoint co
 from the standard AWS sources; ?endpoint=, region= and path-style=true in the URL
 take precedence.`,
 		Args:    arguments(0, -1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE:    runGroup,
 	}
 	cmd.AddCommand(newStoreLsCommand(e), newStoreGetCommand(e), newStorePutCommand(e), newStoreRmCommand(e), newStoreCpCommand(e))

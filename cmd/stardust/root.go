@@ -17,7 +17,7 @@ const (
 	groupChange   = "change"
 	groupPast     = "past"
 	groupCare     = "care"
-	groupRemote   = "remote"
+	groupBuckets  = "buckets"
 )
 
 // defaultLockTimeout is how long a command waits for another writer.
@@ -57,7 +57,7 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 		&cobra.Group{ID: groupChange, Title: "Change:"},
 		&cobra.Group{ID: groupPast, Title: "History:"},
 		&cobra.Group{ID: groupCare, Title: "Maintenance:"},
-		&cobra.Group{ID: groupRemote, Title: "Buckets:"},
+		&cobra.Group{ID: groupBuckets, Title: "Buckets:"},
 	)
 	for _, newCommand := range append(commands(), manCommands()...) {
 		root.AddCommand(newCommand(e))
@@ -105,7 +105,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 func markFlagErrors(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-			if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupRemote {
+			if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
 				return usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
 			}
 			if cmd.ValidateFlagGroups() == nil {

@@ -14,7 +14,7 @@ import (
 // clients could sign with.
 func (e *env) s3Handler(db *stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
 	options := s3.Options{
-		Region: f.region, CORSOrigins: f.origins, Clock: e.now, Logger: e.serviceLogger(),
+		Region: f.region, CORSOrigins: f.origins, Now: e.now, Logger: e.serviceLogger(),
 		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
 	}
 	// A read-only server may have its file open for writing, for what comes from a bucket.

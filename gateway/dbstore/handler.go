@@ -35,7 +35,7 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	if options.Bucket != "" || len(options.Buckets) > 0 {
 		return nil, errors.New("dbstore: Options.Bucket and Options.Buckets must be empty: the buckets are the directories of the database")
 	}
-	b := &buckets{db: db, now: options.Clock}
+	b := &buckets{db: db, now: options.Now}
 	options.OpenBucket, options.ListBuckets = b.open, b.list
 	options.CreateBucket, options.DeleteBucket = b.create, b.remove
 	options.LoadCORS, options.SaveCORS = b.loadCORS, b.saveCORS

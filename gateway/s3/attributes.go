@@ -217,7 +217,7 @@ func (q *request) refuseUnsupported() error {
 		switch {
 		case err != nil:
 			return s3err.RetainDateInvalid.New()
-		case t.Before(q.options.Clock()):
+		case t.Before(q.options.Now()):
 			return s3err.RetainDatePast.New()
 		}
 	}

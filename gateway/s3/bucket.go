@@ -120,12 +120,12 @@ func (s *bucketSet) list() []*bucket {
 
 // newBucket makes a bucket of a store.
 func (h *Handler) newBucket(name string, store objectstore.Store, dynamic bool) *bucket {
-	b := &bucket{name: name, store: store, created: h.options.Clock(), dynamic: dynamic}
+	b := &bucket{name: name, store: store, created: h.options.Now(), dynamic: dynamic}
 	if multipart, ok := store.(objectstore.MultipartStore); ok {
 		b.uploads = multipart
 	} else {
 		b.uploads = uploads.NewTable(store, &uploads.Options{
-			Limit: h.options.MaxUploads, TTL: h.options.UploadTTL, Now: h.options.Clock,
+			Limit: h.options.MaxUploads, TTL: h.options.UploadTTL, Now: h.options.Now,
 		})
 	}
 	return b

@@ -293,7 +293,7 @@ func (x copies) part() error {
 		x.w.Header().Set("X-Amz-Copy-Source-Version-Id", o.Version)
 	}
 	if part.LastModified.IsZero() {
-		part.LastModified = x.options.Clock().Truncate(time.Second)
+		part.LastModified = x.options.Now().Truncate(time.Second)
 	}
 	d := document.CopyPartResult{LastModified: document.Time(part.LastModified), ETag: document.ETag(part.ETag)}
 	if sum != nil {

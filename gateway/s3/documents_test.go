@@ -28,7 +28,7 @@ func TestDocumentsKeepTheirBytes(t *testing.T) {
 	clock := func() time.Time { return at }
 	store := memory.New(&memory.Options{Now: clock})
 	h := newHandler(t, store, s3.Options{
-		Anonymous: true, Clock: clock, MinPartSize: -1,
+		Anonymous: true, Now: clock, MinPartSize: -1,
 		CreateBucket: func(context.Context, string) (objectstore.Store, error) { return memory.New(nil), nil },
 	})
 	var out bytes.Buffer

@@ -48,7 +48,7 @@ func NewHandler(store objectstore.Store, options Options) (*Handler, error) {
 	h := &Handler{
 		options: options,
 		auth: auth.NewVerifier(auth.Options{
-			Secrets: options.Credentials, Anonymous: options.Anonymous, Region: options.Region, Clock: options.Clock,
+			Secrets: options.Credentials, Anonymous: options.Anonymous, Region: options.Region, Now: options.Now,
 		}),
 		buckets: &bucketSet{byName: make(map[string]*bucket)},
 		slots:   semaphore.NewWeighted(int64(options.MaxConcurrentRequests)),
@@ -80,7 +80,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{h: h}
 	x.r, x.options = r, &h.options
 	x.response = response{w: w, id: newRequestID(), head: r.Method == http.MethodHead, timeout: h.options.StallTimeout, buffers: &h.buffers}
-	start := h.options.Clock()
+	start := h.options.Now()
 	// Assigned directly, as the other headers of every GET: the names are in
 	// canonical form.
 	values := [...]string{x.id, "Stardust"}
@@ -95,7 +95,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	o := Observation{
 		RequestID: x.id, Operation: x.operation, Bucket: x.bucketName, Key: x.key,
 		AccessKey: x.identity.AccessKey, Status: x.status, Sent: x.sent,
-		Duration: h.options.Clock().Sub(start),
+		Duration: h.options.Now().Sub(start),
 	}
 	if x.payload != nil {
 		o.Received = x.payload.Received()

@@ -283,7 +283,7 @@ func (x multiparts) checkParts(id string, named []namedPart) ([]objectstore.Part
 // that name; one in the future means nothing.
 func (x multiparts) checkInitiated() error {
 	want, ok := parseHTTPTime(x.header("X-Amz-If-Match-Initiated-Time"))
-	if !ok || want.After(x.options.Clock()) {
+	if !ok || want.After(x.options.Now()) {
 		return nil
 	}
 	for upload, err := range x.bucket.uploads.ListMultiparts(x.r.Context(), x.key) {

@@ -95,8 +95,8 @@ type Options struct {
 	// the default is a minute. Negative means never.
 	StallTimeout time.Duration
 
-	// Clock tells the time; the default is time.Now.
-	Clock func() time.Time
+	// Now tells the time; the default is time.Now.
+	Now func() time.Time
 	// Logger gets one debug record per request and an error for each that failed on our
 	// side. Nil discards.
 	Logger *slog.Logger
@@ -186,8 +186,8 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 	if o.MaxConcurrentRequests < 0 || o.BufferSize < 0 || o.MaxBufferedBytes < 0 || o.MaxPutSize < 0 || o.MaxUploads < 0 {
 		return o, errors.New("s3: a limit in Options is negative")
 	}
-	if o.Clock == nil {
-		o.Clock = time.Now //nolint:forbidigo // the default clock
+	if o.Now == nil {
+		o.Now = time.Now //nolint:forbidigo // the default clock
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -123,7 +123,7 @@ func (x forms) checkPolicy(f *form) (err error) {
 		return err
 	}
 	f.fields["bucket"] = x.bucketName
-	return f.policy.Check(f.fields, x.options.Clock())
+	return f.policy.Check(f.fields, x.options.Now())
 }
 
 // headers turns the fields into headers, so that they are read like those of a

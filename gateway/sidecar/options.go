@@ -115,6 +115,6 @@ func (o *Options) endpoint(observe func(s3.Observation)) s3.Options {
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
-		Clock:                 o.Now, Logger: o.Logger, Observe: observe, Failure: o.refusal,
+		Now:                   o.Now, Logger: o.Logger, Observe: observe, Failure: o.refusal,
 	}
 }

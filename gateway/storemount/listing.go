@@ -10,6 +10,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // maxHidden is how many keys that are not valid paths one listing logs.
@@ -82,7 +84,7 @@ func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno
 		switch {
 		case err != nil:
 			l.close()
-			return false, l.directory.bucket.fail("list", l.directory.prefix, err)
+			return false, l.directory.bucket.fail(objectstore.OpList, l.directory.prefix, err)
 		case !ok:
 			if l.hidden > maxHidden {
 				l.directory.bucket.log.Warn("more keys are not valid paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)

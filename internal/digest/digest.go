@@ -23,11 +23,11 @@ const Member = "#sha256"
 // ErrMalformed is wrapped by the error of every text that is not a digest.
 var ErrMalformed = errors.New("malformed digest")
 
-// malformed is an error that reads as its message alone.
-type malformed string
+// malformedError is an error that reads as its message alone.
+type malformedError string
 
-func (m malformed) Error() string     { return string(m) }
-func (m malformed) Is(err error) bool { return err == ErrMalformed }
+func (m malformedError) Error() string     { return string(m) }
+func (m malformedError) Is(err error) bool { return err == ErrMalformed }
 
 // Of returns the digest of data.
 func Of(data []byte) Digest { return sha256.Sum256(data) }
@@ -36,10 +36,10 @@ func Of(data []byte) Digest { return sha256.Sum256(data) }
 // anything else wraps [ErrMalformed].
 func Parse(s string) (d Digest, err error) {
 	if len(s) != 2*len(d) {
-		return d, malformed(fmt.Sprintf("digest %s has %d characters, want 64 hexadecimal digits", shorten(s), len(s)))
+		return d, malformedError(fmt.Sprintf("digest %s has %d characters, want 64 hexadecimal digits", shorten(s), len(s)))
 	}
 	if _, bad := hex.Decode(d[:], []byte(s)); bad != nil {
-		return Digest{}, malformed(fmt.Sprintf("digest %s has a character that is not a hexadecimal digit", shorten(s)))
+		return Digest{}, malformedError(fmt.Sprintf("digest %s has a character that is not a hexadecimal digit", shorten(s)))
 	}
 	return d, nil
 }
@@ -82,7 +82,7 @@ func (d *Digest) UnmarshalJSON(text []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	first, err := decoder.Token()
 	if err != nil {
-		return malformed("a digest is malformed JSON: " + err.Error())
+		return malformedError("a digest is malformed JSON: " + err.Error())
 	}
 	s, ok := first.(string)
 	if first == json.Delim('{') {
@@ -93,7 +93,7 @@ func (d *Digest) UnmarshalJSON(text []byte) error {
 		ok = ok && name == Member && end == json.Delim('}')
 	}
 	if !ok {
-		return malformed(`a digest is {"` + Member + `": hex} or a string of 64 hexadecimal digits, not ` + shorten(string(text)))
+		return malformedError(`a digest is {"` + Member + `": hex} or a string of 64 hexadecimal digits, not ` + shorten(string(text)))
 	}
 	return d.UnmarshalText([]byte(s))
 }

@@ -31,15 +31,15 @@ func IsDamage(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, heap.ErrCorrupt) || errors.Is(err, catalog.ErrCorrupt)
 }
 
-// problem is an error that wraps its kind but prints only its own text.
-type problem struct {
+// problemError is an error that wraps its kind but prints only its own text.
+type problemError struct {
 	kind error
 	text string
 }
 
-func (p *problem) Error() string { return p.text }
-func (p *problem) Unwrap() error { return p.kind }
+func (p *problemError) Error() string { return p.text }
+func (p *problemError) Unwrap() error { return p.kind }
 
 func fail(kind error, format string, args ...any) error {
-	return &problem{kind, fmt.Sprintf(format, args...)}
+	return &problemError{kind, fmt.Sprintf(format, args...)}
 }

@@ -108,7 +108,7 @@ func TestBlocksOfAVerifiedChunkAreRead(t *testing.T) {
 
 // hashed counts the chunks that a store reads from its file.
 type hashed struct {
-	Remote
+	Upstream
 	chunks atomic.Int64
 }
 
@@ -120,7 +120,7 @@ func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 	data := noise.Bytes(1, 24<<20)
 	r := p.open(t, p.upload(t, data))
 	count := new(hashed)
-	p.SetRemote(count)
+	p.SetUpstream(count)
 	got, chunks := make([]byte, 128<<10), r.segment.Entries
 	for at := 0; at < len(data); at += len(got) {
 		if _, err := r.ReadAt(t.Context(), got, int64(at)); err != nil || !bytes.Equal(got, data[at:][:len(got)]) {

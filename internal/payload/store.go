@@ -25,7 +25,7 @@ type Store struct {
 	aheads     aheads
 	loads      loads
 	departed   departed
-	remote     atomic.Pointer[attached]
+	upstream   atomic.Pointer[attached]
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to

@@ -66,7 +66,7 @@ func CheckSize(c *catalog.Chunk) error { return span{row: c.ID, size: c.Size}.ch
 // some time ago. If the row no longer exists, the record is read where it was. gone
 // says that it is not there, either, which is not damage.
 func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (gone bool, err error) {
-	// Never from the remote: a check would call a damaged file whole.
+	// Never from the upstream: a check would call a damaged file whole.
 	return s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
 }
 
@@ -80,7 +80,7 @@ func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, buffer []byte,
 	if err == nil || gone {
 		return copied, gone, err
 	}
-	if err = s.readRemote(ctx, c, buffer[:c.Size], err); err == nil {
+	if err = s.readUpstream(ctx, c, buffer[:c.Size], err); err == nil {
 		copied, err = to.Append(c.Digest, buffer[:c.Size])
 	}
 	return copied, false, err
@@ -109,7 +109,7 @@ func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Ch
 	if err == nil || c.ID == 0 {
 		return c, err
 	}
-	err = s.readRemote(ctx, &c, data, err)
+	err = s.readUpstream(ctx, &c, data, err)
 	c.Offset = 0
 	return c, err
 }

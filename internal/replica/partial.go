@@ -111,8 +111,8 @@ func (d *DB) ReadRecord(ctx context.Context, c *catalog.Chunk, data []byte) erro
 	return d.readRecord(ctx, payload.Place(c), c.Digest, data)
 }
 
-// SetRemote sends reads of missing content to r; nil turns that off.
-func (d *DB) SetRemote(r payload.Remote) { d.parts.Payloads.SetRemote(r) }
+// SetUpstream sends reads of missing content to r; nil turns that off.
+func (d *DB) SetUpstream(r payload.Upstream) { d.parts.Payloads.SetUpstream(r) }
 
 // aside commits a change that is local to this file; see [commit.Queue.Aside].
 func (d *DB) aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {

@@ -28,7 +28,7 @@ type Request struct {
 // "nodes[3]"; it is empty at the top.
 func New(place string, object dust.Value) *Request { return &Request{place: place, value: object} }
 
-// Err returns the first thing that was wrong, as a [tree.Refusal], or nil.
+// Err returns the first thing that was wrong, as a [tree.RefusedError], or nil.
 func (r *Request) Err() error { return r.err }
 
 // Fail notes what is wrong, unless something is already.

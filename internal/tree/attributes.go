@@ -24,7 +24,7 @@ const maxAttributeName = 4096
 const ReservedPrefix = "stardust/"
 
 // CheckAttribute checks that the name of an attribute is 1 to 4096 bytes of
-// UTF-8 without ReservedPrefix. It returns a Refusal.
+// UTF-8 without ReservedPrefix. It returns a RefusedError.
 func CheckAttribute(name string) error {
 	switch {
 	case strings.HasPrefix(name, ReservedPrefix) && !attributes.Shared(name):

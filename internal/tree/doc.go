@@ -3,6 +3,6 @@
 // the root, and which attributes an entity has. It reads a [catalog.View] and writes
 // nothing.
 //
-// A request that breaks the rules gets a [Refusal]; stored data that breaks them causes
+// A request that breaks the rules gets a [RefusedError]; stored data that breaks them causes
 // an error that wraps [catalog.ErrCorrupt].
 package tree

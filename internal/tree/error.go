@@ -29,32 +29,32 @@ const (
 	Stale
 )
 
-// Refusal is the error of a request that the tree's rules or its present state
+// RefusedError is the error of a request that the tree's rules or its present state
 // forbid. Nothing was written.
-type Refusal struct {
+type RefusedError struct {
 	Reason  Reason
 	Message string // which thing, and why
 }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.Message }
+func (r *RefusedError) Error() string { return r.Message }
 
-// Refuse makes a Refusal.
+// Refuse makes a RefusedError.
 func Refuse(reason Reason, format string, args ...any) error {
-	return &Refusal{reason, fmt.Sprintf(format, args...)}
+	return &RefusedError{reason, fmt.Sprintf(format, args...)}
 }
 
-// Refused reports whether err is a Refusal, rather than a failure to read.
+// Refused reports whether err is a RefusedError, rather than a failure to read.
 func Refused(err error) bool {
-	var r *Refusal
+	var r *RefusedError
 	return errors.As(err, &r)
 }
 
-// Within says in which part of a request a Refusal arose, such as "nodes[3]".
+// Within says in which part of a request a RefusedError arose, such as "nodes[3]".
 // Other errors stay as they are.
 func Within(place string, err error) error {
-	if r, ok := errors.AsType[*Refusal](err); ok {
-		return &Refusal{r.Reason, place + ": " + r.Message}
+	if r, ok := errors.AsType[*RefusedError](err); ok {
+		return &RefusedError{r.Reason, place + ": " + r.Message}
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 const MaxNameLength = 4096
 
 // CheckName checks a name against the objects spec: non-empty UTF-8 without "/" or
-// NUL, not "." or "..", at most MaxNameLength bytes. It returns a Refusal.
+// NUL, not "." or "..", at most MaxNameLength bytes. It returns a RefusedError.
 func CheckName(name string) error {
 	switch {
 	case name == "":

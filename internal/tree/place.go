@@ -7,7 +7,7 @@ import (
 )
 
 // SplitPath returns the names of a slash-separated path; leading and doubled slashes
-// don't matter. The root's path has none. It returns a Refusal for an invalid name.
+// don't matter. The root's path has none. It returns a RefusedError for an invalid name.
 func SplitPath(path string) ([]string, error) {
 	var names []string
 	for name := range strings.SplitSeq(path, "/") {

@@ -15,14 +15,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
-// answer says in a line what the client's own error says in many.
-type answer struct {
+// answerError says in a line what the client's own error says in many.
+type answerError struct {
 	status int
 	code   string
 	err    error
 }
 
-func (a *answer) Error() string {
+func (a *answerError) Error() string {
 	text := strconv.Itoa(a.status) + " " + http.StatusText(a.status)
 	if a.code != "" {
 		text += ": " + a.code
@@ -30,7 +30,7 @@ func (a *answer) Error() string {
 	return text
 }
 
-func (a *answer) Unwrap() error { return a.err }
+func (a *answerError) Unwrap() error { return a.err }
 
 // classify wraps an error of the client in the sentinel that it stands for, or
 // marks it as transient.
@@ -40,10 +40,10 @@ func classify(err error) error {
 	case err == nil, errors.Is(err, context.Canceled), objectstore.IsTransient(err):
 		return err
 	case errors.As(err, &response):
-		if _, ok := errors.AsType[*answer](err); ok {
+		if _, ok := errors.AsType[*answerError](err); ok {
 			return err
 		}
-		return classifyResponse(response, &answer{response.StatusCode, response.ErrorCode, err})
+		return classifyResponse(response, &answerError{response.StatusCode, response.ErrorCode, err})
 	}
 	if wire.IsBroken(err) {
 		return objectstore.Transient(err, 0)

@@ -45,8 +45,8 @@ type Options struct {
 	HTTPClient *http.Client
 }
 
-// normal returns the options with their defaults, or ErrInvalidOption.
-func (o Options) normal() (Options, error) {
+// normalize returns the options with their defaults, or ErrInvalidOption.
+func (o Options) normalize() (Options, error) {
 	if o.Container == "" || strings.ContainsAny(o.Container, "/ ?") {
 		return o, fmt.Errorf("%w: container %q", objectstore.ErrInvalidOption, o.Container)
 	}

@@ -38,7 +38,7 @@ var (
 // options, and ErrUnauthenticated without credentials.
 func New(options Options) (*Store, error) {
 	s := &Store{name: "az://" + options.Container}
-	o, err := options.normal()
+	o, err := options.normalize()
 	if err == nil {
 		s.name += "?account=" + o.Account
 		if options.Endpoint != "" {

@@ -46,8 +46,8 @@ type Options struct {
 	Now func() time.Time
 }
 
-// normal returns the options with their defaults, or ErrInvalidOption.
-func (o Options) normal() (Options, error) {
+// normalize returns the options with their defaults, or ErrInvalidOption.
+func (o Options) normalize() (Options, error) {
 	if o.Bucket == "" || strings.ContainsAny(o.Bucket, "/ ") {
 		return o, fmt.Errorf("%w: bucket %q", objectstore.ErrInvalidOption, o.Bucket)
 	}

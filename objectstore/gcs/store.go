@@ -40,7 +40,7 @@ var (
 // ErrInvalidOption for invalid options, and ErrUnauthenticated without
 // credentials.
 func New(ctx context.Context, options Options) (*Store, error) {
-	o, err := options.normal()
+	o, err := options.normalize()
 	if err != nil {
 		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: "gs://" + options.Bucket, Err: err}
 	}

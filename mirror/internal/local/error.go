@@ -44,11 +44,11 @@ func Fail(op string, path objectstore.Path, err error) error {
 	return &Error{Path: path, Op: op, Source: err}
 }
 
-// Refusal says that the directory must not be used; it is left as it is.
-type Refusal struct {
+// RefusedError says that the directory must not be used; it is left as it is.
+type RefusedError struct {
 	Message string
 	Source  error // may be nil
 }
 
-func (r *Refusal) Error() string { return r.Message }
-func (r *Refusal) Unwrap() error { return r.Source }
+func (r *RefusedError) Error() string { return r.Message }
+func (r *RefusedError) Unwrap() error { return r.Source }

@@ -26,7 +26,7 @@ func Lock(fs vfs.FS, name, identity string) (vfs.Lock, error) {
 	lock, err := fs.Lock(name)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return nil, &Refusal{Message: fmt.Sprintf("another mirror uses the directory of %s; close it first, or choose another directory", name), Source: err}
+		return nil, &RefusedError{Message: fmt.Sprintf("another mirror uses the directory of %s; close it first, or choose another directory", name), Source: err}
 	case err != nil:
 		return nil, Fail("lock the directory", "", err)
 	}
@@ -49,11 +49,11 @@ func checkLock(lock vfs.Lock, name, identity string) error {
 	var doc lockDocument
 	switch err := json.Unmarshal(data, &doc); {
 	case err != nil || doc.Format < 1:
-		return &Refusal{Message: name + " is not the lock file of a mirror; choose another directory", Source: err}
+		return &RefusedError{Message: name + " is not the lock file of a mirror; choose another directory", Source: err}
 	case doc.Format > dirFormat:
-		return &Refusal{Message: fmt.Sprintf("%s has format %d, this version knows up to %d; upgrade, or choose another directory", name, doc.Format, dirFormat)}
+		return &RefusedError{Message: fmt.Sprintf("%s has format %d, this version knows up to %d; upgrade, or choose another directory", name, doc.Format, dirFormat)}
 	case !sameRemote(doc.Identity, identity):
-		return &Refusal{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, doc.Identity, identity)}
+		return &RefusedError{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, doc.Identity, identity)}
 	}
 	return nil
 }

@@ -31,14 +31,14 @@ func Seq[T any](ctx context.Context, s *Store, call Call, open func(context.Cont
 	}
 }
 
-// yielded is an error that the consumer of a bulk delete has seen already, with
+// yieldedError is an error that the consumer of a bulk delete has seen already, with
 // its path.
-type yielded struct{ err error }
+type yieldedError struct{ err error }
 
-func (y *yielded) Error() string { return y.err.Error() }
-func (y *yielded) Unwrap() error { return y.err }
+func (y *yieldedError) Error() string { return y.err.Error() }
+func (y *yieldedError) Unwrap() error { return y.err }
 
 func wasYielded(err error) bool {
-	var y *yielded
+	var y *yieldedError
 	return errors.As(err, &y)
 }

@@ -153,7 +153,7 @@ func (s *Store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path])
 				}
 			}
 			if failed != nil {
-				return &yielded{failed}
+				return &yieldedError{failed}
 			}
 			return nil
 		})

@@ -49,7 +49,7 @@ func (v *Verifier) VerifyForm(fields map[string]string) (Identity, error) {
 	case sc.region != v.options.Region:
 		return Identity{}, because(s3err.FormCredential, "the region %q is wrong; expecting %q", sc.region, v.options.Region).Argument("x-amz-credential", credential)
 	}
-	now := v.options.Clock()
+	now := v.options.Now()
 	if at.Sub(now) > maxSkew || now.Sub(at) > maxPresignedSeconds*time.Second {
 		return Identity{}, s3err.PolicyFailed.New("Policy expired.")
 	}

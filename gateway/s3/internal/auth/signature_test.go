@@ -28,7 +28,7 @@ func exampleVerifier(t *testing.T, now string) *Verifier {
 	return NewVerifier(Options{
 		Secrets: map[string]string{exampleAccess: exampleSecret},
 		Region:  "us-east-1",
-		Clock:   func() time.Time { return at },
+		Now:     func() time.Time { return at },
 	})
 }
 

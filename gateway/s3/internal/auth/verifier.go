@@ -23,8 +23,8 @@ type Options struct {
 	Anonymous bool
 	// Region is the region that signatures must name.
 	Region string
-	// Clock tells the time.
-	Clock func() time.Time
+	// Now tells the time.
+	Now func() time.Time
 }
 
 // Verifier finds out who sent a request. It is safe for concurrent use.
@@ -98,9 +98,9 @@ func (v *Verifier) fromHeader(r *http.Request, q Query, a authorization) (Identi
 	if a.time.Format(signDayFormat) != a.scope.day {
 		return Identity{}, s3err.SignatureOtherDay.New(a.scope.day, a.time.Format(signDayFormat))
 	}
-	if skew := v.options.Clock().Sub(a.time).Abs(); skew > maxSkew {
+	if skew := v.options.Now().Sub(a.time).Abs(); skew > maxSkew {
 		return Identity{}, s3err.RequestTimeTooSkewed.New().With("RequestTime", a.timeText).
-			With("ServerTime", v.options.Clock().UTC().Format(time.RFC3339)).
+			With("ServerTime", v.options.Now().UTC().Format(time.RFC3339)).
 			With("MaxAllowedSkewMilliseconds", "900000")
 	}
 	value := r.Header.Get("X-Amz-Content-Sha256")
@@ -143,7 +143,7 @@ func requestTime(r *http.Request) (time.Time, string, error) {
 
 // fromQuery checks a request with a presigned URL.
 func (v *Verifier) fromQuery(r *http.Request, q Query, a authorization) (Identity, error) {
-	now := v.options.Clock()
+	now := v.options.Now()
 	switch {
 	case a.time.Format(signDayFormat) != a.scope.day:
 		return Identity{}, s3err.PresignedOtherDay.New(a.scope.day, a.time.Format(signDayFormat))

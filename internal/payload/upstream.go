@@ -7,11 +7,11 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// Remote provides content that is missing from the file or damaged. Its methods may be
+// Upstream provides content that is missing from the file or damaged. Its methods may be
 // called concurrently.
-type Remote interface {
+type Upstream interface {
 	// Read fills data with the bytes of a chunk, verified against its digest. The error
-	// wraps ErrNotLocal when the remote does not have them either.
+	// wraps ErrNotLocal when the upstream does not have them either.
 	Read(ctx context.Context, c *catalog.Chunk, data []byte) error
 	// Expect says that chunks will be read soon, in this order. It does not wait for them.
 	Expect(ctx context.Context, chunks []catalog.ChunkRef)
@@ -19,26 +19,26 @@ type Remote interface {
 	Used(chunk int64)
 }
 
-// attached is a Remote.
-type attached struct{ Remote }
+// attached is an Upstream.
+type attached struct{ Upstream }
 
-// SetRemote directs reads of missing content to a Remote; nil turns that off.
-func (s *Store) SetRemote(r Remote) {
+// SetUpstream directs reads of missing content to an Upstream; nil turns that off.
+func (s *Store) SetUpstream(r Upstream) {
 	if r == nil {
-		s.remote.Store(nil)
+		s.upstream.Store(nil)
 		return
 	}
-	s.remote.Store(&attached{r})
+	s.upstream.Store(&attached{r})
 }
 
 func notLocal(c *catalog.Chunk) error {
 	return fail(ErrNotLocal, "the file has only a part of its content, and chunk %v is in the bucket alone; open the file with the bucket", c.Digest)
 }
 
-// readRemote fills data with a chunk that could not be read here. Its error is
+// readUpstream fills data with a chunk that could not be read here. Its error is
 // that of the failed read unless the chunk is elsewhere.
-func (s *Store) readRemote(ctx context.Context, c *catalog.Chunk, data []byte, failed error) error {
-	r := s.remote.Load()
+func (s *Store) readUpstream(ctx context.Context, c *catalog.Chunk, data []byte, failed error) error {
+	r := s.upstream.Load()
 	damaged := IsDamage(failed)
 	if r == nil || !damaged && !errors.Is(failed, ErrNotLocal) {
 		return failed
@@ -51,7 +51,7 @@ func (s *Store) readRemote(ctx context.Context, c *catalog.Chunk, data []byte, f
 }
 
 func (s *Store) used(chunk int64) {
-	if r := s.remote.Load(); r != nil {
+	if r := s.upstream.Load(); r != nil {
 		r.Used(chunk)
 	}
 }
@@ -65,7 +65,7 @@ const (
 
 // expect says that a chunk is about to be read, and then the chunks that follow it.
 func (s *Store) expect(ctx context.Context, at span) {
-	r := s.remote.Load()
+	r := s.upstream.Load()
 	if r == nil {
 		return
 	}

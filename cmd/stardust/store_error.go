@@ -72,7 +72,7 @@ func storeReason(op string, err error) string {
 	case errors.As(err, &local):
 		return local.Op + ": " + explain(local.Source)
 	}
-	if reason := remoteReason(err); reason != "" {
+	if reason := serverReason(err); reason != "" {
 		return reason
 	}
 	text := explain(err)
@@ -82,9 +82,9 @@ func storeReason(op string, err error) string {
 	return text
 }
 
-// remoteReason returns the reason that a remote server, or the network, gave,
+// serverReason returns the reason that a server, or the network, gave,
 // without the SDK's description of the request; empty if there is none.
-func remoteReason(err error) string {
+func serverReason(err error) string {
 	kind := ""
 	for _, sentinel := range []error{
 		objectstore.ErrAlreadyExists, objectstore.ErrNotFound, objectstore.ErrPrecondition,
