@@ -121,11 +121,13 @@ servers() {
 	build fakegcs fake-gcs-server github.com/fsouza/fake-gcs-server
 }
 
+linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)
+
 # Side by side: one waits for the network while another compiles or unpacks.
 packages &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda golangci-lint golangci-lint=2.12.2) &
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda golangci-lint "golangci-lint=$linter") &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite bindings/node; do
 	modules "$folder"
 done
