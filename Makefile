@@ -6,15 +6,18 @@ BIN      := $(CURDIR)/bin
 
 .PHONY: test lint fmt generate build unit race serial encrypted seeds small fuzz bench deps clean install library program release
 
+# Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
+USER_FLAGS := $(shell $(GO) env GOFLAGS)
+USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=-%))))
+
 # On a fresh machine, compiling is half of the tests' time (decision 0057). So they build
 # without DWARF, inline only where that saves more than it costs, and all use the same tags
 # and the position-independent code that the C library needs: each package is compiled once.
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
-QUICK   := -tags=invariants '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
+QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
 CHECKS  := test deps lint unit race serial encrypted small
-$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) $(QUICK)
-$(CHECKS): export TAGS := invariants
+$(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
 # Everything that must hold before a change lands. Two parts run at a time, since
@@ -129,7 +132,7 @@ library:
 # The program with its man pages and completions.
 program:
 	$(GO) build -ldflags='-s -w' -o "$(BUILD)/stardust" ./cmd/stardust
-	$(GO) build -ldflags='-s -w' -tags man,$(TAGS) -o "$(BUILD)/stardust-man" ./cmd/stardust
+	$(GO) build -ldflags='-s -w' -tags man$(USER_TAGS:%=,%) -o "$(BUILD)/stardust-man" ./cmd/stardust
 	rm -rf "$(BUILD)/man" && "$(BUILD)/stardust-man" man "$(BUILD)/man"
 
 # Both, and the library's header and pkg-config file. DESTDIR is for packages.

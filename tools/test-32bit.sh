@@ -25,7 +25,7 @@ if "$work/probe" 2>/dev/null; then
 	echo "32-bit tests: run on this kernel"
 else
 	for package in $packages .; do
-		${GO:-go} test -c -o "$work/test" "$package"
+		${GO:-go} test -vet=off -c -o "$work/test" "$package"
 	done
 	echo "32-bit tests: only compiled, since this kernel runs no 32-bit programs"
 fi
