@@ -1,9 +1,11 @@
 #!/bin/sh
 # Compiles for 32 bits what a program may embed and needs no cloud's SDK, and tests there what has no
 # need of 64. Not every kernel runs such programs: where this one doesn't, the tests
-# are only compiled, and the last line says so.
+# are only compiled, and the last line says so. STARDUST_WITHOUT=386 forces that.
 set -eu
 cd "$(dirname -- "$0")/.."
+native=true
+${GO:-go} run ./tools/needs 386 2>/dev/null || native=false
 export GOARCH=386 CGO_ENABLED=0
 # Few tests run here, so only the standard library is worth inlining.
 export GOFLAGS="${GOFLAGS:-} -buildmode=default -tags= '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
@@ -14,18 +16,14 @@ root='Spec|Refused|Payload|Revision'
 ${GO:-go} build $(${GO:-go} list -f '{{.ImportPath}} {{join .Deps " "}}' . ./bucketdb ./internal/... ./mirror/... ./objectstore/... ./slatedb/... |
 	grep -vE 'aws-sdk-go-v2/service|azure-sdk-for-go|cloud.google.com' | cut -d' ' -f1)
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-printf 'package main\n\nfunc main() {}\n' >"$work/main.go"
-${GO:-go} build -o "$work/probe" "$work/main.go"
-if "$work/probe" 2>/dev/null; then
+if $native; then
 	# shellcheck disable=SC2086 # a list of words
 	${GO:-go} test -vet=off -short $packages
 	${GO:-go} test -vet=off -run "$root" .
 	echo "32-bit tests: run on this kernel"
 else
 	for package in $packages .; do
-		${GO:-go} test -vet=off -c -o "$work/test" "$package"
+		${GO:-go} test -vet=off -c -o /dev/null "$package"
 	done
 	echo "32-bit tests: only compiled, since this kernel runs no 32-bit programs"
 fi
