@@ -182,9 +182,9 @@ func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Chan
 	for _, m := range value.Members() {
 		switch {
 		case m.Name == catalog.AttributeDigest:
-			return nil, invalid("Attributes: %s is what the call itself writes", m.Name)
+			return nil, invalid("Attributes: %s is set by the call itself", m.Name)
 		case m.Name == attributes.NameFile && file != nil:
-			return nil, invalid("Attributes: %s stands beside File; give one of them", m.Name)
+			return nil, invalid("Attributes: %s conflicts with File; give only one", m.Name)
 		}
 	}
 	changes, err := db.changes(value.Members())

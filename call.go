@@ -64,7 +64,7 @@ func (v Objects) admit(kind, plugin, operation string) (op string, err error) {
 		return op, withOp(op, err)
 	}
 	if plugin != PluginObjects {
-		return op, withOp(kind, invalid("plugin: %s is not known; there is only %s", tree.Quote(plugin), PluginObjects))
+		return op, withOp(kind, invalid("plugin: %s is unknown; the only plugin is %s", tree.Quote(plugin), PluginObjects))
 	}
 	return op, nil
 }
@@ -74,7 +74,7 @@ func notCalled(operation string) error {
 	case "upload", "open":
 		return invalid("operation: %s opens a stream; use Stream rather than Call", tree.Quote(operation))
 	}
-	return invalid("operation: %s is not one of objects", tree.Quote(operation))
+	return invalid("operation: %s is not an objects operation", tree.Quote(operation))
 }
 
 // operation reads an operation's parameters and returns the call to make, or
@@ -156,7 +156,7 @@ func (v Objects) stream(plugin, operation string, document *Document) (*PluginSt
 		digest := r.NeedDigest("digest")
 		run = func() (*PluginStream, error) { return v.tree.open(digest) }
 	default:
-		return nil, withOp("stream", invalid("operation: %s is not a stream of objects", tree.Quote(operation)))
+		return nil, withOp("stream", invalid("operation: %s is not an objects stream", tree.Quote(operation)))
 	}
 	if r.End(); r.Err() != nil {
 		return nil, withOp(op, r.Err())

@@ -134,7 +134,7 @@ func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 func errPlain(path string) error {
 	return &Error{
 		Status: StatusInvalidArgument, Code: CodeNotEncrypted,
-		Message: path + " is not encrypted, but was to be opened as an encrypted database",
+		Message: path + " is not encrypted, but an encrypted database was expected",
 	}
 }
 
@@ -287,7 +287,7 @@ func describeKey(s *seal.Slot, key seal.Key) Key {
 // returns StatusConflict if there are already ten.
 func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
 	if len(s) >= seal.MaxSlots {
-		return nil, withOp(opAddKey, conflict("", "there are %d keys, and no more can be; remove one first", len(s)))
+		return nil, withOp(opAddKey, conflict("", "there are already %d keys, the maximum; remove one first", len(s)))
 	}
 	slot, err := newSlot()
 	if err != nil {

@@ -183,7 +183,7 @@ func parseNode(place string, v dust.Value) (n NewNode, err error) {
 	switch {
 	case r.Err() != nil:
 	case hasParent && hasUnder:
-		r.Fail("under: stands beside parent; give one of them")
+		r.Fail("under: conflicts with parent; give only one")
 	case hasUnder && (under < 1 || under > MaxNodes):
 		r.Fail("under: %d is not the position of an earlier node; the first is 1", under)
 	}

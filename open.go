@@ -110,7 +110,7 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrReadOnly):
 		e.Status, e.Code = StatusUnavailable, CodeReadOnly
 		if missing(path) {
-			e.Message, e.Err = fmt.Sprintf("no file can be made in directory %s", filepath.Dir(path)), fs.ErrPermission
+			e.Message, e.Err = fmt.Sprintf("cannot create a file in directory %s", filepath.Dir(path)), fs.ErrPermission
 		}
 	case errors.Is(err, container.ErrNotRecovered), errors.Is(err, container.ErrUnsupported):
 		e.Status = StatusUnavailable

@@ -21,7 +21,7 @@ func TestParseNamesLineAndColumn(t *testing.T) {
 		{"", stardust.JSON, "line 1, column 1: expected a value"},
 		{"a 1 a 2", stardust.DUST, `line 1, column 5: the key "a" appears twice`},
 		{"\"\xff\"", stardust.DUST, "line 1, column 2: the byte 0xff is not valid UTF-8"},
-		{strings.Repeat("[", 1<<20), stardust.DUST, "line 1, column 129: more than 128"},
+		{strings.Repeat("[", 1<<20), stardust.DUST, "line 1, column 129: objects and arrays are nested more than 128"},
 		{"{}", stardust.Format(9), "format 9 is unknown; expected stardust.DUST or stardust.JSON"},
 		{"{}", stardust.Format(-1), "format -1 is unknown"},
 	} {

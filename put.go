@@ -87,7 +87,7 @@ func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Recor
 	}
 	stream := upload.plugin()
 	if stream == nil || stream.db != v.db {
-		return Record{}, withOp(op, invalid("upload: it is none of this database's"))
+		return Record{}, withOp(op, invalid("upload: does not belong to this database"))
 	}
 	return v.finishAs(op, stream, file)
 }
@@ -126,7 +126,7 @@ func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 	case options.ExpectedRevision < 0:
 		return nil, invalid("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
 	case options.New && options.ExpectedRevision != 0:
-		return nil, invalid("New: stands beside ExpectedRevision; give one of them")
+		return nil, invalid("New: conflicts with ExpectedRevision; give only one")
 	}
 	value, speaks, err := options.File.encodeLinked(options.HardLink)
 	if err != nil {

@@ -90,7 +90,7 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 	o := orZero(options)
 	policy := o.policy()
 	if policy.Empty() && !o.Unnamed || o.KeepWithin < 0 {
-		return nil, withOp(op, invalid("the options keep nothing; KeepLast of 1 keeps the latest revision alone"))
+		return nil, withOp(op, invalid("the options keep nothing; set KeepLast to 1 to keep only the latest revision"))
 	}
 	var report *engine.ForgetReport
 	err := db.run(ctx, op, func(ctx context.Context) (err error) {

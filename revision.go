@@ -263,7 +263,7 @@ func (t *Transaction) TagNames() []string {
 
 func checkMessage(text string) error {
 	if len(text) > MaxMessageLength || !utf8.ValidString(text) {
-		return invalid("message: has %d bytes; it can have %d of valid UTF-8", len(text), MaxMessageLength)
+		return invalid("message: has %d bytes; it must be at most %d bytes of valid UTF-8", len(text), MaxMessageLength)
 	}
 	return nil
 }

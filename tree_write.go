@@ -147,7 +147,7 @@ func (n *NewNode) check(before []NewNode) error {
 	case n.Under == 0:
 		return nil
 	case n.Parent != 0:
-		return invalid("under: stands beside parent; give one of them")
+		return invalid("under: conflicts with parent; give only one")
 	case n.Under < 0 || n.Under > len(before):
 		return invalid("under: %d is not the position of an earlier node; the first is 1", n.Under)
 	case before[n.Under-1].Digest != nil:

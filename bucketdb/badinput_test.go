@@ -153,7 +153,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		"stardust.json of a newer version": {func(b *badBucket) string {
 			b.write(genesisPath, []byte(`{"format":3,"identity":"00"}`+"\n"))
 			return "stardust.json"
-		}, ErrNewer, "use that", all},
+		}, ErrNewer, "upgrade to read it", all},
 		"stardust.json of another database": {func(b *badBucket) string {
 			b.write(genesisPath, batch.Genesis{Identity: batch.Identity{1}}.Encode())
 			return "belongs to the database"
@@ -169,7 +169,7 @@ func TestBadInputIsNamed(t *testing.T) {
 			data[3]++
 			b.write(logPath(b.head()), data)
 			return string(logPath(b.head()))
-		}, ErrNewer, "use that", all},
+		}, ErrNewer, "upgrade to read it", all},
 		"a cut batch": {func(b *badBucket) string {
 			data := b.read(logPath(b.head()))
 			b.write(logPath(b.head()), data[:len(data)/2])

@@ -122,7 +122,7 @@ func (b *bucket) recreate(ctx context.Context) error {
 	case errors.Is(err, objectstore.ErrAlreadyExists):
 		return nil
 	case err == nil:
-		return fmt.Errorf("%w: %s replaced %q although it was told to create it only; it cannot hold a database",
+		return fmt.Errorf("%w: %s overwrote %q on a create-only write; it cannot hold a database",
 			objectstore.ErrUnsupported, b.store, genesisPath)
 	}
 	return err

@@ -127,7 +127,7 @@ func TestPartedHistoriesAreNamed(t *testing.T) {
 			put(t, one, "mine", []byte("x"))
 			put(t, other, "yours", []byte("x"))
 			put(t, other, "yours too", []byte("x"))
-			return "the file goes on with revision"
+			return "the file continues with revision"
 		},
 		"payloads alone": func(t *testing.T, one, other *stardust.DB, _ func()) string {
 			put(t, one, "mine", []byte("x"))
@@ -150,7 +150,7 @@ func TestPartedHistoriesAreNamed(t *testing.T) {
 				push()
 			}
 			put(t, other, "yours", []byte("x"))
-			return "the file goes on with revision"
+			return "the file continues with revision"
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

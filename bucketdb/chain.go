@@ -90,7 +90,7 @@ func (c *chain) take(ctx context.Context, last int64) ([]replica.Record, error) 
 		}
 		c.page, c.read = append(c.page, more...), lastOf(more)
 		if size += 1 << 20; size > 2*batch.MaxSize {
-			return nil, damaged("more transactions up to %d than a batch can have", last)
+			return nil, damaged("the transactions up to %d do not fit in one batch", last)
 		}
 	}
 	n, _ := slices.BinarySearchFunc(c.page, last+1, func(r replica.Record, id int64) int { return cmp.Compare(r.ID, id) })

@@ -231,7 +231,7 @@ func (c *check) batch(l *link, read func(*link, int)) error {
 		var err error
 		switch {
 		case !there:
-			err = damaged("%q in %s is missing, which %q names: somebody deleted it", path, c.bucket.store, logPath(l.Number))
+			err = damaged("%q in %s is missing, although %q refers to it: somebody deleted it", path, c.bucket.store, logPath(l.Number))
 		case size != ref.Size:
 			err = damaged("%q in %s has %d bytes, %d were written", path, c.bucket.store, size, ref.Size)
 		}
@@ -320,7 +320,7 @@ func (c *check) bundle(ctx context.Context, s span) error {
 	for i, data := range u.Batches {
 		n := s.first + int64(i)
 		if sum := c.objects[n-1]; sum != (digest.Digest{}) && sum != digest.Of(data) {
-			return damaged("%q in %s has another batch %d than the log", path, c.bucket.store, n)
+			return damaged("%q in %s disagrees with the log about batch %d", path, c.bucket.store, n)
 		}
 	}
 	return nil
@@ -343,7 +343,7 @@ func (c *check) read(ctx context.Context, l *link, pack int, compressor *batch.C
 		var err error
 		data, _, err = objectstore.ReadAll(ctx, c.bucket.store, path)
 		if errors.Is(err, objectstore.ErrNotFound) {
-			return damaged("%q in %s went away while it was read", path, c.bucket.store)
+			return damaged("%q in %s disappeared while being read", path, c.bucket.store)
 		}
 		if err != nil {
 			return err
@@ -370,7 +370,7 @@ func (c *check) read(ctx context.Context, l *link, pack int, compressor *batch.C
 
 func (c *check) chunk(pack []byte, row replica.Chunk, place batch.Place, listed batch.Listed, compressor *batch.Compressor) error {
 	if listed.Digest != row.Digest || listed.Place.Stored != place.Stored || listed.Place.Codec != place.Codec {
-		return errors.New("the pack's own list has something else there")
+		return errors.New("the pack's own list disagrees")
 	}
 	data, err := compressor.Open(nil, pack[place.Offset:place.Offset+place.Stored], place.Codec, row.Size)
 	if err == nil && digest.Of(data) != row.Digest {

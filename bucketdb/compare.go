@@ -184,7 +184,7 @@ func (c *comparison) parted(ctx context.Context, last int64) error {
 		return err
 	}
 	if d.What == "" {
-		d.What = fmt.Sprintf("the file goes on to revision %d, with %d stored chunks and %d payloads, the bucket to %d, with %d and %d, and neither has everything that the other has",
+		d.What = fmt.Sprintf("the file is at revision %d, with %d stored chunks and %d payloads, the bucket at %d, with %d and %d, and each has something the other lacks",
 			c.local.Transaction, c.local.Chunk, c.local.Payload, at.After.Transaction, at.After.Chunk, at.After.Payload)
 	}
 	return d
@@ -205,7 +205,7 @@ func (c *comparison) difference(ctx context.Context, l *link) (string, error) {
 				return fmt.Sprintf("the bucket has %s, the file has none of that number", told(r)), nil
 			}
 		case !bytes.Equal(records[i].Bytes, r.Bytes):
-			return fmt.Sprintf("the file goes on with %s, the bucket with %s", told(records[i]), told(r)), nil
+			return fmt.Sprintf("the file continues with %s, the bucket with %s", told(records[i]), told(r)), nil
 		}
 	}
 	if len(records) > len(l.Rows.Records) {

@@ -56,7 +56,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	case !g.Encrypted() && with.Required():
 		return nil, &stardust.Error{
 			Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotEncrypted,
-			Message: fmt.Sprintf("the database in %s is not encrypted, but was to be", store),
+			Message: fmt.Sprintf("the database in %s is not encrypted, but an encrypted one was expected", store),
 		}
 	case !g.Encrypted():
 		return store, nil
@@ -94,7 +94,7 @@ func unlock(ctx context.Context, store objectstore.Store, g batch.Genesis, with 
 func wrongKey(store objectstore.Store) error {
 	return &stardust.Error{
 		Status: stardust.StatusInvalidArgument, Code: stardust.CodeWrongKey,
-		Message: fmt.Sprintf("the database in %s has another key; give what opens it", store),
+		Message: fmt.Sprintf("the database in %s uses a different key; give its passphrase or identity", store),
 	}
 }
 
@@ -128,7 +128,7 @@ func (s *EncryptedStore) getGenesis(ctx context.Context) (*objectstore.GetResult
 		return nil, err
 	}
 	if !bytes.Equal(data, s.genesis.Encode()) {
-		return nil, s.failed(objectstore.OpGet, genesisPath, fmt.Errorf("%w: another one has begun here meanwhile; open it with its own key", ErrOtherDatabase))
+		return nil, s.failed(objectstore.OpGet, genesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
 	}
 	data = batch.Genesis{Identity: s.genesis.Identity}.Encode()
 	meta.Size = int64(len(data))

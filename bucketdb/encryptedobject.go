@@ -121,7 +121,7 @@ func (s *EncryptedStore) failed(op string, path objectstore.Path, err error) err
 }
 
 func (s *EncryptedStore) notWhatWasWritten(path objectstore.Path) error {
-	return damaged("%q in %s is not what was encrypted there", path, s)
+	return damaged("%q in %s failed authentication", path, s)
 }
 
 // openedBody decrypts blocks as they come.
@@ -254,7 +254,7 @@ func (b *sealedBody) hold(number int64) error {
 	start := number * blockSize
 	plain := b.plain[:min(blockSize, b.size-start)]
 	if n, err := b.body.ReadAt(plain, start); n < len(plain) {
-		return fmt.Errorf("read what is to be encrypted: %w", err)
+		return fmt.Errorf("read the data to encrypt: %w", err)
 	}
 	last := number == blocks(b.size, blockSize)-1
 	b.block = b.seal.Seal(append(b.block[:0], b.seal.Salt()...), plain, uint32(number), blockContext(b.path, last))

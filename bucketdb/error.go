@@ -70,7 +70,7 @@ func advise(err error, rights string) error {
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):
 		return fmt.Errorf("%w; %s", err, rights)
 	case errors.Is(err, ErrDamaged):
-		return fmt.Errorf("%w; bring the object back from a copy of the bucket, or push a file that has everything to another place", err)
+		return fmt.Errorf("%w; restore the object from a copy of the bucket, or push a complete file to another place", err)
 	}
 	return err
 }

@@ -110,7 +110,7 @@ func (f *packFetch) run(ctx context.Context) error {
 		if f.number == 0 {
 			return damaged("%q in %s is missing: somebody deleted it", path, f.bucket.store)
 		}
-		return damaged("%q in %s is missing, which %q names: somebody deleted it", path, f.bucket.store, logPath(f.number))
+		return damaged("%q in %s is missing, although %q refers to it: somebody deleted it", path, f.bucket.store, logPath(f.number))
 	case errors.Is(err, objectstore.ErrInvalidRange):
 		return damaged("%q in %s is cut short", path, f.bucket.store)
 	case err != nil:

@@ -296,6 +296,6 @@ func explainFetch(ctx context.Context, err error) error {
 	}
 	return &stardust.Error{
 		Status: stardust.StatusUnavailable, Code: stardust.CodeNotLocal,
-		Message: "the file does not have this content, and it could not be read from the bucket; try again when that answers", Err: advise(err, pullRights),
+		Message: "the file does not have this content, and it could not be read from the bucket; try again when the bucket is reachable", Err: advise(err, pullRights),
 	}
 }

@@ -132,7 +132,7 @@ func (c *copier) parted(ctx context.Context) error {
 		}
 		for i := range min(len(ours), len(theirs)) {
 			if !bytes.Equal(ours[i].Bytes, theirs[i].Bytes) {
-				d.What = fmt.Sprintf("one goes on with %s, the other with %s", told(ours[i]), told(theirs[i]))
+				d.What = fmt.Sprintf("one continues with %s, the other with %s", told(ours[i]), told(theirs[i]))
 				break
 			}
 			d.Revision = ours[i].ID

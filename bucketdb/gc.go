@@ -309,7 +309,7 @@ func (c *collection) remove(ctx context.Context) error {
 		size := c.garbage[name]
 		group.Go(func() error {
 			if err := c.delete(ctx, packPath(name)); err != nil {
-				return fmt.Errorf("delete what no batch names: %w", err)
+				return fmt.Errorf("delete unreferenced objects: %w", err)
 			}
 			gone <- size
 			return nil

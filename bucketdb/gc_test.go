@@ -208,7 +208,7 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 		want       string
 	}{
 		"before it": {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, "before the horizon"},
-		"back":      {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead) - 1}, "takes the horizon back"},
+		"back":      {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
 		"before":    {batch.Batch{Horizon: int64(ahead) - 1}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
 		p := puller{bucket: &bucket{store: newStore()}, last: &link{Batch: &test.last}}

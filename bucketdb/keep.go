@@ -237,7 +237,7 @@ func (p *puller) fill(ctx context.Context, file partialRows, keeper *replica.Kee
 		for len(there) > 0 {
 			near, rest := together(there)
 			if len(near) == 0 {
-				return damaged("it is not known where chunk %v is", there[0].Chunk.Digest)
+				return damaged("the location of chunk %v is unknown", there[0].Chunk.Digest)
 			}
 			for i := range near {
 				to.rows[near[i].Chunk.ID] = &near[i].Chunk

@@ -154,7 +154,7 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 		return err
 	}
 	if err := s.writeKey(ctx, &slot); err != nil {
-		return fmt.Errorf("key %d may be removed, and no other was found (%w): %w", number, others, err)
+		return fmt.Errorf("key %d may have been removed, and no other was found (%w): %w", number, others, err)
 	}
 	return &stardust.Error{Status: stardust.StatusConflict, Op: "remove key", Message: fmt.Sprintf("key %d was put back, since no other was found after its removal", number)}
 }

@@ -32,7 +32,7 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 			data[3]++
 			b.write(logPath(b.head()), data)
 			return string(logPath(b.head()))
-		}, ErrNewer, "use that"},
+		}, ErrNewer, "upgrade to read it"},
 		"no right to list":        {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "rights"},
 		"no right to create":      {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create"},
 		"another database":        {func(b *badBucket) string { b.behind = other.behind; return "have diverged" }, ErrDiverged, "Push to another place"},

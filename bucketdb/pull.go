@@ -132,7 +132,7 @@ func (p *puller) batches(ctx context.Context, r *relation) error {
 func checkOrigin(ctx context.Context, db database, b *bucket) error {
 	o, found, err := db.Origin(ctx)
 	if err == nil && found && o.Identity != [16]byte{} && o.Identity != [16]byte(b.identity) {
-		err = fmt.Errorf("%w: of %s, which came from %s, and %s holds %s", ErrOtherDatabase, batch.Identity(o.Identity), o.URL, b.store, b.identity)
+		err = fmt.Errorf("%w: it replicates %s, from %s, but %s holds %s", ErrOtherDatabase, batch.Identity(o.Identity), o.URL, b.store, b.identity)
 	}
 	return err
 }
@@ -200,7 +200,7 @@ func (p *puller) follows(l *link) error {
 		return damaged("%q in %s does not follow the batch before it: one of the two was replaced", logPath(l.Number), p.bucket.store)
 	}
 	if l.Horizon < horizon {
-		return damaged("%q in %s takes the horizon back", logPath(l.Number), p.bucket.store)
+		return damaged("%q in %s moves the horizon backward", logPath(l.Number), p.bucket.store)
 	}
 	for _, pack := range l.Packs {
 		if !pack.Name.InLog() && timeOf(pack.Name) <= horizon {

@@ -22,7 +22,7 @@ func checkRevision(op string, at, latest, target int64, from, to string) error {
 	case at != 0 && at < target:
 		return &stardust.Error{
 			Status: stardust.StatusConflict, Op: op,
-			Message: fmt.Sprintf("%s is at revision %d already; bring %d to a new place", to, target, at),
+			Message: fmt.Sprintf("%s is already at revision %d; use a new destination for revision %d", to, target, at),
 		}
 	}
 	return nil

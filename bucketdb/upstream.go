@@ -89,7 +89,7 @@ func outcome(err error) error {
 	case errors.Is(err, ErrUnknown):
 		return &stardust.Error{
 			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",
-			Message: "the bucket does not answer, and it is not known whether the write took place; read again once it does", Err: err,
+			Message: "the bucket is not responding, so the write may or may not have succeeded; check once it responds", Err: err,
 		}
 	}
 	return notWritten(err)
@@ -97,7 +97,7 @@ func outcome(err error) error {
 
 func notWritten(err error) error {
 	return &stardust.Error{
-		Status: stardust.StatusIO, Code: CodeNotWritten, Op: "commit", Message: "the bucket did not take the write", Err: advise(err, pushRights),
+		Status: stardust.StatusIO, Code: CodeNotWritten, Op: "commit", Message: "the bucket did not accept the write", Err: advise(err, pushRights),
 	}
 }
 
@@ -108,7 +108,7 @@ func (l *live) NotTaken(err error) error { return notWritten(err) }
 func (l *live) NotHere(err error) error {
 	return &stardust.Error{
 		Status: stardust.StatusIO, Code: CodeNotHere, Op: "commit",
-		Message: "the write took place and is in the bucket, but this file could not take it yet; make sure that there is space, and do not repeat the write",
+		Message: "the write is in the bucket, but could not be applied to this file yet; check for free space, and do not repeat the write",
 		Err:     advise(err, pullRights),
 	}
 }
@@ -180,7 +180,7 @@ func (f *liveFollower) told() {
 }
 
 // errBetween says that the file does not end where a batch does.
-var errBetween = errors.New("the file has what no batch has")
+var errBetween = errors.New("the file has changes that are in no batch")
 
 // locate looks up which batch is the last that the file has. The bucket may
 // have one that was not committed here, or a commit that was reported as failed
@@ -196,7 +196,7 @@ func (l *live) locate(ctx context.Context) error {
 	if l.end() != r.local {
 		return &stardust.Error{
 			Status: stardust.StatusConflict, Op: "commit", Err: errBetween,
-			Message: "something was written past the bucket; close the database and open it again",
+			Message: "a write bypassed the bucket; close the database and reopen it",
 		}
 	}
 	if l.last == nil {

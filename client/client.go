@@ -113,7 +113,7 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 		return nil
 	}
 	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
-		return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "the server's answer cannot be read: " + err.Error(), Err: err}
+		return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "cannot read the server's response: " + err.Error(), Err: err}
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func problemError(resp *http.Response) error {
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
 	if err != nil || json.Unmarshal(text, &problem) != nil || problem.Message == "" {
-		return &stardust.Error{Status: statusOf(resp.StatusCode), Op: "client", Message: "the server answers " + resp.Status}
+		return &stardust.Error{Status: statusOf(resp.StatusCode), Op: "client", Message: "the server returned " + resp.Status}
 	}
 	status := statusOf(resp.StatusCode)
 	for s := stardust.StatusInvalidArgument; s <= stardust.StatusCanceled; s++ {
@@ -51,7 +51,7 @@ func statusOf(code int) stardust.Status {
 // transportError is the error of a request that got no answer.
 func transportError(ctx context.Context, err error) error {
 	if ctx.Err() != nil || errors.Is(err, context.Canceled) {
-		return &stardust.Error{Status: stardust.StatusCanceled, Op: "client", Message: "the request was canceled; a write may have been made all the same", Err: err}
+		return &stardust.Error{Status: stardust.StatusCanceled, Op: "client", Message: "the request was canceled; a write may still have succeeded", Err: err}
 	}
 	return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: err.Error(), Err: err}
 }

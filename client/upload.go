@@ -56,7 +56,7 @@ func (c *Client) ContinueUpload(ctx context.Context, id string, from io.ReaderAt
 	offset, errOffset := strconv.ParseInt(resp.Header.Get("Upload-Offset"), 10, 64)
 	size, errSize := strconv.ParseInt(resp.Header.Get("Upload-Length"), 10, 64)
 	if errOffset != nil || errSize != nil || offset < 0 || offset > size {
-		return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "the server's answer says no offset"}
+		return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "the server's response has no offset"}
 	}
 	if offset == size {
 		return nil

@@ -119,7 +119,7 @@ func (e *WarmError) Error() string {
 	if e.Failed == 1 {
 		what = "object"
 	}
-	return fmt.Sprintf("%d %s could not be downloaded, the first because of: %v", e.Failed, what, e.First[0])
+	return fmt.Sprintf("%d %s could not be downloaded; first error: %v", e.Failed, what, e.First[0])
 }
 
 // Unwrap returns the errors that it holds.

@@ -262,8 +262,8 @@ func (p *parts) join(ctx context.Context, list []*part, size int64, inPlace bool
 		err = errors.Join(err, shared.Close())
 	}
 	if err != nil {
-		err = local.Fail("copy the parts together", p.s.Path, err)
-	} else if err = local.Fail("cut the temporary file", p.s.Path, w.s.W.Truncate(size)); err == nil {
+		err = local.Fail("join the parts", p.s.Path, err)
+	} else if err = local.Fail("truncate the temporary file", p.s.Path, w.s.W.Truncate(size)); err == nil {
 		err = w.s.Finish()
 	}
 	if err != nil {

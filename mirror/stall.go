@@ -57,5 +57,5 @@ func (w *watchdog) error(err error) error {
 	if err == nil || w.parent.Err() != nil || !errors.Is(context.Cause(w.ctx), errStalled) {
 		return err
 	}
-	return objectstore.Transient(fmt.Errorf("%w: nothing came for %v: %w", errStalled, w.limit, err), 0)
+	return objectstore.Transient(fmt.Errorf("%w: received nothing for %v: %w", errStalled, w.limit, err), 0)
 }

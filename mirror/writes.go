@@ -198,7 +198,7 @@ func (t *tee) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-var errStopped = errors.New("the remote does not take the object")
+var errStopped = errors.New("the remote did not accept the object")
 
 func (t *tee) check(size int64) {
 	if t.err == nil && t.at != size {

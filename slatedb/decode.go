@@ -64,7 +64,7 @@ func frame(object string, data []byte) (version uint16, buf []byte, err error) {
 func unsupported(object string, version uint16, highest int) error {
 	return &DecodeError{
 		Object: object,
-		Err:    fmt.Errorf("%w %d: known are 1 to %d", ErrUnsupportedVersion, version, highest),
+		Err:    fmt.Errorf("%w %d: versions 1 to %d are supported", ErrUnsupportedVersion, version, highest),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 // ErrOtherRoot says that a manifest or compactions object lies under another root
 // than the database that the policy mirrors.
-var ErrOtherRoot = errors.New("a mirror serves one SlateDB database, and this object is another's")
+var ErrOtherRoot = errors.New("a mirror serves one SlateDB database, and this object belongs to another")
 
 // policyState is what a policy knows. Routes read the current view without a
 // lock; changes are made under mu, which is never held across a remote call or
@@ -60,7 +60,7 @@ func (s *policyState) checkRoot(path objectstore.Path) error {
 	if !v.rootKnown || ok && v.root == name.Root || !ok && (v.root == "" || strings.HasPrefix(string(path), string(v.root)+"/")) {
 		return nil
 	}
-	return fmt.Errorf("%w: %q is not of the database under %q", ErrOtherRoot, string(path), string(v.root))
+	return fmt.Errorf("%w: %q does not belong to the database under %q", ErrOtherRoot, string(path), string(v.root))
 }
 
 // recordRoot makes the root of a metadata object the database's, unless one is

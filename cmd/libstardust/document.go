@@ -96,10 +96,10 @@ func (d *document) text(format C.stardust_format) (text, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.released {
-		return text{}, refused(stardust.StatusClosed, "a document was closed or released before")
+		return text{}, refused(stardust.StatusClosed, "a document was already closed or released")
 	}
 	if format < 0 || format >= formats {
-		return text{}, refused(stardust.StatusInvalidArgument, "format: it is none of STARDUST_DUST, STARDUST_JSON and STARDUST_JSON_INDENTED")
+		return text{}, refused(stardust.StatusInvalidArgument, "format: must be STARDUST_DUST, STARDUST_JSON or STARDUST_JSON_INDENTED")
 	}
 	if d.texts == nil {
 		d.texts = new([formats]text)

@@ -190,13 +190,13 @@ func (h *handles) refuse(handle uint64, want kind) error {
 	got := kind(handle & (1<<kindBits - 1))
 	switch {
 	case handle == 0:
-		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is none")
+		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is never valid")
 	case got == 0 || !h.gave(handle):
-		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is a number that the library never gave")
+		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" was not issued by this library")
 	case got != want:
-		return refused(stardust.StatusInvalidArgument, "the handle is of "+got.String()+", where "+want.String()+" is needed")
+		return refused(stardust.StatusInvalidArgument, "the handle refers to "+got.String()+", where "+want.String()+" is needed")
 	}
-	return refused(stardust.StatusClosed, want.String()+" was closed or released before")
+	return refused(stardust.StatusClosed, want.String()+" was already closed or released")
 }
 
 // gave reports whether a handle may have been issued.

@@ -35,7 +35,7 @@ func view(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	case data == 0:
 		return nil, isNull("data")
 	case uint64(length) > math.MaxInt:
-		return nil, refused(stardust.StatusInvalidArgument, "length: it is more than the address space holds")
+		return nil, refused(stardust.StatusInvalidArgument, "length: exceeds the address space")
 	}
 	start := *(*unsafe.Pointer)(unsafe.Pointer(&data))
 	return unsafe.Slice((*byte)(start), int(length)), nil

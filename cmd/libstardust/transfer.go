@@ -135,7 +135,7 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 		return nil, err
 	}
 	if root.Kind() != stardust.ValueObject {
-		return nil, refused(stardust.StatusInvalidArgument, "options: they are an object, not "+root.Kind().String())
+		return nil, refused(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
 	}
 	for name, value := range root.Members() {
 		ok := false

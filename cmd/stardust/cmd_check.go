@@ -85,7 +85,7 @@ func runCheck(ctx context.Context, e *env, s *session, asJSON bool) (damaged boo
 	}
 	if err == nil && report.Damaged > 0 {
 		err = errors.New(plural(report.Damaged, "thing is damaged", "things are damaged") +
-			"; heal --from BACKUP|DIR brings damaged content back, and salvage, or check --repair, saves all that is not damaged")
+			"; heal --from BACKUP|DIR restores damaged content; salvage or check --repair saves everything else")
 	}
 	return report.Damaged > 0, err
 }

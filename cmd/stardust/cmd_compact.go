@@ -44,7 +44,7 @@ func (s *session) compact(ctx context.Context, e *env, asJSON bool) error {
 	}})
 	b.done(last.Bytes)
 	if err != nil {
-		return stopped(ctx, err, "what was given back stays so; compact again for the rest")
+		return stopped(ctx, err, "the space freed so far stays free; compact again for the rest")
 	}
 	if asJSON {
 		return e.printJSON(struct {
@@ -61,7 +61,7 @@ func (s *session) compact(ctx context.Context, e *env, asJSON bool) error {
 	e.printf("The file took %s of the disk and takes %s; its length was %s and is %s.\n",
 		humanSize(report.StoredBefore), humanSize(report.StoredAfter), humanSize(report.SizeBefore), humanSize(report.SizeAfter))
 	if report.Waiting {
-		e.notice("another process reads the database: free space of its tables stays until compact is run again")
+		e.notice("another process is reading the database; run compact again later to shrink its tables")
 	}
 	if !report.Holes {
 		e.notice("the file system can't make holes: %s within the file stay free for new content; a backup has no free space", humanSize(report.FreeBytes))

@@ -51,5 +51,5 @@ func checkCompression(name string) error {
 	if slices.Contains(compressions(), name) {
 		return nil
 	}
-	return &usageError{fmt.Errorf("%s is not a compression; it can be zstd or none", quote(name))}
+	return &usageError{fmt.Errorf("unknown compression %s; use zstd or none", quote(name))}
 }

@@ -82,7 +82,7 @@ func runFind(ctx context.Context, e *env, s *session, path string, c *conditions
 		}
 	}
 	if damaged > 0 {
-		return errors.New(plural(damaged, "place is damaged", "places are damaged") + "; what they are missing is not listed")
+		return errors.New(plural(damaged, "place is damaged", "places are damaged") + "; the listing is incomplete")
 	}
 	return nil
 }

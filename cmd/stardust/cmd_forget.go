@@ -100,11 +100,11 @@ func (f *forget) parse() error {
 		{"yearly", f.KeepYearly},
 	} {
 		if rule.n < -1 {
-			return usagef("--keep-%s %d: it can be a number from 0, or -1 for all", rule.flag, rule.n)
+			return usagef("--keep-%s %d: must be 0 or more, or -1 for all", rule.flag, rule.n)
 		}
 	}
 	if f.ForgetOptions == (stardust.ForgetOptions{DryRun: f.DryRun}) {
-		return usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps the latest revision alone")
+		return usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest revision")
 	}
 	f.Zone = time.Local
 	return nil
@@ -122,7 +122,7 @@ func parseSpan(text string) (time.Duration, error) {
 	} else if span, err := time.ParseDuration(text); err == nil && span > 0 {
 		return span, nil
 	}
-	return 0, usagef("--keep-within %s: it is not a time such as 36h, 30d, 8w or 2y", quote(text))
+	return 0, usagef("--keep-within %s: must be a duration such as 36h, 30d, 8w or 2y", quote(text))
 }
 
 func (f *forget) run(ctx context.Context, e *env, s *session) error {

@@ -67,7 +67,7 @@ func (e *env) gc(ctx context.Context, store objectstore.Store, keep time.Duratio
 	}
 	report, err := bucketdb.GC(ctx, store, &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.problem, Now: e.now})
 	if err != nil {
-		return stopped(ctx, err, "run the same command again to go on")
+		return stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
 		return e.printJSON(collected{dryRun, report.Packs, report.Bytes, report.Young, report.Named, report.Snapshots})

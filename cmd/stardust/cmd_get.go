@@ -129,7 +129,7 @@ func saveLocal(from io.WriterTo, b *bar, directory, name string, kept *attribute
 	case !old.Mode().IsRegular() && old.Mode().Type() != fs.ModeSymlink:
 		return about(quote(place), errors.New("something that is not a file is in the way"))
 	case !replace:
-		return about(quote(place), errors.New("exists already; --replace overwrites it"))
+		return about(quote(place), errors.New("already exists; --replace overwrites it"))
 	}
 	if err := transfer.RemoveTemporaries(root); err != nil {
 		return about(quote(directory), err)

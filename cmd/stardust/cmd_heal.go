@@ -29,7 +29,7 @@ salvage.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if from == "" {
-				return &usageError{errors.New("--from BACKUP|DIR says where the copies are")}
+				return &usageError{errors.New("give the location of the copies with --from BACKUP|DIR")}
 			}
 			return runHeal(cmd.Context(), e, args[0], from)
 		},
@@ -55,7 +55,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		e.printf("Healed %s of %s.\n", plural(int64(len(report.DamagedPayloads)-len(lost)), "payload", "payloads"),
 			plural(int64(len(report.DamagedPayloads)), "damaged one", "damaged ones"))
 		if len(lost) > 0 {
-			return errors.New("some of what is damaged was not found in " + from)
+			return errors.New("some damaged content was not found in " + from)
 		}
 		report, err = s.checkQuietly(ctx, e)
 		if err == nil && report.Damaged > 0 {

@@ -184,7 +184,7 @@ func (im *importing) checkMounted(s *session, from string, source fs.FS, entity 
 		if err != nil {
 			return err
 		}
-		return about(quote(from), errors.New("is empty, as a disk is that is not mounted; nothing was removed. If all of it is to go, stardust rm -r removes it"))
+		return about(quote(from), errors.New("is empty, like an unmounted disk; nothing was removed. To remove everything, use stardust rm -r"))
 	}
 	return nil
 }

@@ -57,9 +57,9 @@ func (f *mirrorFlags) check() error {
 	case f.dir == "":
 		return usagef("--dir is missing: the directory of the local copies")
 	case f.downloads < 1 || f.downloads > maxDownloads:
-		return usagef("--downloads %d: it can be 1 to %d", f.downloads, maxDownloads)
+		return usagef("--downloads %d: must be 1 to %d", f.downloads, maxDownloads)
 	case f.nested():
-		return usagef("--dir %s lies in --upstream, and would mirror itself", quote(f.dir))
+		return usagef("--dir %s is inside --upstream, and would mirror itself", quote(f.dir))
 	}
 	return nil
 }

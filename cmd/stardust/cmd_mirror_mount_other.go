@@ -11,6 +11,6 @@ import (
 func newMirrorMountCommand(*env) *cobra.Command {
 	return &cobra.Command{
 		Use: "mount DIR", Short: "Mount a bucket as a directory through its mirror (Linux only)", Hidden: true,
-		RunE: func(*cobra.Command, []string) error { return errors.New("mirror mount: it needs Linux") },
+		RunE: func(*cobra.Command, []string) error { return errors.New("mirror mount: requires Linux") },
 	}
 }

@@ -162,7 +162,7 @@ func (f *serveFlags) checkExposure(addr net.Addr) error {
 	case f.anonymous:
 		return usagef("--listen %s with --anonymous would let every machine that reaches it read and write the bucket: leave out --anonymous, or listen on 127.0.0.1", f.listen)
 	case f.certFile == "":
-		return usagef("--listen %s without TLS would send objects readable over the network: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a proxy that speaks TLS", f.listen)
+		return usagef("--listen %s without TLS would send objects unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", f.listen)
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (f *serveFlags) credentials(e *env) (map[string]string, error) {
 	case f.anonymous && access == "" && secret == "":
 		return nil, nil
 	case (access == "") != (secret == ""):
-		return nil, errors.New("an access key needs a secret key and the other way round: set " + envAccessKey + " and " + envSecretKey)
+		return nil, errors.New("both an access key and a secret key are needed: set " + envAccessKey + " and " + envSecretKey)
 	case secret != "":
 		return map[string]string{access: secret}, nil
 	}

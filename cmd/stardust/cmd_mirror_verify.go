@@ -55,7 +55,7 @@ func verifyMirror(ctx context.Context, e *env, m *mirror.Mirror, repair bool) er
 	e.printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
 	switch {
 	case dropped > 0:
-		return fmt.Errorf("%s had a wrong size or bad metadata and ceased to be local; mirror warm downloads what is missing", objects(dropped))
+		return fmt.Errorf("%s dropped because of a wrong size or bad metadata; mirror warm downloads what is missing", objects(dropped))
 	case bad > repaired && repair:
 		return fmt.Errorf("%s could not be downloaded again; what was damaged is no longer local", objects(bad-repaired))
 	case bad > repaired:

@@ -11,6 +11,6 @@ import (
 func newMountCommand(*env) *cobra.Command {
 	return &cobra.Command{
 		Use: "mount FILE DIR", Short: "Mount the database as a directory (Linux only)", GroupID: groupTransfer, Hidden: true,
-		RunE: func(*cobra.Command, []string) error { return errors.New("mount: it needs Linux") },
+		RunE: func(*cobra.Command, []string) error { return errors.New("mount: requires Linux") },
 	}
 }

@@ -57,7 +57,7 @@ func (s *session) move(source string, d destination, replace bool) error {
 	}
 	_, err = s.tree.Move(r.Entity, d.entity, name, 0, replace)
 	if e := (*stardust.Error)(nil); errors.As(err, &e) && e.Code == stardust.CodeNameTaken {
-		return about(absolute(d.at(name)), errors.New("exists already; --replace replaces it"))
+		return about(absolute(d.at(name)), errors.New("already exists; --replace replaces it"))
 	}
 	if err != nil {
 		return about(absolute(source), err)

@@ -51,7 +51,7 @@ have diverged, nothing is changed and the error says where they diverged.
 				}
 				return e.pull(ctx, s.db, from, asJSON, &options)
 			})
-			return stopped(ctx, err, "what arrived by then stays; run the same command again to continue")
+			return stopped(ctx, err, "progress is saved; run the same command again to continue")
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}

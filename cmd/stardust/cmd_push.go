@@ -48,7 +48,7 @@ whether or not FILE is encrypted.`,
 				}
 				return p.run(cmd.Context(), args[0], db, to)
 			})
-			return stopped(cmd.Context(), err, "what was pushed by then stays; run the same command again to continue")
+			return stopped(cmd.Context(), err, "what was pushed so far is kept; run the same command again to continue")
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
@@ -73,7 +73,7 @@ func otherPlace(ctx context.Context, db *stardust.DB, args []string) (place, err
 			return place{}, err
 		}
 		if origin == "" {
-			return place{}, usagef("%s does not say where it came from; name the other place, such as s3://bucket/path", quote(args[0]))
+			return place{}, usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", quote(args[0]))
 		}
 		return findPlace(origin)
 	}

@@ -87,7 +87,7 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 	}
 	note := "nothing was stored"
 	if len(locals) > 1 {
-		note = "the files stored before stay; run the same command again to continue"
+		note = "the files stored so far are kept; run the same command again to continue"
 	}
 	err := e.write(ctx, file, true, func(s *session) error {
 		if p.parents {
@@ -149,7 +149,7 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 	} else if found && isDirectory(old) {
 		return about(absolute(d.at(name)), errIsDirectory)
 	} else if found && p.keep {
-		return about(absolute(d.at(name)), errors.New("exists already, and --keep says to leave it"))
+		return about(absolute(d.at(name)), errors.New("already exists, and --keep says to leave it"))
 	}
 	if info := p.symlink(local); info != nil {
 		return p.putSymlink(e, s, d, local, info)

@@ -32,7 +32,7 @@ stored, so restoring is fast and needs no space for content.`,
 			err := e.write(ctx, args[0], false, func(s *session) error {
 				return s.restore(ctx, e, cleanPath(args[1]), &at, cleanPath(to))
 			})
-			return stopped(ctx, err, "what was restored by then stays; run the same command again to continue")
+			return stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
@@ -70,7 +70,7 @@ func (s *session) restore(ctx context.Context, e *env, path string, at *revision
 	e.printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
 		e.name(absolute(to)), at.number, g.created, g.changed.Load(), g.unchanged.Load())
 	if len(g.problems) > 0 {
-		return errors.New(plural(int64(len(g.problems)), "thing", "things") + " could not be restored; the others are")
+		return errors.New(plural(int64(len(g.problems)), "thing", "things") + " could not be restored; the others were")
 	}
 	return nil
 }

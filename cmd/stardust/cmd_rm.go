@@ -47,7 +47,7 @@ some behind; run it again.`,
 				}
 				return nil
 			})
-			return stopped(ctx, err, "what was removed by then stays removed; run the same command again to continue")
+			return stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
 		},
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}

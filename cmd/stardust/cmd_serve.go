@@ -90,7 +90,7 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 				return usagef("there is nothing to serve: turn on --api, --webdav or --s3")
 			}
 			if f.memory < leastServeMemory {
-				return usagef("--memory: a server needs %s at least", humanSize(int64(leastServeMemory)))
+				return usagef("--memory: a server needs at least %s", humanSize(int64(leastServeMemory)))
 			}
 			return e.serveDatabases(cmd.Context(), args, &f)
 		},
@@ -290,7 +290,7 @@ func (f *databaseServeFlags) checkExposure(at string, addr net.Addr) error {
 	case f.accounts == "":
 		return usagef("--listen %s without users would let every machine that reaches it do everything: give --users FILE, which stardust user add makes, or listen on 127.0.0.1", at)
 	case f.certFile == "":
-		return usagef("--listen %s without TLS would send passwords readable over the network: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a proxy that speaks TLS", at)
+		return usagef("--listen %s without TLS would send passwords unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", at)
 	}
 	return nil
 }
@@ -302,7 +302,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 		if err == nil {
 			_ = conn.Close()
-			return nil, usagef("--socket %s: another process listens there", path)
+			return nil, usagef("--socket %s: another process is listening on it", path)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, err

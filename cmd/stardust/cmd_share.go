@@ -37,7 +37,7 @@ ACCOUNTS revokes them all.`,
 		case *revoke && len(args) == 1:
 			return people.Revoke()
 		case *revoke || len(args) != 2:
-			return usagef("share takes a path, and share --revoke none")
+			return usagef("share takes either a path or --revoke")
 		case life <= 0 || link.At < 0:
 			return usagef("--expires and --at cannot be negative")
 		}

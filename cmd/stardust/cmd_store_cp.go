@@ -58,7 +58,7 @@ func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
 	return e.withPrefix(ctx, fromURL, false, func(from objectstore.Store) error {
 		return e.withPrefix(ctx, toURL, true, func(to objectstore.Store) error {
 			if lies(to.String(), from.String()) {
-				return usagef("%s lies in %s: the copy would never end", redacted(toURL), redacted(fromURL))
+				return usagef("%s is inside %s: the copy would never end", redacted(toURL), redacted(fromURL))
 			}
 			if err := checkOverlap(ctx, from, to); err != nil {
 				return err

@@ -60,7 +60,7 @@ func (e *env) readPassword(name string) (string, error) {
 	second, err := term.ReadPassword(int(file.Fd()))
 	fmt.Fprintln(e.err)
 	if err == nil && string(first) != string(second) {
-		err = fmt.Errorf("the two are not the same; nothing was changed")
+		err = fmt.Errorf("the two entries do not match; nothing was changed")
 	}
 	return string(first), err
 }

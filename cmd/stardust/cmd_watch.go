@@ -91,7 +91,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return err
 	}
 	if w.quietTime < 0 || w.quietTime > watchMost {
-		return usagef("--settle %v: it can be 0 to %v", w.quietTime, watchMost)
+		return usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
 	}
 	if info, err := os.Stat(w.file); err == nil && info.IsDir() {
 		return openFailure(w.file, errIsDirectory)
@@ -118,7 +118,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
 	}
 	if ctx.Err() != nil && interrupted(err) {
-		e.notice("interrupted while everything was looked at; what was read is stored, and the next watch goes on")
+		e.notice("interrupted during a full scan; what was read is stored, and the next watch continues from there")
 		return nil
 	}
 	return err
@@ -159,7 +159,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	defer root.Close()
 	now, err := root.Stat(".")
 	if err == nil && !os.SameFile(w.start, now) {
-		err = about(quote(w.from), errors.New("is another directory now; nothing of it is stored"))
+		err = about(quote(w.from), errors.New("was replaced by another directory, which is not stored"))
 	}
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func (c *conditions) check() error {
 	switch c.kind {
 	case "", "f", "d", "file", "directory":
 	default:
-		return usagef("--type %s: it can be f or d", c.kind)
+		return usagef("--type %s: must be f or d", c.kind)
 	}
 	if c.digest != "" {
 		if _, err := stardust.ParseDigest(c.digest); err != nil {

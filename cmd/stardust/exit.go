@@ -53,7 +53,7 @@ func complaint(code int, err error) string {
 		return explain(err)
 	}
 	// The innermost note knows most.
-	note := "what had not finished changed nothing"
+	note := "unfinished work was discarded"
 	for s := (*stoppedError)(nil); errors.As(err, &s); err = s.err {
 		note = s.note
 	}

@@ -31,7 +31,7 @@ func about(subject string, err error) error {
 // someone who writes programs: which thing, what happened, what to do.
 func explain(err error) string {
 	if err == bucketdb.ErrEncrypted {
-		return err.Error() + "; --plain does it all the same"
+		return err.Error() + "; use --plain to allow that"
 	}
 	switch e := err.(type) { //nolint:errorlint // each layer describes what it wraps
 	case *stardust.Error:
@@ -94,7 +94,7 @@ func hint(e *stardust.Error) string {
 	case e.Code == stardust.CodeLogMissing:
 		return "put the log that belongs to the file back beside it, restore a backup, or open it as it was before with --accept-missing-log"
 	case e.Code == stardust.CodeNotLocal && e.Err == nil:
-		return "--upstream URL says where that is"
+		return "name the bucket with --upstream URL"
 	case e.Code == stardust.CodeKeyRequired:
 		return "give --passphrase-file, --identity or " + passphraseVariable
 	case e.Status == stardust.StatusOutOfMemory:

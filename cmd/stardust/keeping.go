@@ -43,7 +43,7 @@ func (k *keeping) Set(text string) error {
 	default:
 		var size byteSize
 		if err := size.Set(text); err != nil || size <= 0 {
-			return errors.New("it can be all, read, packs, or a size such as 20GB")
+			return errors.New("must be all, read, packs, or a size such as 20GB")
 		}
 		k.Keep = bucketdb.Keep(size)
 	}

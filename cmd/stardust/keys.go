@@ -62,9 +62,9 @@ func (e *env) giveKeys(options *stardust.Options) (err error) {
 func (e *env) newEncryption() (*stardust.Encryption, error) {
 	switch {
 	case !e.keys.encrypt && len(e.keys.recipients) > 0:
-		return nil, usagef("--recipient goes with --encrypt")
+		return nil, usagef("--recipient requires --encrypt")
 	case !e.keys.encrypt && e.keys.newFile != "":
-		return nil, usagef("--%s goes with --encrypt", newPassphraseFlag)
+		return nil, usagef("--%s requires --encrypt", newPassphraseFlag)
 	case !e.keys.encrypt:
 		return nil, nil
 	case len(e.keys.recipients) == 0 && e.keys.newFile == "":
@@ -116,7 +116,7 @@ func readSecret(file string) (string, error) {
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, longestSecret+1))
 	if err == nil && len(text) > longestSecret {
-		err = fmt.Errorf("%s: too large to have a key in it", quote(file))
+		err = fmt.Errorf("%s: too large to be a key file", quote(file))
 	}
 	return string(text), err
 }
@@ -165,7 +165,7 @@ func (e *env) askPassphrase(fresh bool) (string, error) {
 	}
 	second, err := ask("The same again: ")
 	if err == nil && first != second {
-		err = errors.New("the two are not the same; nothing was changed")
+		err = errors.New("the two entries do not match; nothing was changed")
 	}
 	if err == nil {
 		e.keys.asked = first

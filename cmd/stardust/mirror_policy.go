@@ -45,7 +45,7 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 			return usagef("--policy lru needs --limit")
 		}
 	default:
-		return usagef("--policy %q: it can be slatedb, all, rules or lru", p.name)
+		return usagef("--policy %q: must be slatedb, all, rules or lru", p.name)
 	}
 	return nil
 }

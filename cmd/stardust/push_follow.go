@@ -33,7 +33,7 @@ func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectst
 			case s.Report == nil:
 			case s.Err != nil && !s.Again: // it is the command's own error
 			case s.Err != nil:
-				p.env.notice("%s is behind since %s: %s; trying again", name, s.Since.UTC().Format(time.RFC3339), explain(aboutStore(to.text, s.Err)))
+				p.env.notice("%s has been behind since %s: %s; trying again", name, s.Since.UTC().Format(time.RFC3339), explain(aboutStore(to.text, s.Err)))
 			case p.json:
 				_ = p.env.printJSON(carriedReport(s.Report)) // see Flush
 			case s.Report.Batches > 0:

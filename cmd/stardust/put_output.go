@@ -29,12 +29,12 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 			return err
 		}
 		if d.name == "" {
-			return errors.New("what a command prints has no name; give the path of a file, not of a directory")
+			return errors.New("a command's output has no name; give the path of a file, not of a directory")
 		}
 		if _, found, err := d.existing(s, d.name); err != nil {
 			return err
 		} else if found && p.keep {
-			return about(absolute(d.at("")), errors.New("exists already, and --keep says to leave it"))
+			return about(absolute(d.at("")), errors.New("already exists, and --keep says to leave it"))
 		}
 		b := e.newBar("put", 0)
 		err = p.storeOutput(ctx, e, s, b, d, words)

@@ -32,7 +32,7 @@ func repair(ctx context.Context, e *env, file string) error {
 	aside := damagedName(file)
 	for _, suffix := range append(container.SideSuffixes(file), "") {
 		if path := aside + suffix; isThere(path) {
-			return fmt.Errorf("%s is there already; it would keep the damaged database: move it away", path)
+			return fmt.Errorf("%s already exists, and that name is needed for the damaged database: move it away", path)
 		}
 	}
 	report, err := e.salvage(ctx, file, repairedName(file))
@@ -68,7 +68,7 @@ func (e *env) refetch(ctx context.Context, file string) (whole bool, err error) 
 	}
 	if from, err := findPlace(url); err == nil && from.file == "" {
 		if err := from.inStore(ctx, e, false, func(store objectstore.Store) error { return checkDatabase(ctx, store) }); err != nil {
-			return false, fmt.Errorf("the bucket may have what is damaged, so nothing was changed (stardust salvage does without it): %s", explain(err))
+			return false, fmt.Errorf("the bucket may have intact copies, so nothing was changed (stardust salvage works without it): %s", explain(err))
 		}
 	}
 	options := e.options(false)

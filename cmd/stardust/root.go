@@ -88,7 +88,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		if err := cmd.Help(); err != nil {
 			return err
 		}
-		return usagef("it takes a command")
+		return usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
@@ -113,7 +113,7 @@ func markFlagErrors(root *cobra.Command) {
 			}
 			var given []string
 			cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, "--"+f.Name) })
-			return usagef("%s exclude each other", strings.Join(given, " and "))
+			return usagef("%s cannot be used together", strings.Join(given, " and "))
 		}
 		markFlagErrors(cmd)
 	}

@@ -102,7 +102,7 @@ func openFailure(file string, err error) error {
 		return fmt.Errorf("%s: is a directory; the database file comes first on the command line", quote(file))
 	}
 	if errors.As(err, &e) && e.Code == stardust.CodeReadOnly && e.Message == "" {
-		return fmt.Errorf("%s: cannot be written, nor a file beside it; commands that only read still work", quote(file))
+		return fmt.Errorf("%s: cannot be written, or its directory is read-only; commands that only read still work", quote(file))
 	}
 	return err
 }

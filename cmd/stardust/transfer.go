@@ -28,7 +28,7 @@ func (t *transferFlags) addFlags(cmd *cobra.Command) {
 // check refuses numbers that make no sense.
 func (t *transferFlags) check() error {
 	if t.workers < 0 || t.workers > 1024 {
-		return usagef("--workers %d: it can be 0 to 1024", t.workers)
+		return usagef("--workers %d: must be 0 to 1024", t.workers)
 	}
 	if t.problems < 0 {
 		return usagef("--problems %d: it cannot be negative", t.problems)

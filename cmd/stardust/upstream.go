@@ -82,7 +82,7 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 			return nil, err
 		}
 		if e.upstream != "" {
-			e.notice("%s is in use or cannot be written, so nothing was pulled; this is what the file has", file)
+			e.notice("%s is in use or cannot be written, so nothing was pulled; using the file as it is", file)
 		}
 	} else if e.upstream != "" {
 		db.refreshed = true
@@ -141,7 +141,7 @@ func (e *env) refresh(ctx context.Context, db *opened) error {
 	}
 	err = errors.Join(err, end())
 	if ctx.Err() == nil && objectstore.IsTransient(err) {
-		e.notice("%v; this is what the file has", aboutStore(e.upstream, err))
+		e.notice("%v; using the file as it is", aboutStore(e.upstream, err))
 		return nil
 	}
 	return aboutStore(e.upstream, err)

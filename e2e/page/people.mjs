@@ -25,7 +25,7 @@ try {
   check('nothing is shown to a stranger', await page.locator('.row').count() === 0);
   await shoot('login');
   await logIn('ann', 'wrong password');
-  await page.getByText('no such user').waitFor();
+  await page.getByText('wrong user name or password').waitFor();
   check('a wrong password is told', true);
   await logIn('ann', 'correct horse');
   await row('docs').waitFor();

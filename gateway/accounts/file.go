@@ -82,7 +82,7 @@ func (f *File) read() error {
 	}
 	c := new(content)
 	if err := json.Unmarshal(text, c); err != nil {
-		return fmt.Errorf("%s: is not a file of accounts: %w", f.path, err)
+		return fmt.Errorf("%s: is not an accounts file: %w", f.path, err)
 	}
 	f.content, f.info = c, info
 	return nil
@@ -143,7 +143,7 @@ func (f *File) RemoveUser(name string) error {
 // checkName refuses names that cannot be in a header.
 func checkName(name string) error {
 	if name == "" || len(name) > 128 || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c == ':' || c == '/' || c == 0x7f }) {
-		return fmt.Errorf("the name %q: give 1 to 128 bytes without white space, : and /", name)
+		return fmt.Errorf("the name %q must be 1 to 128 bytes without white space, colons or slashes", name)
 	}
 	return nil
 }

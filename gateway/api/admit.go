@@ -52,7 +52,7 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context
 			fmt.Sprintf("a document has at most %d bytes and %d values", h.options.MaxDocument, maxValues), http.StatusRequestEntityTooLarge)
 	}
 	if err != nil && err != io.EOF {
-		return done, newProblem(stardust.StatusInvalidArgument, codeBody, "the document did not arrive whole: "+err.Error(), http.StatusBadRequest)
+		return done, newProblem(stardust.StatusInvalidArgument, codeBody, "the document is incomplete: "+err.Error(), http.StatusBadRequest)
 	}
 	r.Body = io.NopCloser(&text)
 	return done, nil

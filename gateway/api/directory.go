@@ -113,7 +113,7 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 // destination returns the directory that a path is in, and its name there.
 func destination(ctx context.Context, tree stardust.Tree, path string) (parent stardust.Record, name string, err error) {
 	if strings.Trim(path, "/") == "" {
-		return parent, "", badRequest("to: the root is no destination")
+		return parent, "", badRequest("to: the root cannot be the destination")
 	}
 	names := split(grant.From(ctx).Path(path))
 	parent, err = tree.Resolve(strings.Join(names[:len(names)-1], "/"))

@@ -141,7 +141,7 @@ func bodyError(err error) error {
 	case errors.As(err, &large):
 		return tooLarge(large.Limit)
 	case errors.Is(err, context.Canceled):
-		return newProblem(stardust.StatusCanceled, codeBody, "the client went before the body's end", http.StatusBadRequest)
+		return newProblem(stardust.StatusCanceled, codeBody, "the client disconnected before sending the whole body", http.StatusBadRequest)
 	}
 	return newProblem(stardust.StatusInvalidArgument, codeBody, "the body broke off before its end: "+strings.TrimSpace(err.Error()), http.StatusBadRequest)
 }

@@ -22,7 +22,7 @@ const (
 // mayWrite refuses a change if the request is read-only.
 func mayWrite(ctx context.Context) error {
 	if !grant.From(ctx).Write {
-		return newProblem(stardust.StatusUnavailable, codeForbidden, "this user, token or link may read only", http.StatusForbidden)
+		return newProblem(stardust.StatusUnavailable, codeForbidden, "this user, token or link is read-only", http.StatusForbidden)
 	}
 	return nil
 }
@@ -32,7 +32,7 @@ func mayWrite(ctx context.Context) error {
 func whole(ctx context.Context) error {
 	if grant.From(ctx).Bounded() {
 		return newProblem(stardust.StatusUnavailable, codeBounded,
-			"this user, token or link sees a part of the database: use paths, which begin there, rather than entities, digests and transactions", http.StatusForbidden)
+			"this user, token or link is limited to part of the database: use paths rather than entities, digests and transactions", http.StatusForbidden)
 	}
 	return nil
 }

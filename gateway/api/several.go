@@ -60,7 +60,7 @@ func (h *Handler) removeSeveral(ctx context.Context, in *RemoveRequest) error {
 		}
 		for _, err := range tree.Children(node.Entity) {
 			if err == nil {
-				err = newProblem(stardust.StatusInvalidArgument, stardust.CodeNotEmpty, "the directory "+in.Paths[i]+" is not empty: ask with recursive to remove what is in it", http.StatusBadRequest)
+				err = newProblem(stardust.StatusInvalidArgument, stardust.CodeNotEmpty, "the directory "+in.Paths[i]+" is not empty: set recursive to remove its contents", http.StatusBadRequest)
 			}
 			return err
 		}
@@ -93,7 +93,7 @@ func (h *Handler) several(ctx context.Context, paths []string) (stardust.Tree, [
 	nodes := make([]stardust.Record, len(paths))
 	for i, path := range paths {
 		if trim(path) == "" {
-			return tree, nil, badRequest("paths: the root stays where it is")
+			return tree, nil, badRequest("paths: the root cannot be moved or removed")
 		}
 		var err error
 		if nodes[i], err = tree.Resolve(grant.From(ctx).Path(path)); err != nil {

@@ -238,7 +238,7 @@ func tusError(err error) error {
 	case errors.Is(err, staging.ErrTooMany):
 		err = newProblem(stardust.StatusUnavailable, codeTooMany, err.Error(), http.StatusTooManyRequests)
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		err = newProblem(stardust.StatusIO, stardust.CodeNoSpace, "there is no space for more of this upload: what came is kept", http.StatusInsufficientStorage)
+		err = newProblem(stardust.StatusIO, stardust.CodeNoSpace, "there is no space for more of this upload: the bytes received so far are kept", http.StatusInsufficientStorage)
 	}
 	p := problemOf(err)
 	text, failed := json.Marshal(p)

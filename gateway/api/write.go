@@ -32,7 +32,7 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 		return record, false, err
 	}
 	if r.Header.Get("Content-Range") != "" {
-		return record, false, badRequest("Content-Range: a file is put whole; a long one can go in parts by /v1/uploads")
+		return record, false, badRequest("Content-Range: not supported; use /v1/uploads to send a file in parts")
 	}
 	body, err := h.body(w, r)
 	if err != nil {
@@ -110,7 +110,7 @@ func (p *promisedReader) Read(b []byte) (int, error) {
 	n, err := p.from.Read(b)
 	p.hash.Write(b[:n])
 	if err == io.EOF && subtle.ConstantTimeCompare(p.hash.Sum(nil), p.want) == 0 {
-		return n, newProblem(stardust.StatusInvalidArgument, codeBody, "the body is not what Content-Digest says: nothing was stored; send it again", http.StatusBadRequest)
+		return n, newProblem(stardust.StatusInvalidArgument, codeBody, "the body does not match Content-Digest: nothing was stored; send it again", http.StatusBadRequest)
 	}
 	return n, err
 }
@@ -144,7 +144,7 @@ func preconditionFailed(r *http.Request, err error) error {
 }
 
 func staleDigest() *Problem {
-	return newProblem(stardust.StatusConflict, codeStaleDigest, "the file has another digest than If-Match names: read it again", http.StatusPreconditionFailed)
+	return newProblem(stardust.StatusConflict, codeStaleDigest, "the file's digest does not match If-Match: read it again", http.StatusPreconditionFailed)
 }
 
 func conditionFailed(err error) error {

@@ -25,7 +25,7 @@ func (s *Store) makeFolder(ctx context.Context, tree stardust.Tree, w write, siz
 	case err == nil && w.mode == objectstore.Create:
 		return nil, objectstore.ErrAlreadyExists
 	case w.mode == objectstore.Update && (err != nil || etagOf(current) != w.update.ETag):
-		return nil, fmt.Errorf("%w: the directory is another, not empty or missing", objectstore.ErrPrecondition)
+		return nil, fmt.Errorf("%w: the directory was replaced, is not empty or is missing", objectstore.ErrPrecondition)
 	case err != nil && !errors.Is(err, objectstore.ErrNotFound):
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (s *Store) write(ctx context.Context, w write, put putting, size int64) (*o
 	if w.mode == objectstore.Update {
 		current, err := s.find(tree, w.path)
 		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !expects(w.update, current) {
-			return nil, fmt.Errorf("%w: the object is another or missing", objectstore.ErrPrecondition)
+			return nil, fmt.Errorf("%w: the object has changed or is missing", objectstore.ErrPrecondition)
 		}
 		if err != nil {
 			return nil, err

@@ -57,9 +57,9 @@ func (s *Site) authenticate(w http.ResponseWriter, r *http.Request) (*grant.Gran
 // Why a request is not authenticated.
 var (
 	errNoCredential = errors.New("log in, or send a token: Authorization: Bearer TOKEN")
-	errPassword     = errors.New("there is no such user with this password")
+	errPassword     = errors.New("wrong user name or password")
 	errToken        = errors.New("there is no such token")
-	errRevoked      = errors.New("the user, token or session has ended")
+	errRevoked      = errors.New("the user, token or session is no longer valid")
 	errGuessing     = errors.New("too many wrong passwords or tokens came from this address: try again in a minute")
 )
 

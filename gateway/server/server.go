@@ -193,7 +193,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 		if g, _ := s.sites[0].authenticate(w, r); g != nil {
 			n.user = g.Name
 			if g.Bounded() {
-				s.sites[0].refuse(w, r, http.StatusForbidden, "bounded", "this user or token sees a part of the database only")
+				s.sites[0].refuse(w, r, http.StatusForbidden, "bounded", "this user or token is limited to part of the database")
 				return
 			}
 			s.metrics.handler.ServeHTTP(w, r)

@@ -94,7 +94,7 @@ func (s *Site) serveSession(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	default:
 		w.Header().Set("Allow", "POST, DELETE")
-		s.refuse(w, r, http.StatusMethodNotAllowed, "", "POST logs in, DELETE out")
+		s.refuse(w, r, http.StatusMethodNotAllowed, "", "use POST to log in and DELETE to log out")
 	}
 }
 

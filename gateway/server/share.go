@@ -123,7 +123,7 @@ func (s *Site) share(w http.ResponseWriter, r *http.Request, g *grant.Grant) {
 		s.refuse(w, r, http.StatusMethodNotAllowed, "", "POST makes a link")
 		return
 	case s.options.Accounts == nil:
-		s.refuse(w, r, http.StatusForbidden, "", "links need a file of accounts, which has the key that signs them: start the server with --users")
+		s.refuse(w, r, http.StatusForbidden, "", "links are signed with a key from the accounts file: start the server with --users")
 		return
 	}
 	var in struct {

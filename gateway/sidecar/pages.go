@@ -50,7 +50,7 @@ func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
 	case warm.ready():
 		answer(w, http.StatusOK, string(s.state())+"\n")
 	case warm.err != nil:
-		answer(w, http.StatusServiceUnavailable, "warming failed and is tried again: "+warm.err.Error()+"\n")
+		answer(w, http.StatusServiceUnavailable, "warming failed and will be retried: "+warm.err.Error()+"\n")
 	default:
 		answer(w, http.StatusServiceUnavailable, string(warm.state)+"\n")
 	}

@@ -24,7 +24,7 @@ func renderStatus(s Status, nonce string) string {
 		unhealed = ` class="bad"`
 	}
 	if s.Error != "" {
-		failed = `<p class="bad" id="error">Warming failed and is tried again: ` + html.EscapeString(s.Error) + `</p>`
+		failed = `<p class="bad" id="error">Warming failed and will be retried: ` + html.EscapeString(s.Error) + `</p>`
 	}
 	scan := "none yet"
 	if !s.LastScan.IsZero() {

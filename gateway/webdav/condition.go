@@ -19,7 +19,7 @@ type condition struct {
 func (c condition) set() bool { return c.revision != 0 || c.absent }
 
 // errPrecondition says that a file is not as the client knows it.
-var errPrecondition = errors.New("the file is not as If-Match or If-None-Match says: read it again")
+var errPrecondition = errors.New("the file does not satisfy If-Match or If-None-Match: read it again")
 
 // condition reads the headers and compares them with the current file. A put checks the
 // condition again within its commit.

@@ -14,7 +14,7 @@ import (
 func (f *files) get(w http.ResponseWriter, r *http.Request, name string) {
 	record, err := f.resolve(name)
 	if err == nil && record.Kind == stardust.KindDirectory {
-		http.Error(w, "a directory is read by PROPFIND", http.StatusMethodNotAllowed)
+		http.Error(w, "use PROPFIND to list a directory", http.StatusMethodNotAllowed)
 		return
 	}
 	if err == nil {

@@ -81,7 +81,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g := grant.From(r.Context())
 	switch {
 	case !reads(r.Method) && !g.Write:
-		http.Error(w, "this user, token or link may read only", http.StatusForbidden)
+		http.Error(w, "this user, token or link is read-only", http.StatusForbidden)
 		return
 	case r.Method == "PROPPATCH":
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
@@ -89,7 +89,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxQuestion)
 	case h.options.MaxUpload > 0:
 		if r.ContentLength > h.options.MaxUpload {
-			http.Error(w, "the file is larger than is taken", http.StatusRequestEntityTooLarge)
+			http.Error(w, "the file exceeds the upload limit", http.StatusRequestEntityTooLarge)
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
@@ -100,7 +100,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Method == http.MethodPut && r.Header.Get("Content-Range") != "" {
 		// A part would be taken for the whole file.
-		http.Error(w, "a file is put whole, without Content-Range", http.StatusBadRequest)
+		http.Error(w, "PUT does not support Content-Range; send the whole file", http.StatusBadRequest)
 		return
 	}
 	files, err := h.files(r, g)
@@ -180,7 +180,7 @@ func modified(r *http.Request) (time.Time, error) {
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil || seconds < 0 || seconds > 253402300799 { // the end of the year 9999
-		return time.Time{}, &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "webdav", Message: "X-OC-Mtime: " + strconv.Quote(text) + " is no time in seconds"}
+		return time.Time{}, &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "webdav", Message: "X-OC-Mtime: " + strconv.Quote(text) + " is not a time in seconds"}
 	}
 	return time.Unix(0, int64(seconds*1e9)), nil
 }

@@ -121,7 +121,7 @@ func (l *locks) create(now time.Time, details webdav.LockDetails) (string, error
 		l.dropEnded(now)
 	}
 	if len(l.held) >= maxLocks {
-		return "", errors.New("there are too many locks: unlock some, or wait until they end")
+		return "", errors.New("there are too many locks: unlock some, or wait until they expire")
 	}
 	inner, err := l.memory.Create(now, details)
 	if err != nil {

@@ -42,7 +42,7 @@ func parsePropfind(body []byte) (*propfind, error) {
 	}
 	all, names, some := q.All != nil, q.Names != nil, q.Some != nil
 	if all && names || (all || names) == some || q.Include != nil && !all || some && len(q.Some.List) == 0 {
-		return nil, errors.New("a propfind has one of allprop, propname and prop")
+		return nil, errors.New("a propfind must have one of allprop, propname and prop")
 	}
 	for _, name := range q.named() {
 		if !wellFormed(name, "") {
@@ -68,7 +68,7 @@ func (q *propfind) named() (names []xml.Name) {
 func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 	depth, known := map[string]int{"0": 0, "1": 1, "infinity": math.MaxInt, "": math.MaxInt}[r.Header.Get("Depth")]
 	if !known {
-		http.Error(w, "Depth is 0, 1 or infinity", http.StatusBadRequest)
+		http.Error(w, "Depth must be 0, 1 or infinity", http.StatusBadRequest)
 		return
 	}
 	var q *propfind

@@ -10,7 +10,7 @@ var (
 	// ErrCorrupt: the bytes are not what was written.
 	ErrCorrupt = errors.New("damaged")
 	// ErrNewer: a newer version wrote them.
-	ErrNewer = errors.New("written by a newer version; use that")
+	ErrNewer = errors.New("written by a newer version; upgrade to read it")
 )
 
 func corrupt(format string, args ...any) error {

@@ -57,7 +57,7 @@ func DecodeGenesis(b []byte) (g Genesis, err error) {
 		Format int `json:"format"`
 	}
 	if err := json.Unmarshal(b, &known); err != nil || known.Format < 1 {
-		return g, corrupt("no JSON object with a format")
+		return g, corrupt("not a JSON object with a format")
 	}
 	if known.Format > encrypted {
 		return g, ErrNewer

@@ -16,13 +16,13 @@ func DecodeKey(b []byte) (seal.Slot, error) {
 	rest, found := bytes.CutPrefix(b, []byte(keyMagic[:3]))
 	switch {
 	case !found || len(rest) == 0:
-		return seal.Slot{}, corrupt("it does not begin as a key")
+		return seal.Slot{}, corrupt("it has no key header")
 	case rest[0] != keyMagic[3]:
 		return seal.Slot{}, ErrNewer
 	}
 	slot, used, err := seal.DecodeSlot(rest[1:])
 	if err != nil || !used {
-		return seal.Slot{}, corrupt("no key is in it: %v", err)
+		return seal.Slot{}, corrupt("it contains no key: %v", err)
 	}
 	return slot, nil
 }

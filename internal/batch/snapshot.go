@@ -91,14 +91,14 @@ func AppendStub(out []byte, b *Batch) []byte {
 // DecodeStub decodes a stub, without its length.
 func DecodeStub(b []byte) (*Batch, error) {
 	if len(b) < fixedSize || string(b[:4]) != batchMagic || b[4] != 0 {
-		return nil, corrupt("no stub of a batch")
+		return nil, corrupt("not a batch stub")
 	}
 	stub, err := decodeBody(b)
 	switch {
 	case err != nil:
 		return nil, err
 	case stub.Identity != Identity{}, stub.Number != 0, stub.Previous != digest.Digest{}, stub.Tip != Tip{}, len(stub.Rows.Records) > 0:
-		return nil, corrupt("a stub says what only its batch can")
+		return nil, corrupt("a stub has fields that belong only in a batch")
 	}
 	return stub, stub.checkRows()
 }

@@ -167,7 +167,7 @@ func (c *checker) tree() error {
 		SELECT (SELECT count(*) FROM node), count(*) FROM reached`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if all, reached := s.ColumnInt64(0), s.ColumnInt64(1); all != reached {
-				c.problem(corrupt("of %d nodes, %d hang on the root", all, reached))
+				c.problem(corrupt("of %d nodes, %d are reachable from the root", all, reached))
 			}
 			return true, nil
 		})

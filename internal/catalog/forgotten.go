@@ -20,9 +20,9 @@ type ForgottenError struct {
 // Error implements error.
 func (e *ForgottenError) Error() string {
 	if e.Before == 0 {
-		return fmt.Sprintf("revision %d was forgotten; the oldest that is kept is %d", e.Revision, e.After)
+		return fmt.Sprintf("revision %d was forgotten; the oldest remaining is %d", e.Revision, e.After)
 	}
-	return fmt.Sprintf("revision %d was forgotten; the kept ones next to it are %d and %d", e.Revision, e.Before, e.After)
+	return fmt.Sprintf("revision %d was forgotten; the nearest remaining are %d and %d", e.Revision, e.Before, e.After)
 }
 
 // gap is a range of revisions that were forgotten. The revisions between or next to

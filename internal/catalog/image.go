@@ -138,7 +138,7 @@ func (t *Tx) loadImage() error {
 	}
 	short, err := t.isShort()
 	if err == nil && version >= shortVersion && !short {
-		err = fmt.Errorf("%w: an image of tables of version %d, for older ones", ErrNewer, version)
+		err = fmt.Errorf("%w: an image of version %d cannot be loaded into older tables", ErrNewer, version)
 	}
 	if err == nil && version >= compressedVersion {
 		err = t.makeCompressed()
@@ -166,7 +166,7 @@ func (t *Tx) loadTable(table string) error {
 		return err
 	}
 	if ours != theirs {
-		return corrupt("table %s of an image has other columns", table)
+		return corrupt("table %s of an image has different columns", table)
 	}
 	if rows, err := t.conn.number(`SELECT EXISTS(SELECT 1 FROM main.` + table + `)`); err != nil || rows != 0 {
 		return errors.Join(err, corrupt("table %s is not empty", table))

@@ -64,7 +64,7 @@ func (v *View) heads(fn func(*recordHead) bool) error {
 			version, id := d.byte(), int64(d.uvarint())
 			at := d.varint()
 			if d.bad || version != recordVersion && version != packedVersion || id != s.ColumnInt64(0) {
-				return false, corrupt("transaction %d: its record is not one", s.ColumnInt64(0))
+				return false, corrupt("transaction %d: its record is malformed", s.ColumnInt64(0))
 			}
 			// A record about the database is too short to be compressed.
 			about := version == recordVersion && (d.uvarint() == 0 || d.uvarint() == uint64(Root))

@@ -82,7 +82,7 @@ func decodePlaces(b []byte, first, size int64) ([]Place, error) {
 		places = append(places, Place{last, int64(offset), int64(stored), codec})
 	}
 	if len(places) == 0 {
-		return nil, corrupt("places of no chunk")
+		return nil, corrupt("empty list of chunk places")
 	}
 	return places, nil
 }
@@ -110,7 +110,7 @@ func (t *Tx) MakeWhole() error {
 	}
 	totals, err := t.ChunkTotals()
 	if err == nil && totals.Missing > 0 {
-		err = corrupt("%d chunks are missing in tables that are to be whole", totals.Missing)
+		err = corrupt("%d chunks are missing from tables that should be complete", totals.Missing)
 	}
 	if err != nil {
 		return err

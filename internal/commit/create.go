@@ -41,7 +41,7 @@ func (p *Plan) Create(nodes []NewNode) ([]catalog.Node, error) {
 		}
 		key := slot{n.Parent, n.Name}
 		if j, ok := seen[key]; ok {
-			return nil, tree.Refuse(tree.Taken, "nodes[%d]: name %s appears already as nodes[%d]", i, tree.Quote(n.Name), j)
+			return nil, tree.Refuse(tree.Taken, "nodes[%d]: name %s already appears as nodes[%d]", i, tree.Quote(n.Name), j)
 		}
 		seen[key] = i
 		made = append(made, n)

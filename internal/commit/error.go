@@ -11,7 +11,7 @@ import (
 var ErrClosed = errors.New("the database is closed")
 
 // ErrHeld is the error of a write while writes are held.
-var ErrHeld = errors.New("the database holds writes; try again when they are released")
+var ErrHeld = errors.New("writes to the database are on hold; try again when they are released")
 
 // Refused reports whether an error of Commit means that the write did not take
 // place and never will. After any other error only the next open of the file can tell.

@@ -86,6 +86,6 @@ func taken(parent int64, name string, other *catalog.Node) error {
 }
 
 func stale(n *catalog.Node, expected int64) error {
-	return tree.Refuse(tree.Stale, "entity %d has revision %d, not %d; read it again and decide again",
+	return tree.Refuse(tree.Stale, "entity %d has revision %d, not %d; read it again before retrying",
 		n.Entity, n.Revision, expected)
 }

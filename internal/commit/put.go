@@ -52,7 +52,7 @@ func (f *File) place(v *catalog.View) (tree.Place, error) {
 	case there && !n.File:
 		err = tree.Refuse(tree.Invalid, "path %s: is a directory; only a file has a payload", tree.Quote(f.Path))
 	case there && f.New:
-		err = tree.Refuse(tree.Taken, "path %s: entity %d is there already", tree.Quote(f.Path), n.Entity)
+		err = tree.Refuse(tree.Taken, "path %s: entity %d already exists", tree.Quote(f.Path), n.Entity)
 	case there && f.Expected != 0 && f.Expected != n.Revision:
 		err = stale(n, f.Expected)
 	case !there && f.Expected != 0, missing > 0 && !f.Parents:

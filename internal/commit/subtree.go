@@ -34,7 +34,7 @@ func (p *Plan) removeTree(root *catalog.Node, gone map[int64]bool, most int) err
 			continue // it was listed before its ancestor
 		}
 		if gone[n.Entity] = true; len(gone) > most {
-			return tree.Refuse(tree.Invalid, "there are more than %d files and directories to remove: remove parts of them", most)
+			return tree.Refuse(tree.Invalid, "there are more than %d files and directories to remove: remove fewer at a time", most)
 		}
 		if err := p.retract(&n); err != nil {
 			return err

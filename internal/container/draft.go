@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNotDraft means that the file is in use, not an abandoned draft.
-var ErrNotDraft = errors.New("it is not what an interrupted call left behind")
+var ErrNotDraft = errors.New("it is not an abandoned draft")
 
 // Finish marks a draft as complete. This takes effect when the Container is closed.
 func (c *Container) Finish() error {

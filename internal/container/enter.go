@@ -26,7 +26,7 @@ func (c *Container) enter(o Options) error {
 
 func (c *Container) enterWriter(timeout time.Duration) error {
 	if !writableDir(c.dir()) {
-		return fmt.Errorf("%w: SQLite's log must lie beside it and the directory %s cannot be written; open it read-only",
+		return fmt.Errorf("%w: SQLite needs a log beside it, but the directory %s cannot be written; open it read-only",
 			ErrReadOnly, c.dir())
 	}
 	for _, at := range []int64{writerByte, pinByte} {

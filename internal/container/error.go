@@ -62,7 +62,7 @@ type LockedError struct {
 // Error implements error.
 func (e *LockedError) Error() string {
 	if e.Holder.PID == 0 {
-		return fmt.Sprintf("%s: %v: another process has it; close it there or wait longer", e.Path, ErrLocked)
+		return fmt.Sprintf("%s: %v: another process has it open; close it there or wait longer", e.Path, ErrLocked)
 	}
 	return fmt.Sprintf("%s: %v: process %d on host %q has it open for writing; close it there or wait longer",
 		e.Path, ErrLocked, e.Holder.PID, e.Holder.Host)

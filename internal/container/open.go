@@ -175,7 +175,7 @@ func (c *Container) load() (damaged bool, size int64, err error) {
 		return false, 0, err
 	}
 	if size < s.tail {
-		return false, 0, fmt.Errorf("%w: it has %d bytes, %d at least are missing; restore it from a backup",
+		return false, 0, fmt.Errorf("%w: it has %d bytes, and at least %d are missing; restore it from a backup",
 			ErrTruncated, size, s.tail-size)
 	}
 	c.super, c.slot = *s, slot

@@ -26,7 +26,7 @@ func (s *Sealing) check() error {
 
 // errWrongSum is wrapped by the error of a superblock that was modified without the
 // key.
-var errWrongSum = errors.New("it is not as somebody with the key wrote it")
+var errWrongSum = errors.New("it failed authentication")
 
 // The kinds of things that have a keyed sum.
 const (

@@ -90,7 +90,7 @@ func (c *Container) LowerTrailer(at int64) (Extent, error) {
 	}
 	for _, e := range c.super.extents {
 		if at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
-			return old, fmt.Errorf("%s: no trailer can lie at %d", c.path, at)
+			return old, fmt.Errorf("%s: invalid trailer offset %d", c.path, at)
 		}
 	}
 	return old, c.moveTrailer(c.super.extents, at, func() {})

@@ -48,7 +48,7 @@ func (c *Container) chooseNames(n *note, kind noteKind) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s, or %s, and %s, or %s, are somebody's files; move them away", ErrOccupied,
+	return fmt.Errorf("%w: %s, or %s, and %s, or %s, are unrelated files; move them away", ErrOccupied,
 		c.path+usualNames.log(), c.path+usualNames.memory(), c.path+otherNames.log(), c.path+otherNames.memory())
 }
 

@@ -212,7 +212,7 @@ func (s *superblock) checkTrailer() error {
 	case s.trailer == 0:
 		return nil
 	case s.trailer%PageSize != 0 || s.trailer > s.tail-trailerSize:
-		return fmt.Errorf("no trailer can lie at %d", s.trailer)
+		return fmt.Errorf("invalid trailer offset %d", s.trailer)
 	}
 	for _, e := range s.extents {
 		if s.trailer < e.End() {

@@ -62,7 +62,7 @@ func (e *evidence) judgeOld() (logFate, error) {
 	case e.headKind == noteZero, l.exists && l.size == 0:
 		return logAbsent, nil
 	case !l.exists:
-		return logAbsent, fmt.Errorf("%w: it was not closed, and no log lies beside it", ErrLogMissing)
+		return logAbsent, fmt.Errorf("%w: it was not closed, and there is no log beside it", ErrLogMissing)
 	case l.broken:
 		return logOurs, fmt.Errorf("%w: frame %d, with commits after it", ErrLogDamaged, l.bad)
 	case !l.header:
@@ -124,13 +124,13 @@ func (e *evidence) weigh(head note, need mark, unsure bool) (logFate, error) {
 	case !l.header:
 		return logForeign, fmt.Errorf("%w: its header", ErrLogDamaged)
 	case l.salts != need.salts:
-		return logForeign, fmt.Errorf("%w: the one beside it is another's; %s", ErrLogMissing, lacking(need.frames))
+		return logForeign, fmt.Errorf("%w: the log beside it belongs to another file; %s", ErrLogMissing, lacking(need.frames))
 	case l.commits < need.frames && l.size < logHeader+int64(need.frames)*frameSize:
-		return logOurs, fmt.Errorf("%w: the log has %d frames of at least %d, it has been cut or is older than the file", ErrLogMissing, l.commits, need.frames)
+		return logOurs, fmt.Errorf("%w: the log has %d frames of at least %d; it is truncated or older than the file", ErrLogMissing, l.commits, need.frames)
 	case l.commits < need.frames:
-		return logOurs, fmt.Errorf("%w: only its first %d frames are whole, %d were", ErrLogDamaged, l.commits, need.frames)
+		return logOurs, fmt.Errorf("%w: only its first %d frames of %d are intact", ErrLogDamaged, l.commits, need.frames)
 	case need.frames > 0 && l.sums[need.frames] != need.sum:
-		return logOurs, fmt.Errorf("%w: frame %d is another than the file knows", ErrLogDamaged, need.frames)
+		return logOurs, fmt.Errorf("%w: frame %d differs from the one the file recorded", ErrLogDamaged, need.frames)
 	}
 	return logOurs, nil
 }

@@ -36,7 +36,7 @@ func TestErrorsNameThePlaceAndWhatWasExpected(t *testing.T) {
 		{dst, `{,a 1}`, `line 1, column 2: expected a key or }, found ,`},
 		{dst, `{a 1,,b 2}`, `line 1, column 6: expected a key or }, found ,`},
 		{jsn, `{"a":1 "b":2}`, `line 1, column 8: expected a comma or }, found a string in the object that begins at line 1, column 1`},
-		{jsn, `{"a":1,}`, `line 1, column 7: a comma before }, which JSON does not have`},
+		{jsn, `{"a":1,}`, `line 1, column 7: a comma before }, which JSON does not allow`},
 
 		{dst, "a 1\n// b 2", `line 2, column 1: DUST has no comments; put quotes around //`},
 		{dst, `{# a}`, `line 1, column 2: DUST has no comments`},
@@ -49,13 +49,13 @@ func TestErrorsNameThePlaceAndWhatWasExpected(t *testing.T) {
 		{both, `[,]`, `line 1, column 2: expected a value or ]`},
 		{both, `[1:2]`, `line 1, column 3: expected`},
 		{jsn, `[1 2]`, `line 1, column 4: expected a comma or ], found "2"`},
-		{jsn, `[1,]`, `line 1, column 3: a comma before ], which JSON does not have`},
+		{jsn, `[1,]`, `line 1, column 3: a comma before ], which JSON does not allow`},
 		{jsn, `[1,,2]`, `line 1, column 4: expected a value in the array that begins at line 1, column 1, found ,`},
 
 		// Values.
 		{jsn, ``, `line 1, column 1: expected a value, found the end of the text`},
-		{jsn, `word`, `line 1, column 1: expected a value, found "word", which is no value in JSON without quotes`},
-		{jsn, `[01]`, `line 1, column 2: expected a value or ] in the array that begins at line 1, column 1, found "01", which is no value`},
+		{jsn, `word`, `line 1, column 1: expected a value, found "word", which is not a JSON value without quotes`},
+		{jsn, `[01]`, `line 1, column 2: expected a value or ] in the array that begins at line 1, column 1, found "01", which is not a JSON value`},
 		{jsn, `{"a":+1}`, `line 1, column 6: expected a value for the key "a", found "+1"`},
 		{both, `,`, `line 1, column 1: expected a value, found ,`},
 		{both, `}`, `line 1, column 1: expected a value, found }`},
@@ -103,9 +103,9 @@ func TestErrorsNameThePlaceAndWhatWasExpected(t *testing.T) {
 		{both, "\ufeff{}", `line 1, column 1: the text begins with a byte order mark`},
 
 		// Depth.
-		{both, strings.Repeat("[", 129), `line 1, column 129: more than 128 objects and arrays within each other`},
-		{both, strings.Repeat(`{"a":`, 129), `line 1, column 641: more than 128`},
-		{dst, "a" + strings.Repeat("[", 128), `line 1, column 129: more than 128`},
+		{both, strings.Repeat("[", 129), `line 1, column 129: objects and arrays are nested more than 128 deep`},
+		{both, strings.Repeat(`{"a":`, 129), `line 1, column 641: objects and arrays are nested more than 128`},
+		{dst, "a" + strings.Repeat("[", 128), `line 1, column 129: objects and arrays are nested more than 128`},
 	} {
 		for _, format := range []dust.Format{dust.DUST, dust.JSON} {
 			if c.format == dst && format != dust.DUST || c.format == jsn && format != dust.JSON {

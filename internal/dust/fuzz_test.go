@@ -74,7 +74,7 @@ func FuzzJSON(f *testing.F) {
 // isException reports whether err is one of the rules by which the package is
 // stricter than encoding/json.
 func isException(err error) bool {
-	for _, rule := range []string{"appears twice", "within each other", "not valid UTF-8", "surrogate pair"} {
+	for _, rule := range []string{"appears twice", "nested more than", "not valid UTF-8", "surrogate pair"} {
 		if strings.Contains(err.Error(), rule) {
 			return true
 		}

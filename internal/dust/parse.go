@@ -117,7 +117,7 @@ func (p *parser) next() (bool, error) {
 	}
 	if !c.bare && p.peek() == c.closer() {
 		if p.strict && comma >= 0 {
-			return false, p.fail(comma, "a comma before %c, which JSON does not have", c.closer())
+			return false, p.fail(comma, "a comma before %c, which JSON does not allow", c.closer())
 		}
 		p.pos++
 		return false, nil
@@ -176,7 +176,7 @@ func (p *parser) value() error {
 	switch c := p.peek(); c {
 	case '{', '[':
 		if len(p.open) == MaxDepth {
-			return p.fail(start, "more than %d objects and arrays within each other", MaxDepth)
+			return p.fail(start, "objects and arrays are nested more than %d deep", MaxDepth)
 		}
 		p.pos++
 		p.open = append(p.open, container{object: c == '{', start: start, values: len(p.values), names: len(p.names)})
@@ -194,7 +194,7 @@ func (p *parser) value() error {
 		}
 		v, ok := constant(word)
 		if !ok && p.strict {
-			return p.fail(start, "expected %s, found %s, which is no value in JSON without quotes", p.wantedValue(), quote(word))
+			return p.fail(start, "expected %s, found %s, which is not a JSON value without quotes", p.wantedValue(), quote(word))
 		}
 		if !ok {
 			v = NewString(word)

@@ -16,7 +16,7 @@ import (
 func checkNew(path, what string) error {
 	switch _, err := os.Lstat(path); {
 	case err == nil:
-		return &ExistsError{path + " exists already; " + what + " makes a new file"}
+		return &ExistsError{path + " already exists; " + what + " makes a new file"}
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	default:
@@ -30,7 +30,7 @@ func checkNew(path, what string) error {
 func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
 	partial := path + ".partial"
 	if err := container.RemoveDraft(partial); errors.Is(err, container.ErrNotDraft) {
-		return &ExistsError{partial + " is where the copy would be written, and no interrupted backup left it; move it away"}
+		return &ExistsError{partial + " is needed for the copy and is not left over from an interrupted backup; move it away"}
 	} else if err != nil {
 		return &OpenError{partial, err}
 	}

@@ -30,7 +30,7 @@ func (f *File) proof(ctx context.Context, v *catalog.View) error {
 			}
 		})
 		if err = errors.Join(first, err); err != nil {
-			return fmt.Errorf("its tables are of different times (%w); salvage what is left: %w", lacking, err)
+			return fmt.Errorf("its tables are from different points in time (%w); salvage what is left: %w", lacking, err)
 		}
 		return nil
 	}

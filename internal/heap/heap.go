@@ -101,7 +101,7 @@ func New(file File) *Heap {
 // and not kept. After an error the space is free again.
 func (h *Heap) Append(digest digest.Digest, data []byte) (Location, error) {
 	if len(data) > MaxSize {
-		return Location{}, fmt.Errorf("append a chunk of %d bytes: the largest has %d", len(data), MaxSize)
+		return Location{}, fmt.Errorf("append a chunk of %d bytes: the maximum is %d", len(data), MaxSize)
 	}
 	if h.packers != nil && len(data) >= leastPacked {
 		if loc, packed, err := h.appendPacked(digest, data); packed {

@@ -88,7 +88,7 @@ func (h *Heap) usedSpans(live iter.Seq[Location]) ([]span, error) {
 	}
 	for loc := range live {
 		if !loc.valid() {
-			return nil, at(loc, fmt.Errorf("%w: no record can be there", ErrCorrupt))
+			return nil, at(loc, fmt.Errorf("%w: invalid record location", ErrCorrupt))
 		}
 		last = max(last, h.End(loc))
 		used = append(used, span{loc.Offset, loc.Offset + h.span(loc)})

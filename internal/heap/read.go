@@ -119,14 +119,14 @@ func (h *Heap) Copy(loc Location, digest digest.Digest, buffer []byte, to *Heap)
 // Read before. p must lie within the chunk.
 func (h *Heap) ReadAt(loc Location, digest digest.Digest, p []byte, off int64) error {
 	if !loc.valid() || off < 0 || off > loc.Size || int64(len(p)) > loc.Size-off {
-		return at(loc, fmt.Errorf("%w: bytes %d to %d lie outside", ErrCorrupt, off, off+int64(len(p))))
+		return at(loc, fmt.Errorf("%w: bytes %d to %d are out of range", ErrCorrupt, off, off+int64(len(p))))
 	}
 	head, err := h.readHeader(loc)
 	switch {
 	case err != nil:
 		return err
 	case head.digest != digest:
-		return at(loc, fmt.Errorf("%w: chunk %x lies there instead of %x", ErrCorrupt, head.digest, digest))
+		return at(loc, fmt.Errorf("%w: found chunk %x instead of %x", ErrCorrupt, head.digest, digest))
 	}
 	return h.readBlocks(head, loc, p, off)
 }

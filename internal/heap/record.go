@@ -65,7 +65,7 @@ func (l Location) valid() bool {
 // check refuses an impossible location, and a buffer of another size.
 func (l Location) check(buffer []byte, size int64) error {
 	if !l.valid() || int64(len(buffer)) != size {
-		return at(l, fmt.Errorf("%w: no such record can be (buffer of %d bytes)", ErrCorrupt, len(buffer)))
+		return at(l, fmt.Errorf("%w: invalid record (buffer of %d bytes)", ErrCorrupt, len(buffer)))
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func decodeHeader(p []byte, loc Location) (*header, error) {
 	case !ok:
 		return nil, fmt.Errorf("%w: no record begins there", ErrCorrupt)
 	case packed != loc.packed():
-		return nil, fmt.Errorf("%w: the record is not of the kind that is expected", ErrCorrupt)
+		return nil, fmt.Errorf("%w: unexpected kind of record", ErrCorrupt)
 	case size != loc.Size:
 		return nil, fmt.Errorf("%w: the record holds %d bytes, %d are expected", ErrCorrupt, size, loc.Size)
 	}

@@ -51,7 +51,7 @@ func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 		return fmt.Errorf("%w: block %d: %w", ErrCorrupt, i, err)
 	}
 	if len(out) != len(p) {
-		return fmt.Errorf("%w: block %d: %d bytes come out of it, %d are expected", ErrCorrupt, i, len(out), len(p))
+		return fmt.Errorf("%w: block %d: decompresses to %d bytes, want %d", ErrCorrupt, i, len(out), len(p))
 	}
 	return nil
 }

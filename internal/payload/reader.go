@@ -173,7 +173,7 @@ func (r *Reader) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekEnd:
 		base = r.payload.Size
 	default:
-		return 0, fail(ErrArgument, "whence: %d is none of io.SeekStart, io.SeekCurrent and io.SeekEnd", whence)
+		return 0, fail(ErrArgument, "whence: %d is not io.SeekStart, io.SeekCurrent or io.SeekEnd", whence)
 	}
 	if offset > 0 && base+offset < base {
 		return 0, fail(ErrArgument, "offset: %d from %d overflows", offset, base)

@@ -53,7 +53,7 @@ func (u *Upload) room(ctx context.Context, more int) ([]byte, error) {
 		return nil, u.err
 	}
 	if u.draft != nil {
-		return nil, fail(ErrClosed, "the payload takes no more bytes after Finish was called; call Finish again, or close the upload")
+		return nil, fail(ErrClosed, "cannot write after Finish; call Finish again, or close the upload")
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err

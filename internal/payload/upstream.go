@@ -32,7 +32,7 @@ func (s *Store) SetUpstream(r Upstream) {
 }
 
 func notLocal(c *catalog.Chunk) error {
-	return fail(ErrNotLocal, "the file has only a part of its content, and chunk %v is in the bucket alone; open the file with the bucket", c.Digest)
+	return fail(ErrNotLocal, "the file has only a part of its content, and chunk %v is only in the bucket; open the file with the bucket", c.Digest)
 }
 
 // readUpstream fills data with a chunk that could not be read here. Its error is

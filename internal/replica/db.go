@@ -221,7 +221,7 @@ func (d *DB) Buffer(ctx context.Context, size int64) (*payload.Buffer, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := d.parts.Payloads.Buffer(ctx, size, "the buffer of a chunk on its way")
+	b, err := d.parts.Payloads.Buffer(ctx, size, "the transfer buffer")
 	return b, end(err)
 }
 

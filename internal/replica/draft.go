@@ -20,7 +20,7 @@ var (
 	ErrMismatch = errors.New("bytes do not match their digest")
 	// ErrForgotten: a part of the database's history was forgotten.
 	ErrForgotten = errors.New("a part of the file's history was forgotten, and buckets and clones have the whole history; " +
-		"copy it by a backup, or with new keys by a salvage; for a bucket, import what it has into a new file and push that")
+		"copy it with backup, or with salvage for new keys; for a bucket, import its contents into a new file and push that")
 )
 
 // Draft is rows on their way into a database: first Add the bytes of their

@@ -53,7 +53,7 @@ func (t *Draft) verifyPayload(ctx context.Context, p *Payload, fresh map[int64]C
 		}
 	}
 	if got := digest.Digest(sum.Sum(nil)); got != p.Digest && !t.partial {
-		return fmt.Errorf("payload %v: its chunks make %v: %w", p.Digest, got, ErrMismatch)
+		return fmt.Errorf("payload %v: its chunks hash to %v: %w", p.Digest, got, ErrMismatch)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (r *Request) Integer(name string) (int64, bool) {
 	}
 	i, ok := v.Int()
 	if !ok {
-		r.Fail("%s: %s, want an integer of 64 bits", name, describe(v))
+		r.Fail("%s: %s, want a 64-bit integer", name, describe(v))
 	}
 	return i, ok
 }

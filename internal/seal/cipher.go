@@ -27,7 +27,7 @@ const (
 
 // ErrOpen says that a message is not what was sealed: changed, truncated, moved, from
 // another file, or sealed with another key.
-var ErrOpen = errors.New("it is not what was encrypted there")
+var ErrOpen = errors.New("it failed authentication")
 
 // Cipher seals messages with XAES-256-GCM (c2sp.org/XAES-256-GCM): AES-256-GCM
 // whose key is derived for each salt, so that random nonces never run out. It may

@@ -61,7 +61,7 @@ var (
 	// ErrNoKey: the file is encrypted, and no key was given.
 	ErrNoKey = errors.New("it is encrypted, and no key for it was given")
 	// ErrWrongKey: the given keys open none of the file's slots.
-	ErrWrongKey = errors.New("it is encrypted, and not with the key that was given")
+	ErrWrongKey = errors.New("it is encrypted with a different key")
 )
 
 // Slot is a copy of the file's key that one passphrase or identity opens.
@@ -144,7 +144,7 @@ func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, erro
 func ParseRecipient(text string) (age.Recipient, error) {
 	r, err := age.ParseX25519Recipient(strings.TrimSpace(text))
 	if err != nil {
-		return nil, fmt.Errorf("%q is no age recipient, which begins with age1 and is made by age-keygen: %w", text, err)
+		return nil, fmt.Errorf("%q is not an age recipient (age1..., from age-keygen): %w", text, err)
 	}
 	return r, nil
 }
@@ -164,11 +164,11 @@ func NewAgeSlot(key Key, recipient string) (Slot, error) {
 	}
 	s := Slot{Kind: Age}
 	if len(stanzas) != 1 || len(stanzas[0].Args) != 1 || len(stanzas[0].Body) != fieldSize {
-		return Slot{}, fmt.Errorf("encrypt the key to %s: age answered in an unknown form", recipient)
+		return Slot{}, fmt.Errorf("encrypt the key to %s: unexpected result from age", recipient)
 	}
 	share, err := base64.RawStdEncoding.DecodeString(stanzas[0].Args[0])
 	if err != nil || len(share) != fieldSize {
-		return Slot{}, fmt.Errorf("encrypt the key to %s: age answered in an unknown form", recipient)
+		return Slot{}, fmt.Errorf("encrypt the key to %s: unexpected result from age", recipient)
 	}
 	copy(s.salt[:], share)
 	copy(s.extra[:], stanzas[0].Body)

@@ -24,7 +24,7 @@ type Credentials struct {
 func ParseIdentities(text string) ([]age.Identity, error) {
 	list, err := age.ParseIdentities(strings.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("these are no age identities, such as age-keygen makes: %w", err)
+		return nil, fmt.Errorf("not an age identity file, as written by age-keygen: %w", err)
 	}
 	return list, nil
 }

@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	errNoEnd     = errors.New("the archive is not whole: it ends without its end mark, so what wrote it may have failed")
-	errNoArchive = errors.New("what was read is no tar archive")
-	errEmpty     = errors.New("the archive is empty: it has not even its end mark, so what was to write it may have failed")
+	errNoEnd     = errors.New("the archive is incomplete: it has no end marker, so the program that wrote it may have failed")
+	errNoArchive = errors.New("the input is not a tar archive")
+	errEmpty     = errors.New("the archive is empty, without even an end marker; the program that wrote it may have failed")
 )
 
 // archive reads the entries of a tar archive and notices when it was truncated between

@@ -50,8 +50,8 @@ func TestACutArchiveIsNoticedWhereverItIsCut(t *testing.T) {
 func TestWhatIsNoArchiveIsNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"\x1f\x8b\x08\x00 and so on":  "the archive is compressed: send it through gzip -dc first",
-		"a text":                      "what was read is no tar archive",
-		strings.Repeat("a text", 200): "what was read is no tar archive",
+		"a text":                      "the input is not a tar archive",
+		strings.Repeat("a text", 200): "the input is not a tar archive",
 	} {
 		var source *SourceError
 		if _, err := newArchive(strings.NewReader(text)).Next(); !errors.As(err, &source) || err.Error() != want {

@@ -88,7 +88,7 @@ func (ex *exporter) makeOther(ctx context.Context, path *chain, group *linkedNam
 	case !group.there:
 		group.first, group.there = *node, true
 	case outcome != Unchanged:
-		ex.failed(node.Path, fmt.Errorf("is there as a file of its own, not as a link to %s: %w", group.first.Path, refused))
+		ex.failed(node.Path, fmt.Errorf("exists as a separate file, not as a link to %s: %w", group.first.Path, refused))
 	}
 	return nil
 }

@@ -225,7 +225,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 	case mode.IsDir():
 		return im.foundDirectory(ctx, k, item)
 	case IsTemporary(item.Name):
-		im.skip(item.path, errors.New("is what an interrupted export or get left behind, which is not imported"))
+		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
 		return nil, nil
 	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links != nil:
 		if k.unchanged(e) {

@@ -160,12 +160,12 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	}
 	if p.from.Owns(info) { // never remove the database itself; this is not a failure
 		s.stays = true
-		p.skip(join(p.base, s.path), errors.New("is the database that is exported; it stays"))
+		p.skip(join(p.base, s.path), errors.New("is the database being exported; not removed"))
 		return nil, nil
 	}
 	if p.besideDatabase(in, baseOf(s.path)) {
 		s.stays = true
-		p.skip(join(p.base, s.path), errors.New("is named after the database that is exported; it stays"))
+		p.skip(join(p.base, s.path), errors.New("is named after the database being exported; not removed"))
 		return nil, nil
 	}
 	s.directory = info.IsDir()
@@ -216,7 +216,7 @@ func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info f
 	}
 	gone, err := ex.clearPlace(ctx, in, node)
 	if err == nil && !gone {
-		err = fmt.Errorf("a %s of that name is in the way, in which something stays", kindOf(info.Mode()))
+		err = fmt.Errorf("a %s of that name is in the way and could not be emptied", kindOf(info.Mode()))
 	}
 	return err
 }

@@ -20,7 +20,7 @@ func (r *restorer) restore(file *os.File, chmod bool, mode fs.FileMode, kept *at
 	owned, lost := r.chown(file.Chown, kept.Owner)
 	if special := kept.FileMode() & (fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky); special != 0 {
 		if !owned && special != fs.ModeSticky {
-			lost = errors.Join(lost, errors.New("its setuid and setgid bits are left out without the owner that goes with them"))
+			lost = errors.Join(lost, errors.New("its setuid and setgid bits were dropped because its owner was not restored"))
 			special &= fs.ModeSticky
 		}
 		mode |= special
@@ -62,7 +62,7 @@ func bare(err error) error {
 type LostAttributesError struct{ Err error }
 
 func (e *LostAttributesError) Error() string {
-	return "is there, but without everything that is kept of it: " + e.Err.Error()
+	return "was written, but some attributes were not restored: " + e.Err.Error()
 }
 
 // Unwrap returns what was lost.

@@ -13,9 +13,9 @@ const readTries = 3
 
 var (
 	errOwn   = errors.New("is the database; not stored")
-	errLater = errors.New("is being stored by another of its names")
+	errLater = errors.New("is being stored under another of its names")
 	// ErrChanged says that a file was stored while it changed.
-	ErrChanged = errors.New("changed while it was read, each time; what was stored may mix its old content and its new")
+	ErrChanged = errors.New("kept changing while it was read; what was stored may mix old and new content")
 )
 
 // store is a worker: it reads files and stores their content.

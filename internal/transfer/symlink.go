@@ -81,13 +81,13 @@ func (ex *exporter) mayReplace(info fs.FileInfo) error {
 	case !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
 		return fmt.Errorf("a %s of that name is in the way", kindOf(info.Mode()))
 	case ex.from.Owns(info):
-		return errors.New("the database that is exported has that name, and is not overwritten")
+		return errors.New("the database being exported has that name, and is not overwritten")
 	case ex.replace:
 		return nil
 	case info.Mode().IsRegular():
-		return errors.New("a file with other content is there already; say replace to overwrite it")
+		return errors.New("a file with different content already exists; use the replace option to overwrite it")
 	default:
-		return errors.New("a symbolic link of that name is in the way; say replace to put the file in its place")
+		return errors.New("a symbolic link of that name is in the way; use the replace option to overwrite it")
 	}
 }
 

@@ -36,7 +36,7 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 	}
 	err := t.run(ctx, newArchive(&contextReader{ctx, from}))
 	if errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = &SourceError{fmt.Errorf("the archive is not whole: %w", err)}
+		err = &SourceError{fmt.Errorf("the archive is incomplete: %w", err)}
 	}
 	if err != nil { // earlier entries are kept
 		err = errors.Join(err, t.flush(context.WithoutCancel(ctx)))

@@ -41,7 +41,7 @@ func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 			continue // gone meanwhile
 		}
 		if err == nil && size+len(name)+len(value) > maxXattrs {
-			err = fmt.Errorf("all of the file have more than %d bytes", maxXattrs)
+			err = fmt.Errorf("the file's extended attributes exceed %d bytes in total", maxXattrs)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("its extended attribute %q is not kept: %w", name, err))
@@ -79,7 +79,7 @@ func setXattrs(file *os.File, xattrs map[string][]byte) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(xattrs)) {
 		if strings.ContainsRune(name, 0) {
-			errs = append(errs, fmt.Errorf("its extended attribute %q: no such name is possible", name))
+			errs = append(errs, fmt.Errorf("its extended attribute %q: invalid name", name))
 			continue
 		}
 		if err := unix.Fsetxattr(int(file.Fd()), name, xattrs[name], 0); err != nil {

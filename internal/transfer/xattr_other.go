@@ -15,5 +15,5 @@ func setXattrs(_ *os.File, xattrs map[string][]byte) error {
 	if len(xattrs) == 0 {
 		return nil
 	}
-	return errors.New("its extended attributes: this system has none that are known here")
+	return errors.New("its extended attributes: not supported on this system")
 }

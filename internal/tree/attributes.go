@@ -30,7 +30,7 @@ func CheckAttribute(name string) error {
 	case strings.HasPrefix(name, ReservedPrefix) && !attributes.Shared(name):
 		return Refuse(Invalid, "%s: is reserved; of these only %s may be patched", Quote(name), catalog.AttributeDigest)
 	case name == "" || len(name) > maxAttributeName || !utf8.ValidString(name):
-		return Refuse(Invalid, "%s: is not an attribute's name, which has 1 to %d bytes of UTF-8", Quote(name), maxAttributeName)
+		return Refuse(Invalid, "%s: an attribute name must be 1 to %d bytes of UTF-8", Quote(name), maxAttributeName)
 	}
 	return nil
 }

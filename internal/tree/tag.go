@@ -67,13 +67,13 @@ func FindTag(v *catalog.View, name string) (tag Tag, err error) {
 func CheckTag(name string) error {
 	switch {
 	case name == "" || len(name) > MaxTagLength:
-		return Refuse(Invalid, "tag: has %d bytes; it can have 1 to %d", len(name), MaxTagLength)
+		return Refuse(Invalid, "tag: has %d bytes; it must have 1 to %d", len(name), MaxTagLength)
 	case !utf8.ValidString(name):
 		return Refuse(Invalid, "tag %s: is not valid UTF-8", Quote(name))
 	case name == "latest" || name[0] == '-' || strings.Trim(name, "0123456789") == "":
-		return Refuse(Invalid, "tag %s: would be taken for something else", Quote(name))
+		return Refuse(Invalid, "tag %s: could be mistaken for a revision or a flag", Quote(name))
 	case slices.ContainsFunc([]rune(name), func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }):
-		return Refuse(Invalid, "tag %s: holds white space or control characters", Quote(name))
+		return Refuse(Invalid, "tag %s: contains white space or control characters", Quote(name))
 	}
 	return nil
 }

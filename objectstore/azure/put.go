@@ -35,7 +35,7 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 		return nil, err
 	}
 	if body.Size() > MaxPut {
-		return nil, fmt.Errorf("%w: %d bytes in one request, of at most %d: upload it in parts", objectstore.ErrUnsupported, body.Size(), int64(MaxPut))
+		return nil, fmt.Errorf("%w: %d bytes exceed the limit of %d per request: upload it in parts", objectstore.ErrUnsupported, body.Size(), int64(MaxPut))
 	}
 	conditions, err := writing(options.Mode, options.UpdateVersion)
 	if err != nil {

@@ -119,7 +119,7 @@ func checkPath(path objectstore.Path) error {
 		return fmt.Errorf("%w: %q has a control character", objectstore.ErrInvalidPath, path)
 	}
 	if strings.Contains(string(path), `\`) {
-		return fmt.Errorf("%w: %q has a backslash, which the service takes for a slash", objectstore.ErrInvalidPath, path)
+		return fmt.Errorf("%w: %q has a backslash, which the service treats as a slash", objectstore.ErrInvalidPath, path)
 	}
 	return objectstore.CheckDots(path)
 }

@@ -44,7 +44,7 @@ func (v *verified) Read(p []byte) (int, error) {
 	_, _ = v.crc.Write(p[:n]) // a hash never fails
 	if errors.Is(err, io.EOF) {
 		if got := encode(v.crc.Sum32()); got != v.want {
-			return n, objectstore.Transient(fmt.Errorf("the bytes have the CRC32C %s, the object has %s: damaged on the way", got, v.want), 0)
+			return n, objectstore.Transient(fmt.Errorf("the bytes have the CRC32C %s, the object has %s: damaged in transit", got, v.want), 0)
 		}
 	}
 	return n, err

@@ -23,7 +23,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		_, _, err = options.Range.Resolve(math.MaxInt64)
 	}
 	if err == nil && options.Version != "" && !isGeneration(options.Version) {
-		err = fmt.Errorf("%w: %q is no generation", objectstore.ErrNotFound, options.Version)
+		err = fmt.Errorf("%w: %q is not a generation", objectstore.ErrNotFound, options.Version)
 	}
 	if err != nil {
 		return nil, s.fail(objectstore.OpGet, path, err)

@@ -157,13 +157,13 @@ func (s *Store) join(ctx context.Context, name string, query url.Values, sources
 	var joined object
 	err := s.call(ctx, http.MethodPost, s.objectURL(objectstore.Path(name))+"/compose", query, request, &joined)
 	if errors.Is(classify(err), objectstore.ErrNotFound) {
-		return nil, fmt.Errorf("%w: one of %d was replaced or removed: %w", objectstore.ErrInvalidPart, len(sources), err)
+		return nil, fmt.Errorf("%w: one of %d parts was replaced or removed: %w", objectstore.ErrInvalidPart, len(sources), err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !isGeneration(joined.Generation) {
-		return nil, errors.New("the answer does not name the object's generation")
+		return nil, errors.New("the response does not name the object's generation")
 	}
 	return &joined, nil
 }

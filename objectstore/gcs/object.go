@@ -90,11 +90,11 @@ func described(path objectstore.Path, header http.Header) (*object, error) {
 		CacheControl:       header.Get("Cache-Control"),
 	}
 	if !isGeneration(o.Generation) {
-		return nil, errors.New("the answer does not say which generation of the object it is")
+		return nil, errors.New("the response has no object generation")
 	}
 	modified, err := http.ParseTime(header.Get("Last-Modified"))
 	if err != nil {
-		return nil, fmt.Errorf("the answer does not say when the object was modified: %w", err)
+		return nil, fmt.Errorf("the response has no valid modification time: %w", err)
 	}
 	o.Updated = modified
 	for name, values := range header {

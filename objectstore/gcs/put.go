@@ -70,13 +70,13 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 // matches compares what the service says that it stored with what was sent.
 func matches(stored *object, size int64, sum string) error {
 	if !isGeneration(stored.Generation) {
-		return errors.New("the answer does not name the object's generation")
+		return errors.New("the response does not name the object's generation")
 	}
 	if stored.Size != size {
 		return fmt.Errorf("the service stored %d of %d bytes", stored.Size, size)
 	}
 	if stored.CRC32C != "" && stored.CRC32C != sum {
-		return fmt.Errorf("the service stored bytes with the CRC32C %s, sent were %s: damaged on the way", stored.CRC32C, sum)
+		return fmt.Errorf("the service stored bytes with the CRC32C %s, but %s was sent: damaged in transit", stored.CRC32C, sum)
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func decode(answer *http.Response, out any) error {
 		return err
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("the answer is not what the service sends: %w", err)
+		return fmt.Errorf("malformed response: %w", err)
 	}
 	return nil
 }
@@ -104,14 +104,14 @@ func condition(mode objectstore.PutMode, update objectstore.UpdateVersion) (url.
 // is not a generation.
 func expected(update objectstore.UpdateVersion) (string, error) {
 	if update.ETag != "" && update.Version != "" && update.ETag != update.Version {
-		return "", fmt.Errorf("%w: ETag %q and version %q are of different objects", objectstore.ErrPrecondition, update.ETag, update.Version)
+		return "", fmt.Errorf("%w: ETag %q and version %q belong to different objects", objectstore.ErrPrecondition, update.ETag, update.Version)
 	}
 	generation := update.ETag
 	if generation == "" {
 		generation = update.Version
 	}
 	if !isGeneration(generation) {
-		return "", fmt.Errorf("%w: %q is no generation", objectstore.ErrPrecondition, generation)
+		return "", fmt.Errorf("%w: %q is not a generation", objectstore.ErrPrecondition, generation)
 	}
 	return generation, nil
 }

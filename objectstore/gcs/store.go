@@ -114,9 +114,9 @@ func check(ctx context.Context, paths ...objectstore.Path) error {
 func checkPath(path objectstore.Path) error {
 	switch {
 	case strings.ContainsAny(string(path), "\r\n") || path == "." || path == "..":
-		return fmt.Errorf("%w: %q is no name that the service takes", objectstore.ErrInvalidPath, path)
+		return fmt.Errorf("%w: the service does not accept the name %q", objectstore.ErrInvalidPath, path)
 	case strings.HasPrefix(string(path), Reserved):
-		return fmt.Errorf("%w: %q: the parts of uploads lie below %s", objectstore.ErrInvalidPath, path, Reserved)
+		return fmt.Errorf("%w: %q: %s is reserved for upload parts", objectstore.ErrInvalidPath, path, Reserved)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (s *Store) ongoing(ctx context.Context, path objectstore.Path, id string) (
 		return nil, err
 	}
 	if d.Path != path {
-		return nil, fmt.Errorf("%w: %q is of another object", objectstore.ErrUploadNotFound, id)
+		return nil, fmt.Errorf("%w: %q belongs to another object", objectstore.ErrUploadNotFound, id)
 	}
 	return d, nil
 }

@@ -55,7 +55,7 @@ func (a *attempts) again(ctx context.Context, err error) error {
 // ended is the error of a call whose context ended before it could be made
 // again.
 func (a *attempts) ended(ended, err error) error {
-	return &objectstore.Error{Op: a.op, Path: string(a.path), Err: fmt.Errorf("%w before it could be tried again after: %w", ended, err)}
+	return &objectstore.Error{Op: a.op, Path: string(a.path), Err: fmt.Errorf("%w while waiting to retry after: %w", ended, err)}
 }
 
 // progress says that the call got further: it is not failing any more.

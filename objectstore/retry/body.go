@@ -91,7 +91,7 @@ func (b *body) reopen(cause error) error {
 			return nil
 		case err == nil:
 			_ = result.Body.Close()
-			return b.fail(fmt.Errorf("%w: the answer is not the rest of the object", objectstore.ErrPrecondition), cause)
+			return b.fail(fmt.Errorf("%w: the response is not the rest of the object", objectstore.ErrPrecondition), cause)
 		case errors.Is(err, objectstore.ErrPrecondition), errors.Is(err, objectstore.ErrNotFound):
 			return b.fail(fmt.Errorf("%w: the object was replaced or deleted while it was read", err), cause)
 		}

@@ -29,7 +29,7 @@ func headersOf(a objectstore.Attributes) (headers, error) {
 	}
 	for name, value := range a.Metadata {
 		if name == "" || strings.ContainsAny(name, " ():<>@,;\\\"/[]?={}") {
-			return headers{}, fmt.Errorf("%w: metadata key %q is no header name", objectstore.ErrInvalidOption, name)
+			return headers{}, fmt.Errorf("%w: metadata key %q is not a valid header name", objectstore.ErrInvalidOption, name)
 		}
 		if err := checkHeader("metadata key", name); err != nil {
 			return headers{}, err
@@ -47,7 +47,7 @@ func headersOf(a objectstore.Attributes) (headers, error) {
 func checkHeader(name, value string) error {
 	for i := range len(value) {
 		if c := value[i]; c < 0x20 || c > 0x7e {
-			return fmt.Errorf("%w: %s %q is not plain ASCII, as S3 needs it", objectstore.ErrInvalidOption, name, value)
+			return fmt.Errorf("%w: %s %q is not plain ASCII, which S3 requires", objectstore.ErrInvalidOption, name, value)
 		}
 	}
 	return nil

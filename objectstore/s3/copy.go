@@ -126,7 +126,7 @@ func (s *Store) copyParts(ctx context.Context, source *objectstore.GetResult, to
 			return copyError(err, objectstore.Overwrite)
 		}
 		if output.CopyPartResult == nil {
-			return errors.New("the answer to a part's copy has no result")
+			return errors.New("the response to a part copy has no result")
 		}
 		parts = append(parts, objectstore.Part{Number: number, ETag: unquote(output.CopyPartResult.ETag), Size: end - start})
 	}

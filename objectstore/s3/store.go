@@ -86,7 +86,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	}
 	if options.Endpoint != "" {
 		if u, err := url.Parse(options.Endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, fail(fmt.Errorf("%w: endpoint %q is no http or https URL", objectstore.ErrInvalidOption, options.Endpoint))
+			return nil, fail(fmt.Errorf("%w: endpoint %q is not an http or https URL", objectstore.ErrInvalidOption, options.Endpoint))
 		}
 	}
 	if options.SDKRetries < 0 || options.PartSize < 0 {

@@ -74,7 +74,7 @@ func (p *Params) Err() error {
 		if len(p.known) > 0 {
 			known = strings.Join(p.known, ", ")
 		}
-		p.errs = append(p.errs, fmt.Errorf("%w: parameter %q; known are %s", objectstore.ErrInvalidOption, name, known))
+		p.errs = append(p.errs, fmt.Errorf("%w: parameter %q; supported: %s", objectstore.ErrInvalidOption, name, known))
 	}
 	return errors.Join(p.errs...)
 }

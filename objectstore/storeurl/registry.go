@@ -73,7 +73,7 @@ func (r *Registry) open(ctx context.Context, rawURL string, options Options) (ob
 	open := r.schemes[u.Scheme]
 	switch {
 	case open == nil:
-		return nil, nil, fmt.Errorf("%w: scheme %q; known are %s", objectstore.ErrInvalidOption, u.Scheme, strings.Join(r.Schemes(), ", "))
+		return nil, nil, fmt.Errorf("%w: scheme %q; supported: %s", objectstore.ErrInvalidOption, u.Scheme, strings.Join(r.Schemes(), ", "))
 	case u.User != nil:
 		return nil, nil, fmt.Errorf("%w: credentials do not belong in a URL: pass them in the environment", objectstore.ErrInvalidOption)
 	case u.Fragment != "":
@@ -121,7 +121,7 @@ func parse(rawURL string) (*url.URL, error) {
 		return nil, fmt.Errorf("%w: not a URL: %w", objectstore.ErrInvalidOption, err)
 	}
 	if u.Scheme == "" {
-		return nil, fmt.Errorf("%w: no scheme such as file: or s3: at its beginning", objectstore.ErrInvalidOption)
+		return nil, fmt.Errorf("%w: it must begin with a scheme such as file: or s3:", objectstore.ErrInvalidOption)
 	}
 	return u, nil
 }
@@ -130,7 +130,7 @@ func parse(rawURL string) (*url.URL, error) {
 func redact(rawURL string) string {
 	u, err := url.Parse(rawURL)
 	if err != nil {
-		return "something that is no URL"
+		return "an invalid URL"
 	}
 	return u.Redacted()
 }

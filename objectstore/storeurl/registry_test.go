@@ -88,12 +88,12 @@ func TestBadURLsSayWhatIsWrong(t *testing.T) {
 	quiet(t)
 	dir := t.TempDir()
 	for raw, parts := range map[string][]string{
-		"":                                    {"no scheme"},
-		"bucket/prefix":                       {"no scheme"},
-		"gopher://x":                          {"gopher", "known are az, file, gs, memory, s3"},
+		"":                                    {"must begin with a scheme"},
+		"bucket/prefix":                       {"must begin with a scheme"},
+		"gopher://x":                          {"gopher", "supported: az, file, gs, memory, s3"},
 		"s3:bucket":                           {"no bucket"},
 		"s3:///prefix":                        {"no bucket"},
-		"s3://b?endpont=http://x":             {`"endpont"`, "known are endpoint, region, path-style, profile, anonymous"},
+		"s3://b?endpont=http://x":             {`"endpont"`, "supported: endpoint, region, path-style, profile, anonymous"},
 		"s3://b?path-style=maybe":             {"path-style", "maybe"},
 		"s3://b?region=a&region=b":            {"region", "2 times"},
 		"s3://b?endpoint=not-a-url":           {"endpoint", "not-a-url"},
@@ -108,10 +108,10 @@ func TestBadURLsSayWhatIsWrong(t *testing.T) {
 		"s3://b/%zz":                          {"not a URL"},
 		"file://":                             {"no directory"},
 		"file://relative/dir":                 {"relative", "file:relative/dir"},
-		"file://" + dir + "/new?size=1":       {`"size"`, "known are create, sync"},
+		"file://" + dir + "/new?size=1":       {`"size"`, "supported: create, sync"},
 		"file://" + dir + "/new?create=false": {dir + "/new"},
 		"memory://name":                       {"memory:///prefix"},
-		"memory:?x=1":                         {`"x"`, "known are none"},
+		"memory:?x=1":                         {`"x"`, "supported: none"},
 	} {
 		store, _, err := registry().Open(t.Context(), raw, nil)
 		if err == nil {

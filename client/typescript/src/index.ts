@@ -34,7 +34,7 @@ export class Problem extends Error {
   readonly code: string;
 
   constructor(http: number, document?: Partial<Schemas['Problem']> | null) {
-    super(document?.message ?? `the server answers ${http}`);
+    super(document?.message ?? `the server returned ${http}`);
     this.name = 'Problem';
     this.http = http;
     this.status = document?.status ?? '';

@@ -17,8 +17,8 @@ import (
 
 // Errors returned by an Area.
 var (
-	ErrNotFound = errors.New("there is no such upload: it was canceled, has expired, or never was")
-	ErrBusy     = errors.New("another request adds to this upload")
+	ErrNotFound = errors.New("there is no such upload: it was canceled, has expired, or never existed")
+	ErrBusy     = errors.New("another request is writing to this upload")
 	ErrTooMany  = errors.New("too many uploads are unfinished: finish or cancel some")
 )
 

@@ -56,7 +56,7 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 	}
 	defer func() { a.keep(&u) }()
 	if offset < 0 || offset > u.Offset || u.Done {
-		return 0, errors.New("the upload has another offset")
+		return 0, errors.New("the upload is at a different offset")
 	}
 	before := u.Offset
 	file, err := os.OpenFile(a.file(id, content), os.O_RDWR|os.O_CREATE, 0o600)

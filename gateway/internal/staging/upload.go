@@ -57,9 +57,9 @@ func parse(text []byte, id string) (*Upload, error) {
 	}
 	switch {
 	case u.ID != id || !validID(id):
-		return nil, fmt.Errorf("it is of the upload %q", u.ID)
+		return nil, fmt.Errorf("it belongs to upload %q", u.ID)
 	case u.Size < 0 || u.Offset < 0 || u.Offset > u.Size:
-		return nil, fmt.Errorf("%d of %d bytes cannot be", u.Offset, u.Size)
+		return nil, fmt.Errorf("invalid offset %d for a size of %d bytes", u.Offset, u.Size)
 	case u.Path == "":
 		return nil, errors.New("it has no path")
 	}

@@ -234,7 +234,7 @@ type LimitError struct {
 }
 
 func (e *LimitError) Error() string {
-	return fmt.Sprintf("%s: the system watches no more directories: raise its limit %s, or leave directories out", e.Path, e.Limit)
+	return fmt.Sprintf("%s: the system cannot watch more directories: raise its limit %s, or exclude some", e.Path, e.Limit)
 }
 
 // Unwrap returns the system's error.

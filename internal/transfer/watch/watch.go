@@ -23,7 +23,7 @@ type Options struct {
 }
 
 // ErrLater says that a batch was not handled and should be retried.
-var ErrLater = errors.New("the batch is to come again")
+var ErrLater = errors.New("the batch must be retried")
 
 // Func handles a batch. It returns paths to retry in a later batch.
 type Func func(ctx context.Context, b Batch) (again []string, err error)

@@ -277,7 +277,7 @@ func TestTheLimitOfWatchesIsTold(t *testing.T) {
 	if err != nil || strings.Contains(string(out), "cannot limit") {
 		t.Skipf("no namespace of users here: %v, %s", err, out)
 	}
-	if !strings.Contains(string(out), "the system watches no more directories: raise its limit fs.inotify.max_user_watches") {
+	if !strings.Contains(string(out), "the system cannot watch more directories: raise its limit fs.inotify.max_user_watches") {
 		t.Errorf("it says %s", out)
 	}
 }

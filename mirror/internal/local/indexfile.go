@@ -119,7 +119,7 @@ func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
 		if n == 0 && errors.Is(err, io.EOF) {
 			return nil, io.EOF
 		}
-		return nil, errors.New("a block is cut")
+		return nil, errors.New("a block is truncated")
 	}
 	length := int64(binary.LittleEndian.Uint32(head[0:]))
 	if length == 0 || length > maxIndexBlock {
@@ -128,7 +128,7 @@ func readIndexBlock(r io.ReaderAt, at int64, buffer *[]byte) ([]byte, error) {
 	payload, err := readGrowing(r, at+indexBlockHead, length, (*buffer)[:0])
 	*buffer = payload
 	if err != nil {
-		return nil, errors.New("a block is cut")
+		return nil, errors.New("a block is truncated")
 	}
 	if crc32.Checksum(payload, Castagnoli()) != binary.LittleEndian.Uint32(head[4:]) {
 		return nil, errors.New("a block is damaged")

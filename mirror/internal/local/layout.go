@@ -271,7 +271,7 @@ func (l *Layout) parent(path string) (*parentDir, error) {
 	}
 	prefix := l.prefix(path)
 	if other := l.byPrefix[prefix]; other != nil {
-		return nil, fmt.Errorf("MD5 prefix %s stands for %q already, so it can't for %q", prefix, other.path, path)
+		return nil, fmt.Errorf("MD5 prefix %s already stands for %q and cannot be used for %q", prefix, other.path, path)
 	}
 	// A copy, so that the entry does not keep a longer string alive.
 	dir := &parentDir{path: strings.Clone(path), prefix: prefix}

@@ -209,7 +209,7 @@ func (r *Recovery) readMeta(ctx context.Context, name FileName) found {
 		}
 	}
 	if f.err == nil && f.md.Size != f.pair.dataSize {
-		f.err = errors.New("the object file has another size")
+		f.err = errors.New("the object file has the wrong size")
 	}
 	f.md.Blocks = nil // not kept in memory
 	return f

@@ -20,12 +20,12 @@ type Answer struct {
 // adds the attributes, and closes the answer's body after an error.
 func (a *Answer) Result(meta objectstore.ObjectMeta, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if a.Length < 0 {
-		return nil, errors.New("the answer does not say how long the object is")
+		return nil, errors.New("the response has no object length")
 	}
 	start, end, size := int64(0), a.Length, a.Length
 	if a.ContentRange != "" {
 		if _, err := fmt.Sscanf(a.ContentRange, "bytes %d-%d/%d", &start, &end, &size); err != nil {
-			return nil, fmt.Errorf("the answer has the range %q: %w", a.ContentRange, err)
+			return nil, fmt.Errorf("the response has the range %q: %w", a.ContentRange, err)
 		}
 		end++
 	}
@@ -38,7 +38,7 @@ func (a *Answer) Result(meta objectstore.ObjectMeta, options *objectstore.GetOpt
 		return nil, err
 	}
 	if from < start || to > end || end-start != a.Length {
-		return nil, fmt.Errorf("asked for bytes [%d, %d), the answer has %d, [%d, %d)", from, to, a.Length, start, end)
+		return nil, fmt.Errorf("asked for bytes [%d, %d), the response has %d, [%d, %d)", from, to, a.Length, start, end)
 	}
 	// A server without ranges sends everything: skip to what was asked for.
 	if n, err := io.CopyN(io.Discard, a.Body, from-start); errors.Is(err, io.EOF) {

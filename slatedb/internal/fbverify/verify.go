@@ -94,7 +94,7 @@ func (v *verifier) table(at uint64, t *Table, depth int) *Error {
 		return fail(at, "more tables than a buffer of %d bytes can have unless they are shared", len(v.buf))
 	}
 	if depth == 0 {
-		return fail(at, "more than %d tables inside each other", MaxDepth)
+		return fail(at, "tables are nested more than %d deep", MaxDepth)
 	}
 	// The reference to the vtable is signed and counts backward.
 	back := int64(int32(uint32(v.u32(at))))

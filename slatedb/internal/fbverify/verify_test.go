@@ -95,7 +95,7 @@ func TestErrorsNameTheFieldAndTheReason(t *testing.T) {
 		at = b.EndObject()
 	}
 	b.Finish(at)
-	requireError(t, fbverify.Verify(b.FinishedBytes(), deep), "Deep"+strings.Repeat(".d", fbverify.MaxDepth), "inside each other")
+	requireError(t, fbverify.Verify(b.FinishedBytes(), deep), "Deep"+strings.Repeat(".d", fbverify.MaxDepth), "nested more than")
 
 	requireError(t, fbverify.Verify(nil, tree()), "Tree", "ends before")
 	requireError(t, fbverify.Verify([]byte{200, 0, 0, 0}, tree()), "Tree", "beyond the end")
