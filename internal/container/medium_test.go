@@ -120,3 +120,22 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 	}
 	openTest(t, path, Options{})
 }
+
+// A reader of a read-only file cannot take the lock that lets it remove the shared memory.
+func TestAReaderLeavesSharedMemoryThatAWriterCanUse(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	table(t, path)
+	if err := os.Chmod(path, 0o400); err != nil {
+		t.Fatal(err)
+	}
+	c := openTest(t, path, Options{ReadOnly: true})
+	conn := connect(t, c)
+	wantText(t, conn, `SELECT count(*) FROM t`, "0")
+	info, err := os.Stat(c.memoryPath())
+	if err := errors.Join(err, conn.Close(), c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if mode := info.Mode().Perm(); mode != 0o600 {
+		t.Errorf("the shared memory has mode %o, want 600", mode)
+	}
+}

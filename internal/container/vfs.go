@@ -91,7 +91,8 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 		return m, flags, nil
 	}
 	// Creating it here gives it the database's permissions and not those of a new file.
-	if f, err := os.OpenFile(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode); err == nil {
+	// It stays writable for its owner, or a reader of a read-only file would lock out later writers.
+	if f, err := os.OpenFile(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
 		_ = f.Close() // it was only made
 	}
 	if d.c.side.names != usualNames {
