@@ -121,7 +121,7 @@ func parse(rawURL string) (*url.URL, error) {
 		return nil, fmt.Errorf("%w: not a URL: %w", objectstore.ErrInvalidOption, err)
 	}
 	if u.Scheme == "" {
-		return nil, fmt.Errorf("%w: it must begin with a scheme such as file: or s3:", objectstore.ErrInvalidOption)
+		return nil, fmt.Errorf("%w: it must begin with a scheme (such as file: or s3:)", objectstore.ErrInvalidOption)
 	}
 	return u, nil
 }
