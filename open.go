@@ -29,7 +29,7 @@ import (
 // reports an operating system error.
 func Open(path string, options *Options) (*DB, error) {
 	const op = "open"
-	o := options.normal()
+	o := options.normalize()
 	if o.MemoryBudget < 0 {
 		return nil, withOp(op, invalid("MemoryBudget: %d bytes; it cannot be negative", o.MemoryBudget))
 	}
@@ -110,7 +110,7 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrReadOnly):
 		e.Status, e.Code = StatusUnavailable, CodeReadOnly
 		if missing(path) {
-			e.Message, e.Err = fmt.Sprintf("no file can be made in directory %s", filepath.Dir(path)), fs.ErrPermission
+			e.Message, e.Err = fmt.Sprintf("cannot create a file in directory %s", filepath.Dir(path)), fs.ErrPermission
 		}
 	case errors.Is(err, container.ErrNotRecovered), errors.Is(err, container.ErrUnsupported):
 		e.Status = StatusUnavailable

@@ -37,7 +37,7 @@ Unlike push, gc needs permission to delete.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos`,
 		Args:    arguments(1, 1),
-		GroupID: groupRemote,
+		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := findPlace(args[0])
 			if err != nil {
@@ -67,7 +67,7 @@ func (e *env) gc(ctx context.Context, store objectstore.Store, keep time.Duratio
 	}
 	report, err := bucketdb.GC(ctx, store, &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.problem, Now: e.now})
 	if err != nil {
-		return stopped(ctx, err, "run the same command again to go on")
+		return stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
 		return e.printJSON(collected{dryRun, report.Packs, report.Bytes, report.Young, report.Named, report.Snapshots})

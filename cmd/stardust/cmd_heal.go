@@ -30,7 +30,7 @@ salvage.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if from == "" {
-				return &usageError{errors.New("--from BACKUP|DIR says where the copies are")}
+				return &usageError{errors.New("give the location of the copies with --from BACKUP|DIR")}
 			}
 			return runHeal(cmd.Context(), e, args[0], from)
 		},
@@ -66,7 +66,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		e.printf("Healed %s of %s.\n", plural(int64(len(report.DamagedPayloads)-len(lost)), "payload", "payloads"),
 			plural(int64(len(report.DamagedPayloads)), "damaged one", "damaged ones"))
 		if len(lost) > 0 {
-			return errors.New("some of what is damaged was not found in " + from)
+			return errors.New("some damaged content was not found in " + from)
 		}
 		if after.Damaged > 0 {
 			return errors.New(plural(after.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")

@@ -178,13 +178,13 @@ func (im *importing) checkMounted(s *session, from string, source fs.FS, entity 
 		return nil
 	}
 	if names, err := fs.ReadDir(source, "."); err != nil || len(names) > 0 {
-		return nil //nolint:nilerr // the import tells
+		return nil // the import tells
 	}
 	for _, err := range s.tree.Children(entity) {
 		if err != nil {
 			return err
 		}
-		return about(quote(from), errors.New("is empty, as a disk is that is not mounted; nothing was removed. If all of it is to go, stardust rm -r removes it"))
+		return about(quote(from), errors.New("is empty, like an unmounted disk; nothing was removed. To remove everything, use stardust rm -r"))
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ const (
 	groupChange   = "change"
 	groupPast     = "past"
 	groupCare     = "care"
-	groupRemote   = "remote"
+	groupBuckets  = "buckets"
 )
 
 // defaultLockTimeout is how long a command waits for another writer.
@@ -57,7 +57,7 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 		&cobra.Group{ID: groupChange, Title: "Change:"},
 		&cobra.Group{ID: groupPast, Title: "History:"},
 		&cobra.Group{ID: groupCare, Title: "Maintenance:"},
-		&cobra.Group{ID: groupRemote, Title: "Buckets:"},
+		&cobra.Group{ID: groupBuckets, Title: "Buckets:"},
 	)
 	for _, newCommand := range append(commands(), manCommands()...) {
 		root.AddCommand(newCommand(e))
@@ -88,7 +88,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		if err := cmd.Help(); err != nil {
 			return err
 		}
-		return usagef("it takes a command")
+		return usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
@@ -105,7 +105,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 func markFlagErrors(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-			if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupRemote {
+			if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
 				return usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
 			}
 			if cmd.ValidateFlagGroups() == nil {
@@ -113,7 +113,7 @@ func markFlagErrors(root *cobra.Command) {
 			}
 			var given []string
 			cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, "--"+f.Name) })
-			return usagef("%s exclude each other", strings.Join(given, " and "))
+			return usagef("%s cannot be used together", strings.Join(given, " and "))
 		}
 		markFlagErrors(cmd)
 	}

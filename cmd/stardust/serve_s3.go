@@ -20,7 +20,7 @@ func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags
 		return nil, nil
 	}
 	options := s3.Options{
-		Credentials: keys, Region: f.region, CORSOrigins: f.origins, Clock: e.now, Logger: e.serviceLogger(),
+		Credentials: keys, Region: f.region, CORSOrigins: f.origins, Now: e.now, Logger: e.serviceLogger(),
 		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
 	}
 	options.Authorize = func(_ context.Context, a s3.Access) bool {

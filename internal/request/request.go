@@ -28,7 +28,7 @@ type Request struct {
 // "nodes[3]"; it is empty at the top.
 func New(place string, object dust.Value) *Request { return &Request{place: place, value: object} }
 
-// Err returns the first thing that was wrong, as a [tree.Refusal], or nil.
+// Err returns the first thing that was wrong, as a [tree.RefusedError], or nil.
 func (r *Request) Err() error { return r.err }
 
 // Fail notes what is wrong, unless something is already.
@@ -82,7 +82,7 @@ func (r *Request) Integer(name string) (int64, bool) {
 	}
 	i, ok := v.Int()
 	if !ok {
-		r.Fail("%s: %s, want an integer of 64 bits", name, describe(v))
+		r.Fail("%s: %s, want a 64-bit integer", name, describe(v))
 	}
 	return i, ok
 }
