@@ -49,9 +49,8 @@ func (db *DB) Attributes(entity int64) (*Document, error) {
 // Attributes is [DB.Attributes] for a file or directory at the tree's revision: a
 // snapshot returns the attributes as they were then.
 func (v Tree) Attributes(entity int64) (*Document, error) {
-	const op = "objects.attributes"
 	if err := checkEntity("entity", entity); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opAttributes, err)
 	}
 	var value dust.Value
 	err := v.read(func(view *catalog.View) error {
@@ -64,7 +63,7 @@ func (v Tree) Attributes(entity int64) (*Document, error) {
 		return err
 	})
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opAttributes, err)
 	}
 	return newDocument(value), nil
 }
@@ -209,7 +208,7 @@ func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {
 		})
 	}
 	if err != nil {
-		return nil, withOp("objects.attributes", err)
+		return nil, withOp(opAttributes, err)
 	}
 	return newDocument(dust.NewObject(members...)), nil
 }
@@ -270,7 +269,7 @@ func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members,
 func (v Tree) FileAttributes(entity int64) (FileAttributes, error) {
 	f, err := v.fileAttributes(entity)
 	if err != nil {
-		return FileAttributes{}, withOp("objects.attributes", err)
+		return FileAttributes{}, withOp(opAttributes, err)
 	}
 	return newFileAttributes(&f), nil
 }

@@ -114,10 +114,9 @@ func (v Objects) operation(name string, r *request.Request) func() (*Document, e
 }
 
 func (v Objects) callCreate(document *Document) (*Document, error) {
-	const op = "objects.create"
 	value, err := document.value()
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	if value.Kind() != dust.Object {
 		return v.Create(document) // an array, or what Create refuses
@@ -125,7 +124,7 @@ func (v Objects) callCreate(document *Document) (*Document, error) {
 	r := request.New("", value)
 	nodes, _ := r.Need("nodes")
 	if r.End(); r.Err() != nil {
-		return nil, withOp(op, r.Err())
+		return nil, withOp(opCreate, r.Err())
 	}
 	return v.Create(newDocument(nodes))
 }

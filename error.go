@@ -281,3 +281,31 @@ func withOp(op string, err error) error {
 	}
 	return err
 }
+
+// The names of the plugin's operations in [Error.Op].
+const (
+	opAttributes   = "objects.attributes"
+	opChildren     = "objects.children"
+	opCreate       = "objects.create"
+	opExport       = "objects.export"
+	opFiles        = "objects.files"
+	opGet          = "objects.get"
+	opHistory      = "objects.history"
+	opImport       = "objects.import"
+	opLookup       = "objects.lookup"
+	opManifest     = "objects.manifest"
+	opMove         = "objects.move"
+	opMoveInto     = "objects.moveinto"
+	opOpen         = "objects.open"
+	opOpenRead     = "objects.open.read"
+	opOpenSeek     = "objects.open.seek"
+	opPath         = "objects.path"
+	opPut          = "objects.put"
+	opRemove       = "objects.remove"
+	opRemoveAll    = "objects.removeall"
+	opUpdate       = "objects.update"
+	opUpload       = "objects.upload"
+	opUploadFinish = "objects.upload.finish"
+	opUploadWrite  = "objects.upload.write"
+	opWalk         = "objects.walk"
+)

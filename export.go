@@ -64,18 +64,17 @@ type ExportOptions struct {
 // ended it: StatusCanceled when ctx ends, StatusNotFound for a missing entity, StatusIO
 // when the directory can't be used. The report is valid then too.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
-	const op = "objects.export"
 	o := orZero(options)
 	rules, err := newRules(o.Exclude)
 	if err == nil {
 		err = v.enabled()
 	}
 	if err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opExport, err)
 	}
 	inner, end, err := v.db.task(ctx)
 	if err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opExport, err)
 	}
 	report := new(transfer.Report)
 	pinned, err := v.WithContext(inner).pin()
@@ -92,7 +91,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 		})
 		report.Revision = pinned.at
 	}
-	return newTransferReport(report), withOp(op, end(err))
+	return newTransferReport(report), withOp(opExport, end(err))
 }
 
 // ExportTar writes a file or directory of the tree, with everything beneath it, as a
@@ -104,19 +103,18 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 // StatusEvaluationFailed when a payload is damaged, and the writer's error as it is.
 // After an error the archive is incomplete.
 func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserve *Preserve) error {
-	const op = "objects.export"
 	if err := v.enabled(); err != nil {
-		return withOp(op, err)
+		return withOp(opExport, err)
 	}
 	inner, end, err := v.db.task(ctx)
 	if err != nil {
-		return withOp(op, err)
+		return withOp(opExport, err)
 	}
 	pinned, err := v.WithContext(inner).pin()
 	if err == nil {
 		err = transfer.WriteTar(inner, exportSource{pinned}, entity, to, preserved(preserve))
 	}
-	return withOp(op, end(err))
+	return withOp(opExport, end(err))
 }
 
 // exportSource is what an export reads: the tree at one revision.

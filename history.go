@@ -27,12 +27,11 @@ type Version struct {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when no node ever had it.
 func (v Tree) History(entity int64) ([]Version, error) {
-	const op = "objects.history"
 	if err := v.enabled(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opHistory, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opHistory, err)
 	}
 	var versions []Version
 	err := v.read(func(view *catalog.View) error {
@@ -53,7 +52,7 @@ func (v Tree) History(entity int64) ([]Version, error) {
 		err = notFound("entity %d: no file or directory ever had it", entity)
 	}
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opHistory, err)
 	}
 	return versions, nil
 }
@@ -199,7 +198,7 @@ type PathVersion struct {
 	Until int64
 }
 
-const opPathHistory = "objects.history"
+const opPathHistory = opHistory
 
 // PathHistory returns the history of a path beneath a directory, 0 for the root. The
 // path is as [Tree.Resolve] takes it. A path that never existed has no versions;

@@ -94,7 +94,6 @@ type ImportOptions struct {
 // when it does not exist, StatusClosed. The report is valid then too, and what
 // was committed stays.
 func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *ImportOptions) (*TransferReport, error) {
-	const op = "objects.import"
 	o := orZero(options)
 	rules, err := newRules(o.Exclude)
 	if err == nil {
@@ -104,11 +103,11 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 		err = v.WithContext(ctx).checkTarget(into, o.DryRun)
 	}
 	if err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opImport, err)
 	}
 	inner, end, err := v.db.task(ctx)
 	if err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opImport, err)
 	}
 	target := v.db.engine.NewImportTarget(into, o.DryRun)
 	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
@@ -119,7 +118,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 		Index: v.indexPath(&o, into), Source: o.Source, ReadAll: o.ReadAll, Now: v.db.options.Now,
 		Message: o.Message, Only: o.Only, Preserve: transfer.Preserve(o.Preserve),
 	})
-	return newTransferReport(report), withOp(op, end(err))
+	return newTransferReport(report), withOp(opImport, end(err))
 }
 
 // ImportTar copies the files, directories and symbolic links of a tar archive into a
@@ -133,23 +132,22 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 // archive is incomplete. The report is still valid, and entries imported before the
 // error are kept.
 func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options *ImportOptions) (*TransferReport, error) {
-	const op = "objects.import"
 	o := ImportOptions{Preserve: PreserveAll()}
 	if options != nil {
 		o = *options
 	}
 	if err := v.WithContext(ctx).checkTarget(into, false); err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opImport, err)
 	}
 	inner, end, err := v.db.task(ctx)
 	if err != nil {
-		return new(TransferReport), withOp(op, err)
+		return new(TransferReport), withOp(opImport, err)
 	}
 	target := v.db.engine.NewImportTarget(into, false)
 	common := transferOptions(1, 1, o.Progress, o.Problem)
 	common.Change = callback(o.Change, newTransferChange)
 	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{Options: common, Preserve: transfer.Preserve(o.Preserve)})
-	return newTransferReport(report), withOp(op, end(err))
+	return newTransferReport(report), withOp(opImport, end(err))
 }
 
 // indexPath returns the path of the index for a source and a target.

@@ -49,12 +49,11 @@ func recordDocument(r Record, err error) (*Document, error) {
 // order. It keeps them all in memory; for directories of any size use
 // [Tree.Children], which has the same errors.
 func (v Objects) Children(parent int64) (*Document, error) {
-	const op = "objects.children"
 	if err := v.tree.enabled(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opChildren, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opChildren, err)
 	}
 	var items []dust.Value
 	list := func(view *catalog.View) error {
@@ -76,7 +75,7 @@ func (v Objects) Children(parent int64) (*Document, error) {
 		})
 	}
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opChildren, err)
 	}
 	return newDocument(dust.NewArray(items...)), nil
 }
@@ -91,7 +90,7 @@ func (v Objects) Path(entity int64) (*Document, error) {
 // Files returns an ascending array of the entities of the files that hold a
 // payload. It is empty when none does, published or not. See [Tree.Files].
 func (v Objects) Files(digest string) (*Document, error) {
-	d, err := v.digest("objects.files", digest)
+	d, err := v.digest(opFiles, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +114,7 @@ func arrayDocument[T any](items []T, value func(T) dust.Value, err error) (*Docu
 // payload. It holds the whole list in memory; [Tree.Chunks] streams it. See
 // [Tree.Manifest].
 func (v Objects) Manifest(digest string) (*Document, error) {
-	d, err := v.digest("objects.manifest", digest)
+	d, err := v.digest(opManifest, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -132,17 +131,16 @@ func (v Objects) Manifest(digest string) (*Document, error) {
 // position of an earlier directory of the array). A file also has digest
 // {#sha256 hex}, which must be published. See [Tree.Create].
 func (v Objects) Create(nodes *Document) (*Document, error) {
-	const op = "objects.create"
 	if err := v.tree.writable(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	value, err := nodes.value()
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	parsed, err := parseNodes(value)
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	made, err := v.tree.Create(parsed...)
 	return arrayDocument(made, func(r Record) dust.Value { return recordValue(&r) }, err)
@@ -194,7 +192,7 @@ func parseNode(place string, v dust.Value) (n NewNode, err error) {
 // Update points a file at another published payload and returns its record. See
 // [Tree.Update].
 func (v Objects) Update(entity int64, digest string, expectedRevision int64) (*Document, error) {
-	d, err := v.writtenDigest("objects.update", digest)
+	d, err := v.writtenDigest(opUpdate, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +216,7 @@ func (v Objects) Upload() (*PluginStream, error) { return v.tree.upload() }
 // Open opens a stream that reads a published payload; see [PluginStream] and
 // [Tree.Open].
 func (v Objects) Open(digest string) (*PluginStream, error) {
-	d, err := v.digest("objects.open", digest)
+	d, err := v.digest(opOpen, digest)
 	if err != nil {
 		return nil, err
 	}

@@ -57,18 +57,17 @@ func (v Tree) Upload() (*Upload, error) {
 }
 
 func (v Tree) upload() (*PluginStream, error) {
-	const op = "objects.upload"
 	if err := v.writable(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opUpload, err)
 	}
 	if err := v.context().Err(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opUpload, err)
 	}
 	u, err := v.db.engine.Payloads.NewUpload(v.context())
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opUpload, err)
 	}
-	return v.newStream(op, &PluginStream{upload: u})
+	return v.newStream(opUpload, &PluginStream{upload: u})
 }
 
 // plugin returns the underlying stream; u may be nil.
@@ -136,7 +135,6 @@ func (v Tree) Open(digest Digest) (*Reader, error) {
 }
 
 func (v Tree) open(digest Digest) (*PluginStream, error) {
-	const op = "objects.open"
 	var r *payload.Reader
 	err := v.read(func(view *catalog.View) error {
 		p, err := tree.Payload(view, "digest", digest)
@@ -147,9 +145,9 @@ func (v Tree) open(digest Digest) (*PluginStream, error) {
 		return err
 	})
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opOpen, err)
 	}
-	return v.newStream(op, &PluginStream{reader: r})
+	return v.newStream(opOpen, &PluginStream{reader: r})
 }
 
 // plugin returns the underlying stream; r may be nil.
@@ -206,7 +204,7 @@ type Manifest struct {
 func (v Tree) Manifest(digest Digest) (Manifest, error) {
 	p, err := v.payloadInfo(digest)
 	if err != nil {
-		return Manifest{}, withOp("objects.manifest", err)
+		return Manifest{}, withOp(opManifest, err)
 	}
 	m := Manifest{Digest: digest, Size: p.Size}
 	for c, err := range v.Chunks(digest) {
@@ -239,18 +237,17 @@ func (m *Manifest) value() dust.Value {
 // memory however long the list is. It ends at an error, which is one of
 // [Tree.Manifest]'s.
 func (v Tree) Chunks(digest Digest) iter.Seq2[Chunk, error] {
-	const op = "objects.manifest"
 	return func(yield func(Chunk, error) bool) {
 		payload, err := v.payloadInfo(digest)
 		if err != nil {
-			yield(Chunk{}, withOp(op, err))
+			yield(Chunk{}, withOp(opManifest, err))
 			return
 		}
 		count := int64(0)
 		for at := int64(0); at < payload.Size; {
 			chunks, end, err := v.segmentChunks(&payload, at)
 			if err != nil {
-				yield(Chunk{}, withOp(op, err))
+				yield(Chunk{}, withOp(opManifest, err))
 				return
 			}
 			for _, c := range chunks {
@@ -261,7 +258,7 @@ func (v Tree) Chunks(digest Digest) iter.Seq2[Chunk, error] {
 			at, count = end, count+int64(len(chunks))
 		}
 		if count != payload.Chunks {
-			yield(Chunk{}, withOp(op, damaged(nil, "manifest of payload %v lists %d chunks, not %d", digest, count, payload.Chunks)))
+			yield(Chunk{}, withOp(opManifest, damaged(nil, "manifest of payload %v lists %d chunks, not %d", digest, count, payload.Chunks)))
 		}
 	}
 }

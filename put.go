@@ -44,34 +44,32 @@ type PutOptions struct {
 // with CodeStaleRevision when ExpectedRevision is stale; and the errors of
 // [Tree.Upload] and its methods. An error of the reader is returned as it is.
 func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, error) {
-	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err == nil {
 		err = v.read(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	stream, err := v.upload()
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	defer func() { _ = stream.Close() }() // always nil
 	if _, err := stream.ReadFrom(from); err != nil {
 		return Record{}, err
 	}
-	return v.finishAs(op, stream, file)
+	return v.finishAs(opPut, stream, file)
 }
 
 // CheckPut returns the error that [Tree.Put] would return before it reads anything: the
 // path cannot name a file, or a condition does not hold.
 func (v Tree) CheckPut(path string, options *PutOptions) error {
-	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err == nil {
 		err = v.read(file.Check)
 	}
-	return withOp(op, err)
+	return withOp(opPut, err)
 }
 
 // PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
@@ -80,16 +78,15 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 // After StatusOutOfMemory or StatusConflict with CodeWritesHeld it may be called again;
 // after it succeeded the upload can only be closed.
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
-	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	stream := upload.plugin()
 	if stream == nil || stream.db != v.db {
-		return Record{}, withOp(op, invalid("upload: does not belong to this database"))
+		return Record{}, withOp(opPut, invalid("upload: does not belong to this database"))
 	}
-	return v.finishAs(op, stream, file)
+	return v.finishAs(opPut, stream, file)
 }
 
 // finishAs publishes what was written and names it, in one commit.
@@ -147,10 +144,9 @@ func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 // with what it stores. It also returns StatusNotFound when the payload does not
 // exist.
 func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Record, error) {
-	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	var n catalog.Node
 	revision, err := v.commit(func(p *commit.Plan) error {
@@ -163,7 +159,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 		return err
 	})
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	if revision != 0 {
 		n.Revision = revision
@@ -179,7 +175,6 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 // It takes 4 MiB of the memory budget. It also returns StatusNotFound when a part is not
 // published, and StatusEvaluationFailed when one is damaged.
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
-	const op = "objects.put"
 	file, err := v.newFile(path, options)
 	if err == nil {
 		err = v.read(file.Check)
@@ -189,11 +184,11 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 		payloads[i], err = v.payloadInfo(parts[i])
 	}
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	ctx, end, err := v.db.task(v.context())
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	var n catalog.Node
 	d, err := v.db.engine.Payloads.Join(ctx, payloads)
@@ -201,7 +196,7 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 		n, err = v.db.engine.Put(ctx, d, file)
 	}
 	if err := end(err); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opPut, err)
 	}
 	return newRecord(&n), nil
 }

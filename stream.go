@@ -108,7 +108,7 @@ func (s *PluginStream) asError(err error) error {
 // are part of the payload then, and the rest may be written again when there is
 // room: the upload stays as it is.
 func (s *PluginStream) Write(p []byte) (n int, err error) {
-	err = s.write("objects.upload.write", func(u *payload.Upload) (err error) {
+	err = s.write(opUploadWrite, func(u *payload.Upload) (err error) {
 		n, err = u.Write(s.ctx, p)
 		return err
 	})
@@ -126,10 +126,10 @@ func (s *PluginStream) Write(p []byte) (n int, err error) {
 // an upload would never reach.
 func (s *PluginStream) ReadFrom(r io.Reader) (n int64, err error) {
 	if s.readsItself(r) {
-		return 0, withOp("objects.upload.write", invalid("the reader is the database itself"))
+		return 0, withOp(opUploadWrite, invalid("the reader is the database itself"))
 	}
 	var source error
-	err = s.write("objects.upload.write", func(u *payload.Upload) (err error) {
+	err = s.write(opUploadWrite, func(u *payload.Upload) (err error) {
 		n, source, err = u.ReadFrom(s.ctx, callersReader{s, r})
 		if s.turn.gone {
 			return commit.ErrClosed
@@ -161,7 +161,7 @@ func (s *PluginStream) Finish() (*Document, error) {
 }
 
 func (s *PluginStream) finish() (published Published, err error) {
-	err = s.write("objects.upload.finish", func(u *payload.Upload) error {
+	err = s.write(opUploadFinish, func(u *payload.Upload) error {
 		if u.Err() == nil && s.db.engine.Queue.Held() {
 			return commit.ErrHeld
 		}
@@ -177,7 +177,7 @@ func (s *PluginStream) finish() (published Published, err error) {
 // match, and never a wrong byte, and StatusOutOfMemory when the memory budget has
 // no room for the chunk. At the end it returns io.EOF.
 func (s *PluginStream) Read(p []byte) (n int, err error) {
-	err = s.read("objects.open.read", func(r *payload.Reader) (err error) {
+	err = s.read(opOpenRead, func(r *payload.Reader) (err error) {
 		n, err = r.Read(s.ctx, p)
 		return err
 	})
@@ -192,7 +192,7 @@ func (s *PluginStream) Read(p []byte) (n int, err error) {
 // neither Close waits for it.
 func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) {
 	var target error
-	err = s.read("objects.open.read", func(r *payload.Reader) (err error) {
+	err = s.read(opOpenRead, func(r *payload.Reader) (err error) {
 		n, target, err = r.WriteTo(s.ctx, callersWriter{s, w})
 		if s.turn.gone {
 			return commit.ErrClosed
@@ -208,7 +208,7 @@ func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) {
 // Seek moves the position of a reader, which may lie beyond the end. It returns
 // StatusInvalidArgument for a negative position or another whence.
 func (s *PluginStream) Seek(offset int64, whence int) (position int64, err error) {
-	err = s.read("objects.open.seek", func(r *payload.Reader) (err error) {
+	err = s.read(opOpenSeek, func(r *payload.Reader) (err error) {
 		position, err = r.Seek(offset, whence)
 		return err
 	})
@@ -219,16 +219,15 @@ func (s *PluginStream) Seek(offset int64, whence int) (position int64, err error
 // specifies. Any number may run at once on one stream. Calls that follow each other through
 // the payload are read ahead for, but hold no memory in between.
 func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
-	const op = "objects.open.read"
 	if err := s.begin(); err != nil {
-		return 0, withOp(op, err)
+		return 0, withOp(opOpenRead, err)
 	}
 	defer s.db.calls.Done()
 	if s.reader == nil {
-		return 0, withOp(op, invalid("the stream uploads a payload and cannot read one"))
+		return 0, withOp(opOpenRead, invalid("the stream uploads a payload and cannot read one"))
 	}
 	n, err = s.reader.ReadAt(s.ctx, p, offset)
-	return n, s.readError(op, err)
+	return n, s.readError(opOpenRead, err)
 }
 
 // Size returns the payload's size in bytes: the full size for a reader, or the bytes

@@ -13,12 +13,11 @@ import (
 // It returns StatusInvalidArgument when the entity is not a user entity, such as
 // the root's, and StatusNotFound when no node has it.
 func (v Tree) Get(entity int64) (Record, error) {
-	const op = "objects.get"
 	if err := v.enabled(); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opGet, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opGet, err)
 	}
 	var r Record
 	err := v.readOne(func(view *catalog.View) error {
@@ -27,7 +26,7 @@ func (v Tree) Get(entity int64) (Record, error) {
 		return err
 	})
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opGet, err)
 	}
 	return r, nil
 }
@@ -38,15 +37,14 @@ func (v Tree) Get(entity int64) (Record, error) {
 // the parent is a file, and StatusNotFound when there is no such child or the
 // parent does not exist.
 func (v Tree) Lookup(parent int64, name string) (Record, error) {
-	const op = "objects.lookup"
 	if err := v.enabled(); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opLookup, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opLookup, err)
 	}
 	if err := tree.CheckName(name); err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opLookup, err)
 	}
 	var n catalog.Node
 	found := false
@@ -68,12 +66,10 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 		})
 	}
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opLookup, err)
 	}
 	return newRecord(&n), nil
 }
-
-const opChildren = "objects.children"
 
 // Children yields the records of a directory's children in name order, in bounded
 // memory however many there are. All come from the revision at which iteration began,
@@ -165,12 +161,11 @@ func (v Tree) pin() (Tree, error) {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when the node or one of its ancestors does not exist.
 func (v Tree) Path(entity int64) ([]string, error) {
-	const op = "objects.path"
 	if err := v.enabled(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opPath, err)
 	}
 	if err := checkParent("entity", entity); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opPath, err)
 	}
 	var names []string
 	err := v.read(func(view *catalog.View) (err error) {
@@ -178,7 +173,7 @@ func (v Tree) Path(entity int64) ([]string, error) {
 		return err
 	})
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opPath, err)
 	}
 	return names, nil
 }
@@ -198,7 +193,7 @@ func (v Tree) Files(digest Digest) ([]int64, error) {
 		})
 	})
 	if err != nil {
-		return nil, withOp("objects.files", err)
+		return nil, withOp(opFiles, err)
 	}
 	return entities, nil
 }
@@ -225,7 +220,6 @@ func checkParent(member string, entity int64) error {
 // StatusInvalidArgument when a part that is not the last is a file, or is not a
 // name.
 func (v Tree) Resolve(path string) (Record, error) {
-	const op = "objects.lookup"
 	r := Record{Kind: KindDirectory}
 	err := v.read(func(view *catalog.View) error {
 		names, err := tree.SplitPath(path)
@@ -245,7 +239,7 @@ func (v Tree) Resolve(path string) (Record, error) {
 		return nil
 	})
 	if err != nil {
-		return Record{}, withOp(op, err)
+		return Record{}, withOp(opLookup, err)
 	}
 	return r, nil
 }
@@ -266,17 +260,16 @@ type Entry struct {
 // continues after it if the caller does; a directory with damage is read into memory.
 // Any other error ends it.
 func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
-	const op = "objects.walk"
 	return func(yield func(Entry, error) bool) {
 		pinned, err := v.pin()
 		if err != nil {
-			yield(Entry{}, withOp(op, err))
+			yield(Entry{}, withOp(opWalk, err))
 			return
 		}
 		start := Record{Kind: KindDirectory}
 		if entity != catalog.Root {
 			if start, err = pinned.Get(entity); err != nil {
-				yield(Entry{}, withOp(op, err))
+				yield(Entry{}, withOp(opWalk, err))
 				return
 			}
 		}
@@ -288,7 +281,7 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 			if err == nil {
 				entry.Record = newRecord(step.Node)
 			}
-			if !yield(entry, withOp(op, err)) {
+			if !yield(entry, withOp(opWalk, err)) {
 				return
 			}
 		}

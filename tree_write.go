@@ -39,13 +39,12 @@ type NewNode struct {
 // a digest is not published; StatusConflict with CodeNameTaken when a name is
 // taken in its parent or appears twice. The message names the node.
 func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
-	const op = "objects.create"
 	if err := v.writable(); err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	checked, err := v.db.checkNodes(nodes)
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	var made []catalog.Node
 	revision, err := v.commit(func(p *commit.Plan) (err error) {
@@ -53,7 +52,7 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 		return err
 	})
 	if err != nil {
-		return nil, withOp(op, err)
+		return nil, withOp(opCreate, err)
 	}
 	records := make([]Record, len(made))
 	for i := range made {
@@ -70,9 +69,8 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 // It returns StatusInvalidArgument when a part of the path is not a name, and
 // StatusConflict with CodeOtherKind when one is a file.
 func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
-	const op = "objects.create"
 	if err := v.writable(); err != nil {
-		return Record{}, false, withOp(op, err)
+		return Record{}, false, withOp(opCreate, err)
 	}
 	// The path usually exists, and a write would wait for other writes or contact a
 	// bucket.
@@ -81,7 +79,7 @@ func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 	}
 	names, err := tree.SplitPath(path)
 	if err != nil {
-		return Record{}, false, withOp(op, err)
+		return Record{}, false, withOp(opCreate, err)
 	}
 	var n catalog.Node
 	var count int
@@ -90,7 +88,7 @@ func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 		return err
 	})
 	if err != nil {
-		return Record{}, false, withOp(op, err)
+		return Record{}, false, withOp(opCreate, err)
 	}
 	if count > 0 {
 		n.Revision = revision
@@ -165,7 +163,7 @@ func (n *NewNode) check(before []NewNode) error {
 // the digest is not published; StatusConflict with CodeStaleRevision when
 // expectedRevision is stale.
 func (v Tree) Update(entity int64, digest Digest, expectedRevision int64) (Record, error) {
-	return v.change("objects.update", entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
+	return v.change(opUpdate, entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
 		return p.Update(entity, digest, expectedRevision)
 	})
 }
@@ -188,7 +186,7 @@ func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, re
 		}
 		return tree.CheckName(name)
 	}
-	return v.change("objects.move", entity, expectedRevision, check, func(p *commit.Plan) (catalog.Node, error) {
+	return v.change(opMove, entity, expectedRevision, check, func(p *commit.Plan) (catalog.Node, error) {
 		return p.Move(entity, parent, name, expectedRevision, replace)
 	})
 }
@@ -201,7 +199,7 @@ func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, re
 // the node does not exist; StatusConflict with CodeStaleRevision when
 // expectedRevision is stale.
 func (v Tree) Remove(entity, expectedRevision int64) error {
-	_, err := v.change("objects.remove", entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
+	_, err := v.change(opRemove, entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
 		return catalog.Node{}, p.Remove(entity, expectedRevision)
 	})
 	return err
@@ -253,7 +251,7 @@ const MaxRemoval = 1 << 20
 // It returns StatusInvalidArgument when an entity is invalid or there are more than
 // MaxRemoval nodes, and StatusNotFound when one of the nodes does not exist.
 func (v Tree) RemoveAll(entities ...int64) error {
-	return v.several("objects.removeall", entities, func(p *commit.Plan) error { return p.RemoveTrees(entities, MaxRemoval) })
+	return v.several(opRemoveAll, entities, func(p *commit.Plan) error { return p.RemoveTrees(entities, MaxRemoval) })
 }
 
 // MoveInto moves nodes into a directory in one commit, keeping their names.
@@ -263,11 +261,10 @@ func (v Tree) RemoveAll(entities ...int64) error {
 // StatusConflict with CodeNameTaken when a name is taken there, or two of the nodes
 // have the same name.
 func (v Tree) MoveInto(parent int64, entities ...int64) error {
-	const op = "objects.moveinto"
 	if err := checkParent("parent", parent); err != nil {
-		return withOp(op, err)
+		return withOp(opMoveInto, err)
 	}
-	return v.several(op, entities, func(p *commit.Plan) error { return p.MoveInto(entities, parent) })
+	return v.several(opMoveInto, entities, func(p *commit.Plan) error { return p.MoveInto(entities, parent) })
 }
 
 // several runs a write of several nodes.

@@ -34,7 +34,7 @@ func BenchmarkCloneOfALongLog(b *testing.B) {
 	for i := 1; i < batches; i++ {
 		put(b, db, fmt.Sprintf("%d", i%1000), fmt.Appendf(nil, "version %d", i%47))
 	}
-	p := &pusher{db: rowsOfFile(db), options: (*PushOptions)(nil).normal(), report: new(Report)}
+	p := &pusher{db: rowsOfFile(db), options: (*PushOptions)(nil).normalize(), report: new(Report)}
 	if p.bucket, err = open(b.Context(), store); err != nil {
 		b.Fatal(err)
 	}

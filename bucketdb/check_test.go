@@ -131,7 +131,7 @@ func TestCheckComparesManifestsWithChunks(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "a", []byte("a"))
 	put(t, db, "b", []byte("b"))
-	p := pusher{db: misnumbered{rowsOfFile(db)}, options: small().normal(), report: new(Report)}
+	p := pusher{db: misnumbered{rowsOfFile(db)}, options: small().normalize(), report: new(Report)}
 	if err := p.run(t.Context(), store); err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ import (
 //
 // The report is never nil.
 func Clone(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*Report, error) {
-	p := &puller{options: options.normal(), report: new(Report)}
+	p := &puller{options: options.normalize(), report: new(Report)}
 	return p.report, advise(p.clone(ctx, store, path), pullRights)
 }
 
@@ -118,7 +118,7 @@ func checkNew(path string) error {
 	_, err := os.Lstat(path)
 	switch {
 	case err == nil:
-		return &stardust.Error{Status: stardust.StatusConflict, Op: "clone", Message: path + " exists already; a clone makes a new file"}
+		return &stardust.Error{Status: stardust.StatusConflict, Op: "clone", Message: path + " already exists; a clone makes a new file"}
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	}

@@ -78,7 +78,7 @@ func contend(t *testing.T, writers, callers int, period time.Duration, options *
 		made := make([]int, writers)
 		all := make([]*session, writers)
 		for i := range writers {
-			o := options.normal()
+			o := options.normalize()
 			s := newSession(&memoryDB{data: data, gate: func(context.Context, string) error { return nil }}, &o)
 			sessions.Go(s.serve)
 			if err := s.live.attach(t.Context(), store); err != nil {

@@ -21,7 +21,7 @@ import (
 //
 // The report is never nil.
 func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: puller{db: rowsOfFile(to), options: options.normal(), report: new(Report)}}
+	c := &copier{from: rowsOfFile(from), puller: puller{db: rowsOfFile(to), options: options.normalize(), report: new(Report)}}
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
@@ -30,7 +30,7 @@ func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Re
 
 // CloneFile is [Clone] of a file rather than a bucket's database.
 func CloneFile(ctx context.Context, from *stardust.DB, path string, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: puller{options: options.normal(), report: new(Report)}}
+	c := &copier{from: rowsOfFile(from), puller: puller{options: options.normalize(), report: new(Report)}}
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}

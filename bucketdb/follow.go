@@ -52,7 +52,7 @@ func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 	if options != nil {
 		o = *options
 	}
-	o.PushOptions = o.normal()
+	o.PushOptions = o.normalize()
 	if o.Every <= 0 {
 		o.Every = time.Second
 	}

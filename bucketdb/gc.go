@@ -38,12 +38,12 @@ type GCOptions struct {
 	random io.Reader
 }
 
-func (o *GCOptions) normal() GCOptions {
+func (o *GCOptions) normalize() GCOptions {
 	var n GCOptions
 	if o != nil {
 		n = *o
 	}
-	push := (&PushOptions{Now: n.Now, random: n.random}).normal()
+	push := (&PushOptions{Now: n.Now, random: n.random}).normalize()
 	n.Now, n.random = push.Now, push.random
 	if n.Grace == 0 {
 		n.Grace = 24 * time.Hour
@@ -82,7 +82,7 @@ type GCReport struct {
 //
 // The report is never nil.
 func GC(ctx context.Context, store objectstore.Store, options *GCOptions) (*GCReport, error) {
-	c := &collection{options: options.normal(), report: new(GCReport), named: make(map[batch.Name]bool)}
+	c := &collection{options: options.normalize(), report: new(GCReport), named: make(map[batch.Name]bool)}
 	return c.report, advise(c.run(ctx, store), gcRights)
 }
 

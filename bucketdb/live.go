@@ -67,12 +67,12 @@ type LiveOptions struct {
 
 // push returns the options for pushes.
 func (o *LiveOptions) push() PushOptions {
-	return (&PushOptions{Workers: 2, Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normal()
+	return (&PushOptions{Workers: 2, Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normalize()
 }
 
 // pull returns the options for pulls.
 func (o *LiveOptions) pull() PullOptions {
-	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes}).normal()
+	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes}).normalize()
 }
 
 // DB is a database that stores every commit in the bucket before the write returns.
@@ -103,7 +103,7 @@ type DB struct {
 // It returns the errors of Clone, Pull and Push: ErrDiverged when each has something
 // that the other lacks. Close it when done.
 func Open(ctx context.Context, store objectstore.Store, path string, options *LiveOptions) (*DB, error) {
-	o := options.normal()
+	o := options.normalize()
 	if o.Database.ReadOnly {
 		return nil, errors.New("a live database cannot be read-only; Track keeps a replica up to date that only reads")
 	}
@@ -128,7 +128,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	return db, nil
 }
 
-func (o *LiveOptions) normal() LiveOptions {
+func (o *LiveOptions) normalize() LiveOptions {
 	var n LiveOptions
 	if o != nil {
 		n = *o

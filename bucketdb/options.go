@@ -68,7 +68,7 @@ type PushOptions struct {
 // must fit into a bundle of 1,024 batches, and partial files read them needlessly.
 const mostInBatch = 30 << 10
 
-func (o *PushOptions) normal() PushOptions {
+func (o *PushOptions) normalize() PushOptions {
 	var n PushOptions
 	if o != nil {
 		n = *o
@@ -123,7 +123,7 @@ type PullOptions struct {
 	groupBatches int64
 }
 
-func (o *PullOptions) normal() PullOptions {
+func (o *PullOptions) normalize() PullOptions {
 	var n PullOptions
 	if o != nil {
 		n = *o

@@ -84,7 +84,7 @@ func (w *world) push(m *member) {
 		Now: w.clock(m.skew),
 	}
 	w.start("push", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		p := &pusher{db: m.db, options: o.normal(), report: new(Report)}
+		p := &pusher{db: m.db, options: o.normalize(), report: new(Report)}
 		return p.run(ctx, store)
 	})
 }
@@ -99,7 +99,7 @@ func (w *world) pull(m *member) {
 		kind = "pull at"
 	}
 	w.start(kind, m, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		p := &puller{db: m.db, options: o.normal(), report: new(Report), cloning: !m.db.cloned}
+		p := &puller{db: m.db, options: o.normalize(), report: new(Report), cloning: !m.db.cloned}
 		err := p.run(ctx, store)
 		if p.whole {
 			w.mu.Lock()

@@ -23,7 +23,7 @@ import (
 //
 // The report is never nil.
 func Pull(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PullOptions) (*Report, error) {
-	p := &puller{db: rowsOfFile(db), options: options.normal(), report: new(Report)}
+	p := &puller{db: rowsOfFile(db), options: options.normalize(), report: new(Report)}
 	store, err := withKeysOf(ctx, store, db, true)
 	if err == nil {
 		err = p.run(ctx, store)

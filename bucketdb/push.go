@@ -31,7 +31,7 @@ const batchBytes = 8 << 20
 //
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
-	p := &pusher{db: rowsOfFile(db), options: options.normal(), report: new(Report)}
+	p := &pusher{db: rowsOfFile(db), options: options.normalize(), report: new(Report)}
 	store, err := withKeysOf(ctx, store, db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)

@@ -63,7 +63,7 @@ func newSession(db *memoryDB, o *LiveOptions) *session {
 
 // open opens a member's replica as a live database.
 func (w *world) open(m *member) {
-	o := (&LiveOptions{Problem: w.problem, Now: w.clock(m.skew), sizes: []int64{3, 9}}).normal()
+	o := (&LiveOptions{Problem: w.problem, Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
 	push := &s.live.push
 	push.random, push.Workers, push.batchChunks, push.packSize, push.inBatch = w.source(), 1+w.draw(2), 1+w.draw(6), 1+w.draw(600), 200*w.draw(3)-1

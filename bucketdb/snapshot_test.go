@@ -311,7 +311,7 @@ func TestNothingOfAnEncryptedFileLiesBesideIt(t *testing.T) {
 		for n := range 20 {
 			put(t, db, fmt.Sprintf("%d-%d", i, n), []byte("content"))
 		}
-		p := &pusher{db: rows, options: options.normal(), report: new(Report)}
+		p := &pusher{db: rows, options: options.normalize(), report: new(Report)}
 		if err := p.run(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}
@@ -319,7 +319,7 @@ func TestNothingOfAnEncryptedFileLiesBesideIt(t *testing.T) {
 			t.Errorf("%d snapshots after push %d", n, i)
 		}
 	}
-	p := &puller{db: sealedRows{rowsOfFile(newDB(t))}, options: (*PullOptions)(nil).normal(), report: new(Report), cloning: true}
+	p := &puller{db: sealedRows{rowsOfFile(newDB(t))}, options: (*PullOptions)(nil).normalize(), report: new(Report), cloning: true}
 	if err := p.run(t.Context(), store); err != nil || p.whole {
 		t.Errorf("a clone to an encrypted file began with a snapshot: %v, %v", p.whole, err)
 	}

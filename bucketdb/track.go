@@ -113,6 +113,6 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 	if err != nil {
 		return err
 	}
-	t.pull = &puller{db: rowsOfFile(t.db), options: (&PullOptions{Problem: t.options.Problem}).normal(), report: report}
+	t.pull = &puller{db: rowsOfFile(t.db), options: (&PullOptions{Problem: t.options.Problem}).normalize(), report: report}
 	return t.pull.rows(ctx, store)
 }

@@ -72,7 +72,7 @@ func checkNoCopies(fs vfs.FS, name, identity string) error {
 			return Fail("list the directory", "", err)
 		}
 		if kind, _, _ := Classify(file.Name); file.Regular && kind == ObjectFile {
-			return &Refusal{Message: fmt.Sprintf("%s does not say which remote the directory's copies come from; choose another directory, or give the identity %q if they come from this one", name, identity)}
+			return &RefusedError{Message: fmt.Sprintf("%s does not say which remote the directory's copies come from; choose another directory, or give the identity %q if they come from this one", name, identity)}
 		}
 	}
 	return nil
