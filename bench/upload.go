@@ -38,7 +38,7 @@ func uploadBytes(db *stardust.DB, data []byte) (stardust.Digest, error) {
 	return published.Digest, err
 }
 
-// hashLimit is the least that an upload must compute: the payload's hash on one
+// hashLimit is what an upload must compute, by the standard library: the payload's hash on one
 // goroutine; cutting and the chunks' hashes on another.
 func hashLimit(data []byte) error {
 	var group errgroup.Group

@@ -9,6 +9,8 @@ func writableDir(dir string) bool {
 	return err == nil && info.IsDir()
 }
 
+func writableFile(string) bool { return true }
+
 func isReadOnlyMedium(error) bool { return false }
 
 func isNoSpace(error) bool { return false }

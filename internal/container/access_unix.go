@@ -13,6 +13,8 @@ func writableDir(dir string) bool {
 	return unix.Access(dir, unix.W_OK|unix.X_OK) == nil
 }
 
+func writableFile(path string) bool { return unix.Access(path, unix.W_OK) == nil }
+
 func isReadOnlyMedium(err error) bool { return errors.Is(err, unix.EROFS) }
 
 func isNoSpace(err error) bool {

@@ -63,8 +63,9 @@ func (c *Container) enterReader(o Options) error {
 		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
 		there := c.lies(c.logPath()) && c.lies(c.memoryPath())
 		writable := writableDir(c.dir())
-		// A log on a full disk is left to SQLite, which may yet find room.
-		if !pinned && (there || writable && (fate == logOurs || !fullDisk(c.dir()))) {
+		// A log on a full disk is left to SQLite, which may yet find room. A reader that may not
+		// write the file could not remove its shared memory, nor could the file's owner use it.
+		if !pinned && (there || writable && (fate == logOurs || !fullDisk(c.dir()) && writableFile(c.path))) {
 			return nil
 		}
 		if fate == logOurs {

@@ -122,7 +122,7 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 }
 
 // A reader of a read-only file cannot take the lock that lets it remove the shared memory.
-func TestAReaderLeavesSharedMemoryThatAWriterCanUse(t *testing.T) {
+func TestAReaderOfAReadOnlyFileLeavesNothingInAWritersWay(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
 	if err := os.Chmod(path, 0o400); err != nil {
@@ -131,11 +131,13 @@ func TestAReaderLeavesSharedMemoryThatAWriterCanUse(t *testing.T) {
 	c := openTest(t, path, Options{ReadOnly: true})
 	conn := connect(t, c)
 	wantText(t, conn, `SELECT count(*) FROM t`, "0")
-	info, err := os.Stat(c.memoryPath())
-	if err := errors.Join(err, conn.Close(), c.Close()); err != nil {
+	if info, err := os.Stat(c.memoryPath()); err == nil && info.Mode().Perm() != 0o600 { // root makes one
+		t.Errorf("the shared memory has mode %v, want 600", info.Mode())
+	}
+	if err := errors.Join(conn.Close(), c.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if mode := info.Mode().Perm(); mode != 0o600 {
-		t.Errorf("the shared memory has mode %o, want 600", mode)
+	if c.lies(c.memoryPath()) {
+		t.Error("the shared memory was left behind")
 	}
 }

@@ -1,6 +1,7 @@
 package heap
 
 import (
+	"github.com/klauspost/compress"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/stardustdb/stardust/internal/digest"
@@ -13,6 +14,8 @@ const (
 	// smaller: samples cost a hundredth of trying the whole.
 	sampledFrom = 16 << 10
 	sampleSize  = 4 << 10
+	// looksRandom is the estimate up to which a sample is not worth even trying.
+	looksRandom = 0.07
 	// packSlack is how much longer than a block its frame may be.
 	packSlack = 1 << 10
 )
@@ -106,7 +109,8 @@ func (p *packer) promising(data []byte) bool {
 	for i := range samples {
 		at := (len(data) - sampleSize) / samples * i
 		at += (len(data) - sampleSize) / samples / 2
-		if len(p.encoder.EncodeAll(data[at:at+sampleSize], out)) <= worthwhile(sampleSize) {
+		sample := data[at : at+sampleSize]
+		if compress.Estimate(sample) > looksRandom && len(p.encoder.EncodeAll(sample, out)) <= worthwhile(sampleSize) {
 			return true
 		}
 	}

@@ -46,13 +46,19 @@ func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	if err != nil {
 		return err
 	}
-	out, err := d.DecodeAll(stored, p[:0:len(p)])
+	// With room after the block the decoder copies in wide steps, which saves more than one
+	// more copy costs.
+	const slack = 64
+	scratch := u.pieces.Get().(*[pieceSize]byte)
+	defer u.pieces.Put(scratch)
+	out, err := d.DecodeAll(stored, scratch[:0:len(p)+slack])
 	if err != nil {
 		return fmt.Errorf("%w: block %d: %w", ErrCorrupt, i, err)
 	}
 	if len(out) != len(p) {
 		return fmt.Errorf("%w: block %d: decompresses to %d bytes, want %d", ErrCorrupt, i, len(out), len(p))
 	}
+	copy(p, out)
 	return nil
 }
 
