@@ -4,12 +4,18 @@ import (
 	"context"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 // loads are the chunks on their way into the cache. Reads that need one at the same time
 // wait for it, so that it is hashed once.
 type loads struct {
+	// bytes makes callers queue for half of the budget. A burst of them would otherwise take all
+	// of it, and with it the hashes of verified blocks.
+	bytes *semaphore.Weighted
+
 	mu    sync.Mutex
 	ended map[int64]chan struct{} // by row
 }

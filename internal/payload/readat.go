@@ -82,6 +82,10 @@ func (s *Store) readFirst(ctx context.Context, p []byte, at span, offset int64) 
 	if err := at.check(); err != nil {
 		return err
 	}
+	if err := s.loads.bytes.Acquire(ctx, at.size); err != nil {
+		return err
+	}
+	defer s.loads.bytes.Release(at.size)
 	b, err := s.memory.get(ctx, at.size, "a chunk")
 	if err != nil {
 		return err

@@ -6,8 +6,10 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/heap"
@@ -193,4 +195,40 @@ func TestAFullCacheReusesItsBuffers(t *testing.T) {
 	if len(buffers) > 8<<20/size {
 		t.Errorf("%d buffers were allocated for %d chunks", len(buffers), chunks)
 	}
+}
+
+// slowFile holds up every chunk that a store has just read, until it is closed.
+type slowFile struct {
+	Upstream
+	open chan struct{}
+}
+
+func (s slowFile) Used(int64) { <-s.open }
+
+func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlace(t, 8<<20)
+		readers := make([]*Reader, 40)
+		for i := range readers {
+			readers[i] = p.open(t, p.upload(t, noise.Bytes(uint64(i), 256<<10)))
+		}
+		read := func(r *Reader) {
+			if _, err := r.ReadAt(t.Context(), make([]byte, 1), 0); err != nil {
+				t.Error(err)
+			}
+		}
+		read(readers[0])
+		slow := slowFile{open: make(chan struct{})}
+		p.SetUpstream(slow)
+		var burst sync.WaitGroup
+		for _, r := range readers[1:] {
+			burst.Go(func() { read(r) })
+		}
+		synctest.Wait()
+		close(slow.open)
+		burst.Wait()
+		if !p.vouched.has(readers[0].payload.Chunk) {
+			t.Error("the chunk that was read before must be hashed again")
+		}
+	})
 }

@@ -6,7 +6,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
@@ -37,6 +40,7 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 		vouched: newCache((*vouched).cost, func(*vouched) {}),
 		loads:   loads{ended: make(map[int64]chan struct{})},
 	}
+	s.loads.bytes = semaphore.NewWeighted(max(memory/2, chunk.Max))
 	s.scratch.New = func() any { return new([blockSize]byte) }
 	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || s.aheads.reclaim(s) })
 	return s

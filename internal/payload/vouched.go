@@ -62,8 +62,8 @@ func (s *Store) forgetVouched() bool {
 }
 
 // vouchedShare is the part of the memory budget that the hashes of blocks may take:
-// with 1/32 of 256 MiB they cover about 40 GiB.
-const vouchedShare = 32
+// with 1/8 of 256 MiB they cover about 100 GiB.
+const vouchedShare = 8
 
 // readBlocks fills p from an offset of a chunk, by the blocks that hold it. It reports
 // false when a block has changed; the whole chunk must then be verified.
