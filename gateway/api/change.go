@@ -13,15 +13,15 @@ type Change struct {
 	Action string `json:"action" enum:"created,changed,moved,removed,patched" doc:"patched: an attribute other than its name and content."`
 	Entity int64  `json:"entity"`
 	Kind   string `json:"kind" enum:"file,directory"`
-	Path   string `json:"path" doc:"After the commit; of what was removed, before it. It begins with a slash."`
-	From   string `json:"from,omitempty" doc:"Of what was moved: its path before."`
+	Path   string `json:"path" doc:"The path after the commit, or before it for a removed node. It begins with a slash."`
+	From   string `json:"from,omitempty" doc:"The previous path of a moved node."`
 	Size   int64  `json:"size,omitempty" doc:"A file's size in bytes."`
 }
 
 // Commit is what one transaction did, by path.
 type Commit struct {
 	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time" doc:"By the clock of who committed it; nothing is ordered by it."`
+	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
 	Changes  []Change  `json:"changes"`
 	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
 }

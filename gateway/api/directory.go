@@ -16,15 +16,15 @@ type MoveRequest struct {
 	From             string `json:"from" doc:"The path of a file or directory."`
 	To               string `json:"to" doc:"Its path from then on, in a directory that exists."`
 	Replace          bool   `json:"replace,omitempty" doc:"Replace a node of the same kind; a directory only when it is empty."`
-	ExpectedRevision int64  `json:"expectedRevision,omitempty" doc:"Of the record that the caller decided by; 0 skips the check."`
+	ExpectedRevision int64  `json:"expectedRevision,omitempty" doc:"The revision that the node must still have; 0 skips the check."`
 }
 
 // CopyRequest says what to copy, and where to.
 type CopyRequest struct {
 	From    string `json:"from" doc:"The path of a file or directory."`
-	At      int64  `json:"at,omitempty" minimum:"0" doc:"Copy it as it was at this revision: to restore it. 0 means now."`
+	At      int64  `json:"at,omitempty" minimum:"0" doc:"Copy it as it was at this revision, for example to restore it. 0 means now."`
 	To      string `json:"to" doc:"The path of the copy, in a directory that exists."`
-	Replace bool   `json:"replace,omitempty" doc:"Give a file that is there the content instead of refusing."`
+	Replace bool   `json:"replace,omitempty" doc:"Overwrite an existing file instead of refusing."`
 }
 
 type recordOutput struct{ Body Record }
@@ -33,7 +33,7 @@ func (h *Handler) addDirectories() {
 	h.describe(huma.Operation{
 		OperationID: "directory-make", Method: http.MethodPut, Path: "/v1/directories/{path}", Tags: []string{"files"},
 		Summary:     "Make a directory and those that are missing on the way.",
-		Description: "One commit. A directory that is there already is answered as it is.",
+		Description: "One commit. An existing directory is returned unchanged.",
 		Parameters:  []*huma.Param{pathParam()}, Responses: h.responses(h.schema(Record{}), "200", "201"),
 	}, h.makeDirectory)
 	huma.Register(h.api, h.operation("move", "/v1/move", "Move or rename a file or directory by path.",
@@ -43,7 +43,7 @@ func (h *Handler) addDirectories() {
 			return answer(record, err)
 		})
 	huma.Register(h.api, h.operation("copy", "/v1/copy", "Copy a file or directory by path, also from the past.",
-		"No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: what was made goes again when one of them fails."),
+		"No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed."),
 		func(ctx context.Context, in *struct{ Body CopyRequest }) (*recordOutput, error) {
 			record, err := h.copy(ctx, &in.Body)
 			return answer(record, err)

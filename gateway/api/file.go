@@ -21,12 +21,12 @@ func (h *Handler) addFiles() {
 			"everything beneath it. With limit, a Link header of rel=next leads to the records that follow.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(), headerParam("Range"), headerParam("If-None-Match"),
-			queryParam("inline", &huma.Schema{Type: "boolean"}, "Of a file: for showing rather than saving."),
-			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "Of a directory: everything beneath it as one stream."),
-			queryParam("only", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, "Of an archive: only the children of these names, with what is beneath them."),
-			queryParam("after", &huma.Schema{Type: "string"}, "Of a directory: only children whose names follow this one, by bytes."),
-			queryParam("limit", integerSchema(1), "Of a directory: at most so many children."),
-			queryParam("times", &huma.Schema{Type: "boolean"}, "Of a directory: add to each record the time of its revision."),
+			queryParam("inline", &huma.Schema{Type: "boolean"}, "For a file: display it rather than save it."),
+			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "For a directory: everything beneath it as one stream."),
+			queryParam("only", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, "For an archive: only the children of these names, with what is beneath them."),
+			queryParam("after", &huma.Schema{Type: "string"}, "For a directory: only children whose names follow this one, by bytes."),
+			queryParam("limit", integerSchema(1), "For a directory: the most children to return."),
+			queryParam("times", &huma.Schema{Type: "boolean"}, "For a directory: add to each record the time of its revision."),
 		},
 		Responses: h.fileResponses(),
 	}, h.getFile)

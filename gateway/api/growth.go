@@ -13,14 +13,14 @@ import (
 
 // Growth says how a database grew.
 type Growth struct {
-	Points   []GrowthPoint `json:"points" nullable:"false" doc:"In the order of revisions, at most some hundred."`
+	Points   []GrowthPoint `json:"points" nullable:"false" doc:"In order of revision; at most a few hundred."`
 	Complete bool          `json:"complete" doc:"The last point is the present. Ask again for what follows."`
 }
 
 // GrowthPoint is the database after a commit.
 type GrowthPoint struct {
 	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time" doc:"By the clock of who committed it."`
+	Time     time.Time `json:"time" doc:"By the writer's clock."`
 	Files    int64     `json:"files" doc:"How many files there were."`
 	Bytes    int64     `json:"bytes" doc:"Their sizes, added up."`
 	Written  int64     `json:"written" doc:"The sizes of all versions of all files up to then, added up."`

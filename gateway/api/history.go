@@ -27,15 +27,15 @@ type Fact struct {
 // Transaction is what one commit wrote.
 type Transaction struct {
 	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time" doc:"By the clock of who committed it; nothing is ordered by it."`
+	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
 	Facts    []Fact    `json:"facts"`
 }
 
 // Version is a node as it was from its revision on.
 type Version struct {
 	TimedRecord
-	Until   int64 `json:"until,omitempty" doc:"The revision that ended it; none when it is still so."`
-	Removed bool  `json:"removed,omitempty" doc:"until removed the node rather than changed it."`
+	Until   int64 `json:"until,omitempty" doc:"The revision that ended it; absent for the current version."`
+	Removed bool  `json:"removed,omitempty" doc:"The revision in until removed the node rather than changing it."`
 }
 
 type transactionsInput struct {
@@ -71,7 +71,7 @@ func (h *Handler) addHistory() {
 		Parameters: []*huma.Param{
 			pathParam(),
 			queryParam("before", integerSchema(0), "Only commits before this revision; 0 begins with the latest."),
-			queryParam("limit", integerSchema(1), "How many commits to look at; 100 without it."),
+			queryParam("limit", integerSchema(1), "How many commits to look at; the default is 100."),
 		},
 		Responses: h.responses(h.schema([]Commit{}), "200"),
 	}, h.commits)

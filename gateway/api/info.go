@@ -11,19 +11,19 @@ import (
 
 // Info says what the database holds and what the client may do.
 type Info struct {
-	Name         string `json:"name,omitempty" doc:"Who asks, when that is known."`
+	Name         string `json:"name,omitempty" doc:"The caller's name, if known."`
 	Write        bool   `json:"write" doc:"Changes are allowed."`
 	Bounded      bool   `json:"bounded" doc:"Paths begin at a directory of the tree, or show one revision of it; calls by entity and digest are refused."`
 	At           int64  `json:"at,omitempty" doc:"The only revision that is shown."`
 	LastRevision int64  `json:"lastRevision"`
-	Files        int64  `json:"files,omitempty" doc:"Not told to who is bounded, as all below."`
+	Files        int64  `json:"files,omitempty" doc:"Omitted for a bounded client, as are all the figures that follow."`
 	Directories  int64  `json:"directories,omitempty"`
 	Payloads     int64  `json:"payloads,omitempty"`
-	PayloadBytes int64  `json:"payloadBytes,omitempty" doc:"Before chunks are shared."`
+	PayloadBytes int64  `json:"payloadBytes,omitempty" doc:"The size before deduplication."`
 	Chunks       int64  `json:"chunks,omitempty"`
-	ChunkBytes   int64  `json:"chunkBytes,omitempty" doc:"Shared chunks once."`
-	StoredBytes  int64  `json:"storedBytes,omitempty" doc:"That these take in the file, compressed or not."`
-	FileSize     int64  `json:"fileSize,omitempty" doc:"Of the database file, in bytes."`
+	ChunkBytes   int64  `json:"chunkBytes,omitempty" doc:"Shared chunks count once."`
+	StoredBytes  int64  `json:"storedBytes,omitempty" doc:"The space that the chunks take in the file, after compression."`
+	FileSize     int64  `json:"fileSize,omitempty" doc:"The size of the database file in bytes."`
 }
 
 type infoOutput struct{ Body Info }

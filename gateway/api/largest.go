@@ -15,7 +15,7 @@ func (h *Handler) addLargest() {
 		OperationID: "largest", Method: http.MethodGet, Path: "/v1/largest/{path}", Tags: []string{"files"},
 		Summary:     "List the largest files beneath a path, the largest first.",
 		Description: "It looks at every file, for ten seconds at most, and says whether it has seen all.",
-		Parameters:  []*huma.Param{pathParam(), atParam(), queryParam("limit", integerSchema(1), "At most so many; 20 without it.")},
+		Parameters:  []*huma.Param{pathParam(), atParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 20.")},
 		Responses:   h.responses(h.schema(Findings{}), "200"),
 	}, fresh(h.largest))
 }

@@ -18,7 +18,7 @@ func (h *Handler) describe(op huma.Operation, serve http.HandlerFunc) {
 func pathParam() *huma.Param {
 	return &huma.Param{
 		Name: "path", In: "path", Required: true, Schema: &huma.Schema{Type: "string"},
-		Description: "Names divided by slashes; empty for the root directory.",
+		Description: "Names separated by slashes; empty for the root directory.",
 	}
 }
 

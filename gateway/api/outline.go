@@ -12,7 +12,7 @@ import (
 // Outline says how much is in a directory and where its pages begin, so that a
 // client can show any part of a large one.
 type Outline struct {
-	Revision int64    `json:"revision" doc:"The latest of the database, to which this belongs."`
+	Revision int64    `json:"revision" doc:"The revision of the database that this describes."`
 	Count    int      `json:"count" doc:"How many children there are."`
 	Bytes    int64    `json:"bytes" doc:"The sizes of the files among them, added up."`
 	Step     int      `json:"step" doc:"How many children a page has."`

@@ -27,10 +27,10 @@ const tusGrace = 100 * time.Millisecond
 // Unfinished is an upload that waits for more bytes.
 type Unfinished struct {
 	ID       string            `json:"id" doc:"Its address is /v1/uploads/ID."`
-	Path     string            `json:"path" doc:"The file that it is to be."`
-	Size     int64             `json:"size" doc:"Of the whole, in bytes."`
+	Path     string            `json:"path" doc:"The path of the file to be written."`
+	Size     int64             `json:"size" doc:"The total size in bytes."`
 	Offset   int64             `json:"offset" doc:"How many bytes are safe."`
-	Metadata map[string]string `json:"metadata,omitempty" doc:"What the client said of it."`
+	Metadata map[string]string `json:"metadata,omitempty" doc:"The Upload-Metadata that the client sent."`
 	Active   bool              `json:"active" doc:"Bytes are arriving now."`
 	Expires  time.Time         `json:"expires" doc:"When it ends unless more bytes come."`
 }
@@ -127,7 +127,7 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 	}, create)
 	h.describe(huma.Operation{
 		OperationID: "upload-offset", Method: http.MethodHead, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
-		Summary:    "Say where an upload goes on: the header Upload-Offset.",
+		Summary:    "Get the offset at which to resume an upload, in the Upload-Offset header.",
 		Parameters: []*huma.Param{version, id},
 		Responses:  h.headerResponses("200", "Upload-Offset", "Upload-Length"),
 	}, offset)

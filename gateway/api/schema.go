@@ -29,7 +29,7 @@ type Record struct {
 // TimedRecord is a record in a listing.
 type TimedRecord struct {
 	Record
-	Time *time.Time `json:"time,omitempty" doc:"When the node last changed, by the clock of who committed it; with times=true."`
+	Time *time.Time `json:"time,omitempty" doc:"When the node last changed, by the writer's clock; with times=true."`
 }
 
 // Chunk is a piece of a payload.
@@ -80,18 +80,18 @@ type (
 	updateRequest struct {
 		Entity           int64  `json:"entity"`
 		Digest           Digest `json:"digest"`
-		ExpectedRevision int64  `json:"expectedRevision" doc:"Of the record that the caller decided by; 0 skips the check."`
+		ExpectedRevision int64  `json:"expectedRevision" doc:"The revision that the node must still have; 0 skips the check."`
 	}
 	moveEntityRequest struct {
 		Entity           int64  `json:"entity"`
 		Parent           int64  `json:"parent"`
 		Name             string `json:"name"`
-		ExpectedRevision int64  `json:"expectedRevision" doc:"Of the record that the caller decided by; 0 skips the check."`
+		ExpectedRevision int64  `json:"expectedRevision" doc:"The revision that the node must still have; 0 skips the check."`
 		Replace          bool   `json:"replace" doc:"Replace a node of the same kind at the destination."`
 	}
 	removeEntityRequest struct {
 		Entity           int64 `json:"entity"`
-		ExpectedRevision int64 `json:"expectedRevision" doc:"Of the record that the caller decided by; 0 skips the check."`
+		ExpectedRevision int64 `json:"expectedRevision" doc:"The revision that the node must still have; 0 skips the check."`
 	}
 )
 

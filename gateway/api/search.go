@@ -35,7 +35,7 @@ func (h *Handler) addSearch() {
 		Parameters: []*huma.Param{
 			pathParam(), atParam(),
 			{Name: "name", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "A part of the name."},
-			queryParam("limit", integerSchema(1), "At most so many; 100 without it."),
+			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 		},
 		Responses: h.responses(h.schema(Findings{}), "200"),
 	}, fresh(h.search))

@@ -13,7 +13,7 @@ import (
 // RemoveRequest says what to remove.
 type RemoveRequest struct {
 	Paths     []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories."`
-	Recursive bool     `json:"recursive,omitempty" doc:"Of directories, remove everything in them, too."`
+	Recursive bool     `json:"recursive,omitempty" doc:"Also remove the contents of directories."`
 }
 
 // MoveIntoRequest says what to move into which directory.
@@ -28,7 +28,7 @@ func (h *Handler) addSeveral() {
 		return op
 	}
 	huma.Register(h.api, none(h.operation("remove", "/v1/remove", "Remove several files and directories.",
-		"One commit: all of it goes or nothing. Earlier versions stay readable.")),
+		"One commit removes all of them or none. Earlier versions stay readable.")),
 		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.removeSeveral(ctx, &in.Body))
 		})

@@ -55,7 +55,7 @@ export interface paths {
         put?: never;
         /**
          * Copy a file or directory by path, also from the past.
-         * @description No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: what was made goes again when one of them fails.
+         * @description No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed.
          */
         post: operations["copy"];
         delete?: never;
@@ -74,7 +74,7 @@ export interface paths {
         get?: never;
         /**
          * Make a directory and those that are missing on the way.
-         * @description One commit. A directory that is there already is answered as it is.
+         * @description One commit. An existing directory is returned unchanged.
          */
         put: operations["directory-make"];
         post?: never;
@@ -470,7 +470,7 @@ export interface paths {
         put?: never;
         /**
          * Remove several files and directories.
-         * @description One commit: all of it goes or nothing. Earlier versions stay readable.
+         * @description One commit removes all of them or none. Earlier versions stay readable.
          */
         post: operations["remove"];
         delete?: never;
@@ -570,7 +570,7 @@ export interface paths {
         /** End an upload and forget its bytes. */
         delete: operations["upload-cancel"];
         options?: never;
-        /** Say where an upload goes on: the header Upload-Offset. */
+        /** Get the offset at which to resume an upload, in the Upload-Offset header. */
         head: operations["upload-offset"];
         /**
          * Add bytes to an upload.
@@ -591,11 +591,11 @@ export interface components {
             action: "created" | "changed" | "moved" | "removed" | "patched";
             /** Format: int64 */
             entity: number;
-            /** @description Of what was moved: its path before. */
+            /** @description The previous path of a moved node. */
             from?: string;
             /** @enum {string} */
             kind: "file" | "directory";
-            /** @description After the commit; of what was removed, before it. It begins with a slash. */
+            /** @description The path after the commit, or before it for a removed node. It begins with a slash. */
             path: string;
             /**
              * Format: int64
@@ -623,19 +623,19 @@ export interface components {
             revision: number;
             /**
              * Format: date-time
-             * @description By the clock of who committed it; nothing is ordered by it.
+             * @description By the writer's clock; nothing is ordered by it.
              */
             time: string;
         };
         CopyRequest: {
             /**
              * Format: int64
-             * @description Copy it as it was at this revision: to restore it. 0 means now.
+             * @description Copy it as it was at this revision, for example to restore it. 0 means now.
              */
             at?: number;
             /** @description The path of a file or directory. */
             from: string;
-            /** @description Give a file that is there the content instead of refusing. */
+            /** @description Overwrite an existing file instead of refusing. */
             replace?: boolean;
             /** @description The path of the copy, in a directory that exists. */
             to: string;
@@ -718,7 +718,7 @@ export interface components {
         Growth: {
             /** @description The last point is the present. Ask again for what follows. */
             complete: boolean;
-            /** @description In the order of revisions, at most some hundred. */
+            /** @description In order of revision; at most a few hundred. */
             points: components["schemas"]["GrowthPoint"][];
         };
         GrowthPoint: {
@@ -736,7 +736,7 @@ export interface components {
             revision: number;
             /**
              * Format: date-time
-             * @description By the clock of who committed it.
+             * @description By the writer's clock.
              */
             time: string;
             /**
@@ -755,7 +755,7 @@ export interface components {
             bounded: boolean;
             /**
              * Format: int64
-             * @description Shared chunks once.
+             * @description Shared chunks count once.
              */
             chunkBytes?: number;
             /** Format: int64 */
@@ -764,28 +764,28 @@ export interface components {
             directories?: number;
             /**
              * Format: int64
-             * @description Of the database file, in bytes.
+             * @description The size of the database file in bytes.
              */
             fileSize?: number;
             /**
              * Format: int64
-             * @description Not told to who is bounded, as all below.
+             * @description Omitted for a bounded client, as are all the figures that follow.
              */
             files?: number;
             /** Format: int64 */
             lastRevision: number;
-            /** @description Who asks, when that is known. */
+            /** @description The caller's name, if known. */
             name?: string;
             /**
              * Format: int64
-             * @description Before chunks are shared.
+             * @description The size before deduplication.
              */
             payloadBytes?: number;
             /** Format: int64 */
             payloads?: number;
             /**
              * Format: int64
-             * @description That these take in the file, compressed or not.
+             * @description The space that the chunks take in the file, after compression.
              */
             storedBytes?: number;
             /** @description Changes are allowed. */
@@ -807,7 +807,7 @@ export interface components {
             entity: number;
             /**
              * Format: int64
-             * @description Of the record that the caller decided by; 0 skips the check.
+             * @description The revision that the node must still have; 0 skips the check.
              */
             expectedRevision: number;
             name: string;
@@ -825,7 +825,7 @@ export interface components {
         MoveRequest: {
             /**
              * Format: int64
-             * @description Of the record that the caller decided by; 0 skips the check.
+             * @description The revision that the node must still have; 0 skips the check.
              */
             expectedRevision?: number;
             /** @description The path of a file or directory. */
@@ -865,7 +865,7 @@ export interface components {
             count: number;
             /**
              * Format: int64
-             * @description The latest of the database, to which this belongs.
+             * @description The revision of the database that this describes.
              */
             revision: number;
             /**
@@ -936,14 +936,14 @@ export interface components {
             entity: number;
             /**
              * Format: int64
-             * @description Of the record that the caller decided by; 0 skips the check.
+             * @description The revision that the node must still have; 0 skips the check.
              */
             expectedRevision: number;
         };
         RemoveRequest: {
             /** @description The paths of files and directories. */
             paths: string[] | null;
-            /** @description Of directories, remove everything in them, too. */
+            /** @description Also remove the contents of directories. */
             recursive?: boolean;
         };
         SharedChunk: {
@@ -1004,7 +1004,7 @@ export interface components {
             size?: number;
             /**
              * Format: date-time
-             * @description When the node last changed, by the clock of who committed it; with times=true.
+             * @description When the node last changed, by the writer's clock; with times=true.
              */
             time?: string;
         };
@@ -1014,7 +1014,7 @@ export interface components {
             revision: number;
             /**
              * Format: date-time
-             * @description By the clock of who committed it; nothing is ordered by it.
+             * @description By the writer's clock; nothing is ordered by it.
              */
             time: string;
         };
@@ -1028,7 +1028,7 @@ export interface components {
             expires: string;
             /** @description Its address is /v1/uploads/ID. */
             id: string;
-            /** @description What the client said of it. */
+            /** @description The Upload-Metadata that the client sent. */
             metadata?: {
                 [key: string]: string;
             };
@@ -1037,11 +1037,11 @@ export interface components {
              * @description How many bytes are safe.
              */
             offset: number;
-            /** @description The file that it is to be. */
+            /** @description The path of the file to be written. */
             path: string;
             /**
              * Format: int64
-             * @description Of the whole, in bytes.
+             * @description The total size in bytes.
              */
             size: number;
         };
@@ -1051,7 +1051,7 @@ export interface components {
             entity: number;
             /**
              * Format: int64
-             * @description Of the record that the caller decided by; 0 skips the check.
+             * @description The revision that the node must still have; 0 skips the check.
              */
             expectedRevision: number;
         };
@@ -1071,7 +1071,7 @@ export interface components {
              * @description The parent directory's entity, 0 for the root.
              */
             parent: number;
-            /** @description until removed the node rather than changed it. */
+            /** @description The revision in until removed the node rather than changing it. */
             removed?: boolean;
             /**
              * Format: int64
@@ -1085,12 +1085,12 @@ export interface components {
             size?: number;
             /**
              * Format: date-time
-             * @description When the node last changed, by the clock of who committed it; with times=true.
+             * @description When the node last changed, by the writer's clock; with times=true.
              */
             time?: string;
             /**
              * Format: int64
-             * @description The revision that ended it; none when it is still so.
+             * @description The revision that ended it; absent for the current version.
              */
             until?: number;
         };
@@ -1113,7 +1113,7 @@ export interface operations {
                 "Last-Event-ID"?: string;
             };
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1145,12 +1145,12 @@ export interface operations {
             query?: {
                 /** @description Only commits before this revision; 0 begins with the latest. */
                 before?: number;
-                /** @description How many commits to look at; 100 without it. */
+                /** @description How many commits to look at; the default is 100. */
                 limit?: number;
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1216,7 +1216,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1259,17 +1259,17 @@ export interface operations {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number;
-                /** @description Of a file: for showing rather than saving. */
+                /** @description For a file: display it rather than save it. */
                 inline?: boolean;
-                /** @description Of a directory: everything beneath it as one stream. */
+                /** @description For a directory: everything beneath it as one stream. */
                 format?: "tar" | "zip";
-                /** @description Of an archive: only the children of these names, with what is beneath them. */
+                /** @description For an archive: only the children of these names, with what is beneath them. */
                 only?: string[];
-                /** @description Of a directory: only children whose names follow this one, by bytes. */
+                /** @description For a directory: only children whose names follow this one, by bytes. */
                 after?: string;
-                /** @description Of a directory: at most so many children. */
+                /** @description For a directory: the most children to return. */
                 limit?: number;
-                /** @description Of a directory: add to each record the time of its revision. */
+                /** @description For a directory: add to each record the time of its revision. */
                 times?: boolean;
             };
             header?: {
@@ -1277,7 +1277,7 @@ export interface operations {
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1332,7 +1332,7 @@ export interface operations {
                 "Content-Digest"?: string;
             };
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1384,7 +1384,7 @@ export interface operations {
                 "If-Match"?: string;
             };
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1447,7 +1447,7 @@ export interface operations {
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -1509,12 +1509,12 @@ export interface operations {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number;
-                /** @description At most so many; 20 without it. */
+                /** @description The most to return; the default is 20. */
                 limit?: number;
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -2004,7 +2004,7 @@ export interface operations {
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -2157,12 +2157,12 @@ export interface operations {
                 at?: number;
                 /** @description A part of the name. */
                 name: string;
-                /** @description At most so many; 100 without it. */
+                /** @description The most to return; the default is 100. */
                 limit?: number;
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
@@ -2200,7 +2200,7 @@ export interface operations {
             };
             header?: never;
             path: {
-                /** @description Names divided by slashes; empty for the root directory. */
+                /** @description Names separated by slashes; empty for the root directory. */
                 path: string;
             };
             cookie?: never;
