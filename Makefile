@@ -64,7 +64,7 @@ TEST := $(GO) test -vet=off
 
 # What takes long or runs other programs is left out.
 unit:
-	STARDUST_WITHOUT=programs $(TEST) -short -skip '^($(LONG_TESTS))$$' ./...
+	STARDUST_WITHOUT=programs $(TEST) -short -skip '$(SERIAL_TESTS)' ./...
 
 # Every test runs once, under the race detector or without. Without run those
 # that it would only slow down: one goroutine's arithmetic, trials that damage a

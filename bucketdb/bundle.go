@@ -21,7 +21,7 @@ import (
 // batch number that is a multiple of its size.
 func bundleSizes() []int64 { return []int64{1024, 16384} }
 
-// bundlesAtOnce bounds the bundles that one push writes.
+// bundlesAtOnce bounds how many bundles that were due earlier a writer makes up for.
 const bundlesAtOnce = 32
 
 // span is the batches of a bundle.
@@ -151,9 +151,9 @@ func (b *bucket) readBundleObject(ctx context.Context, path objectstore.Path) ([
 	return data, err
 }
 
-// bundle writes the missing bundles up to head, the earliest first. A range whose
-// batches are too large for a bundle is left out.
-func (b *bucket) bundle(ctx context.Context, head int64) error {
+// bundle writes the bundles that became due after batch since and up to head, and some
+// earlier ones that are missing. A range whose batches are too large for a bundle is left out.
+func (b *bucket) bundle(ctx context.Context, since, head int64) error {
 	there := make(map[span]bool)
 	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: bundlePrefix}) {
 		if err != nil {
@@ -165,9 +165,9 @@ func (b *bucket) bundle(ctx context.Context, head int64) error {
 	}
 	written := 0
 	for _, size := range b.sizes {
-		for last := size; last <= head && written < bundlesAtOnce; last += size {
+		for last := size; last <= head; last += size {
 			s := span{last - size + 1, last}
-			if there[s] {
+			if there[s] || last <= since && written >= bundlesAtOnce {
 				continue
 			}
 			if err := b.writeBundle(ctx, s); err != nil {
@@ -183,7 +183,11 @@ func (b *bucket) writeBundle(ctx context.Context, s span) error {
 	u := batch.Bundle{Identity: b.identity, First: s.first}
 	size := 0
 	var sum digest.Digest
-	for l, err := range b.batches(ctx, s.first, s.last) {
+	batches := b.batches(ctx, s.first, s.last)
+	if s.last-s.first < b.sizes[0] {
+		batches = b.stretches(ctx, s.first, s.last, nil) // there are no smaller bundles to list
+	}
+	for l, err := range batches {
 		if err != nil {
 			return err
 		}

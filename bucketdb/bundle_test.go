@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -187,4 +188,19 @@ func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 		t.Errorf("bundles %q, told %v", got, told)
 	}
 	mustEqual(t, db, mustClone(t, inner))
+}
+
+func TestAFastWriterLeavesNoBundleUnwritten(t *testing.T) {
+	store := newStore()
+	db := openLive(t, store, &LiveOptions{sizes: []int64{2, 1024}, Every: time.Hour})
+	const want = bundlesAtOnce + 3
+	for i := range 2 * want {
+		put(t, db.DB, fmt.Sprint(i), nil)
+	}
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if got := len(pathsUnder(t, store, bundlePrefix)); got != want {
+		t.Errorf("%d bundles, want %d", got, want)
+	}
 }

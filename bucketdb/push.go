@@ -104,7 +104,7 @@ func (p *pusher) bundles(ctx context.Context) error {
 	if n/size == (n-p.report.Batches)/size {
 		return nil
 	}
-	if err := p.bucket.bundle(ctx, n); err != nil {
+	if err := p.bucket.bundle(ctx, n-p.report.Batches, n); err != nil {
 		p.bucket.tell(fmt.Errorf("everything was pushed, but a bundle of batches, which only saves time, was not written: %w", err))
 	}
 	return ctx.Err()

@@ -29,7 +29,7 @@ func (l *live) bundles(ctx context.Context) error {
 	if n/size <= l.bundled/size {
 		return nil
 	}
-	if err := l.bucket.bundle(ctx, n); err != nil {
+	if err := l.bucket.bundle(ctx, l.bundled, n); err != nil {
 		return err
 	}
 	l.bundled = n
