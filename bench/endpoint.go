@@ -106,7 +106,7 @@ func (b *bench) endpointRows(fileServer string, store objectstore.Store, name st
 	}{
 		{"ranged GET of 4 KiB", 1000, 4 << 10, 10 * b.rounds},
 		{"ranged GET of 64 KiB", 1000, 64 << 10, 10 * b.rounds},
-		{"GET of " + bytesText(b.size), 1, b.size, b.rounds},
+		{"GET of " + bytesText(b.size), 1, b.size, 10 * b.rounds},
 	} {
 		took, err := turns(b.ctx, load.rounds,
 			step{work: func() error { return plain.reads(load.requests, load.length, b.size) }},

@@ -3,15 +3,46 @@ package s3
 import (
 	"fmt"
 	"io"
+	"sync"
+	"sync/atomic"
 )
 
-// aheadLeast is the minimum size of a body that is read and sent concurrently.
-// Verifying the data as it is read takes as long as sending it.
-const aheadLeast = 4 << 20
+const (
+	// aheadLeast is the minimum size of a body that is read and sent concurrently.
+	// Verifying the data as it is read takes as long as sending it.
+	aheadLeast = 4 << 20
+	// Such a body goes through aheadDepth buffers of aheadBuffer bytes. With fewer, the
+	// reader and the sender spend their time waking each other (decision 0087).
+	aheadDepth, aheadBuffer = 8, 256 << 10
+	// aheadBodies is how many bodies are read ahead at a time. Further ones take turns at
+	// reading and sending: so many keep the cores busy anyway.
+	aheadBodies = 16
+)
 
-// aheadBuffer is the size of each of its two buffers: stores check several blocks
-// of one faster than each alone.
-const aheadBuffer = 128 << 10
+// aheadMemory has the buffers of the bodies that are read ahead. Its zero value is ready.
+type aheadMemory struct {
+	taken atomic.Int32
+	pool  sync.Pool // of *aheadBuffers
+}
+
+type aheadBuffers [aheadDepth][aheadBuffer]byte
+
+// take returns the buffers for one body, or nil if all are in use.
+func (m *aheadMemory) take() *aheadBuffers {
+	if m.taken.Add(1) > aheadBodies {
+		m.taken.Add(-1)
+		return nil
+	}
+	if b, ok := m.pool.Get().(*aheadBuffers); ok {
+		return b
+	}
+	return new(aheadBuffers)
+}
+
+func (m *aheadMemory) release(b *aheadBuffers) {
+	m.pool.Put(b)
+	m.taken.Add(-1)
+}
 
 // piece is what was read of a body, or why nothing was.
 type piece struct {
@@ -19,16 +50,23 @@ type piece struct {
 	err  error
 }
 
-// copyAhead is a copyBody that reads the next piece while it sends one. It
+// copyAhead is a copyBody that reads the next pieces while it sends one. It
 // returns once it no longer reads the body.
 func (w *response) copyAhead(body io.Reader, n int64) error {
-	free, full := make(chan []byte, 2), make(chan piece, 2)
-	for range 2 {
-		free <- make([]byte, aheadBuffer)
+	buffers := w.ahead.take()
+	if buffers == nil {
+		return w.copyBody(body, n)
+	}
+	defer w.ahead.release(buffers)
+	free, full := make(chan []byte, aheadDepth), make(chan piece, aheadDepth)
+	for i := range buffers {
+		free <- buffers[i][:]
 	}
 	go readAhead(body, n, free, full)
 	defer func() {
 		close(free)
+		for range free { // so that it begins no other read
+		}
 		for range full { // until it ends
 		}
 	}()

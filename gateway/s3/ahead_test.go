@@ -6,10 +6,13 @@ import (
 	"io"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // A long body arrives intact, even in odd-sized pieces. If the body fails or ends early, or
@@ -29,7 +32,7 @@ func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 		"failing":       {io.MultiReader(bytes.NewReader(content[:aheadBuffer]), iotest.ErrReader(failed)), aheadBuffer, failed},
 	} {
 		recorder := httptest.NewRecorder()
-		w := &response{w: recorder, timeout: -1}
+		w := &response{w: recorder, timeout: -1, ahead: &aheadMemory{}}
 		err := w.send(c.body, int64(len(content)))
 		if !errors.Is(err, c.err) || c.err == nil && err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -38,7 +41,7 @@ func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 			t.Errorf("%s: %d bytes, sent %d", what, len(got), w.sent)
 		}
 	}
-	w := &response{w: gone{httptest.NewRecorder()}, timeout: -1}
+	w := &response{w: gone{httptest.NewRecorder()}, timeout: -1, ahead: &aheadMemory{}}
 	if err := w.send(bytes.NewReader(content), int64(len(content))); !errors.Is(err, io.ErrClosedPipe) || w.sent != 10 {
 		t.Errorf("a client that went away: %v, sent %d", err, w.sent)
 	}
@@ -48,3 +51,54 @@ func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 type gone struct{ *httptest.ResponseRecorder }
 
 func (gone) Write([]byte) (int, error) { return 10, io.ErrClosedPipe }
+
+func TestStalledClientsHoldBoundedMemoryAndAllAreServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		content := noise.Bytes(1, aheadLeast)
+		h, err := NewHandler(memory.New(nil), Options{Bucket: "bucket", Anonymous: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // the second wave finds the buffers given back
+			resume := make(chan struct{})
+			var clients sync.WaitGroup
+			bodies := make([]*bytes.Reader, aheadBodies+3)
+			for i := range bodies {
+				bodies[i] = bytes.NewReader(content)
+				clients.Go(func() {
+					client := &stalled{httptest.NewRecorder(), resume, content}
+					w := &response{w: client, timeout: -1, buffers: &h.buffers, ahead: &h.ahead}
+					if err := w.send(bodies[i], aheadLeast); err != nil || len(client.wants) > 0 {
+						t.Errorf("%d bytes before the end: %v", len(client.wants), err)
+					}
+				})
+			}
+			synctest.Wait()
+			held := 0
+			for _, body := range bodies {
+				held += len(content) - body.Len()
+			}
+			if want := aheadBodies*aheadDepth*aheadBuffer + 3*copyBufferSize; held != want {
+				t.Errorf("%d bytes were read and not sent, want %d", held, want)
+			}
+			close(resume)
+			clients.Wait()
+		}
+	})
+}
+
+// stalled is a client that takes nothing until it resumes, and then only what it wants.
+type stalled struct {
+	*httptest.ResponseRecorder
+	resume chan struct{}
+	wants  []byte
+}
+
+func (s *stalled) Write(p []byte) (int, error) {
+	<-s.resume
+	if !bytes.HasPrefix(s.wants, p) {
+		return 0, errors.New("other bytes")
+	}
+	s.wants = s.wants[len(p):]
+	return len(p), nil
+}

@@ -28,6 +28,7 @@ type Handler struct {
 	slots    *semaphore.Weighted // requests
 	memory   *semaphore.Weighted // bytes of buffered bodies
 	buffers  sync.Pool           // of *[]byte, copyBufferSize each
+	ahead    aheadMemory
 	// completed are the latest completed multipart uploads.
 	completed completedUploads
 	// sums are the checksums of the parts of uploads in progress.
@@ -79,7 +80,10 @@ func (h *Handler) Close(ctx context.Context) error {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{h: h}
 	x.r, x.options = r, &h.options
-	x.response = response{w: w, id: newRequestID(), head: r.Method == http.MethodHead, timeout: h.options.StallTimeout, buffers: &h.buffers}
+	x.response = response{
+		w: w, id: newRequestID(), head: r.Method == http.MethodHead, timeout: h.options.StallTimeout,
+		buffers: &h.buffers, ahead: &h.ahead,
+	}
 	start := h.options.Now()
 	// Assigned directly, as the other headers of every GET: the names are in
 	// canonical form.

@@ -24,7 +24,8 @@ type response struct {
 	id      string // of the request, for the client and the log
 	head    bool   // no body is sent
 	timeout time.Duration
-	buffers *sync.Pool // of the Handler
+	buffers *sync.Pool   // of the Handler
+	ahead   *aheadMemory // of the Handler
 
 	status int   // sent, or 0
 	sent   int64 // bytes of the body

@@ -45,7 +45,7 @@ type Dir struct {
 func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, verify bool) *Dir {
 	return &Dir{
 		FS: fs, Dir: dir, Layout: newLayout(), Index: newIndex(), logger: logger,
-		Files: &OpenFiles{fs: fs, Clock: clock, maxIdle: maxIdle, verify: verify},
+		Files: &OpenFiles{copies: map[*Entry]*openCopy{}, fs: fs, Clock: clock, maxIdle: maxIdle, verify: verify},
 		Room:  Room{clock: clock},
 	}
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"encoding/binary"
 	"math"
 	"sync"
 	"time"
@@ -8,33 +9,28 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Entry is a local copy in memory. Its fields never change, except those of the open
-// file pool. It is small on purpose: there may be millions.
+// Entry is a local copy in memory. Its fields never change, except retired. It takes 64
+// bytes on purpose: there may be millions.
 type Entry struct {
 	Size       int64
 	modified   int64                   // nanoseconds since 1970, or noTime
-	labels     string                  // the ETag, then the version
+	labels     string                  // see appendLabels
 	Attributes *objectstore.Attributes // nil: none
 	// The files on disk: the startup index is valid only while they are as
 	// they were.
-	dataTime, metaTime int64 // nanoseconds since 1970
-	metaSize           int64
-	// idle are this copy's open files that no read uses, opens counts all, and
-	// table is there while there are some and reads are verified. The mutex of
-	// OpenFiles guards these and retired.
-	idle     *OpenFile
-	table    *BlockTable
-	opens    int32
-	etagSize int32
-	hashed   bool // the form of the local name
-	retired  bool // replaced or removed: its files are not to be kept open
+	dataTime, metaTime int64  // nanoseconds since 1970
+	metaSize           uint32 // a larger file never matches the index, and is read instead
+	hashed             bool   // the form of the local name
+	// retired says that the copy was replaced or removed, so its files are not to be kept
+	// open. The mutex of OpenFiles guards it.
+	retired bool
 }
 
 // noTime stands for the zero time.Time, which has no nanoseconds.
 const noTime = math.MinInt64
 
 func newEntry(md Metadata) *Entry {
-	e := &Entry{Size: md.Size, modified: noTime, labels: md.ETag + md.Version, etagSize: int32(len(md.ETag))}
+	e := &Entry{Size: md.Size, modified: noTime, labels: string(appendLabels(nil, md.ETag, md.Version))}
 	if !md.Modified.IsZero() {
 		e.modified = md.Modified.UnixNano()
 	}
@@ -49,11 +45,27 @@ func newEntry(md Metadata) *Entry {
 // empty: unknown.
 func (e *Entry) IsOf(etag string) bool { return etag != "" && e.ETag() == etag }
 
+// appendLabels appends the length of an ETag as a varint, the ETag and the version.
+func appendLabels[T string | []byte](data []byte, etag, version T) []byte {
+	return append(append(binary.AppendUvarint(data, uint64(len(etag))), etag...), version...)
+}
+
+func (e *Entry) splitLabels() (etag, version string) {
+	size, at := binary.Uvarint([]byte(e.labels))
+	return e.labels[at:][:size], e.labels[at:][size:]
+}
+
 // ETag returns the object's ETag, or "".
-func (e *Entry) ETag() string { return e.labels[:e.etagSize] }
+func (e *Entry) ETag() string {
+	etag, _ := e.splitLabels()
+	return etag
+}
 
 // Version returns the object's version, or "".
-func (e *Entry) Version() string { return e.labels[e.etagSize:] }
+func (e *Entry) Version() string {
+	_, version := e.splitLabels()
+	return version
+}
 
 // Meta returns what the entry says about the object at path.
 func (e *Entry) Meta(path objectstore.Path) objectstore.ObjectMeta {

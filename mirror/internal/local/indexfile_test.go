@@ -13,7 +13,7 @@ import (
 func sampleEntries() []Indexed {
 	attributes := &objectstore.Attributes{ContentType: "x", Metadata: map[string]string{"k\xff": "v", "": ""}}
 	return []Indexed{
-		{"a/x", &Entry{Size: 5, modified: 123, labels: "ev", etagSize: 1, dataTime: 1, metaTime: 2, metaSize: 3}},
+		{"a/x", &Entry{Size: 5, modified: 123, labels: "\x01ev", dataTime: 1, metaTime: 2, metaSize: 3}},
 		{"a/é\n", &Entry{Size: math.MaxInt64, modified: noTime, dataTime: math.MinInt64, metaTime: math.MaxInt64, hashed: true}},
 		{"b", &Entry{Attributes: attributes, modified: -5}},
 	}
@@ -68,7 +68,7 @@ func FuzzReadRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(rest) >= len(data) || e.Size < 0 || e.metaSize < 0 {
+		if len(rest) >= len(data) || e.Size < 0 {
 			t.Errorf("%d bytes left of %d, %+v", len(rest), len(data), e)
 		}
 		again, back, _, err := new(recordReader).record(appendRecord(nil, path, e))
@@ -84,7 +84,7 @@ func indexOf(t testing.TB, n int) []byte {
 	fs := vfs.NewSimulated()
 	var all []Indexed
 	for i := range n {
-		all = append(all, Indexed{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), labels: "0123456789abcdef0123456789abcdef", etagSize: 32}})
+		all = append(all, Indexed{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), labels: string(appendLabels(nil, "0123456789abcdef0123456789abcdef", ""))}})
 	}
 	d := &Dir{FS: fs, Dir: "/", Files: &OpenFiles{fs: fs}}
 	if err := WriteIndex(d, all); err != nil {

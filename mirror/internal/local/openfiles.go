@@ -23,6 +23,7 @@ type OpenFiles struct {
 	fineBlocks atomic.Int64
 
 	mu     sync.Mutex
+	copies map[*Entry]*openCopy
 	oldest *OpenFile // of the idle ones, in the order of their release
 	newest *OpenFile
 	idle   int
@@ -36,11 +37,19 @@ type Waiter interface {
 	Sleep(ctx context.Context, d time.Duration) error
 }
 
+// openCopy is what the open files of one local copy share, while there are any.
+type openCopy struct {
+	table *BlockTable // nil without verification
+	// The mutex of OpenFiles guards these.
+	opens int
+	idle  *OpenFile // the first of those that no read uses
+}
+
 // OpenFile is an open file of a local copy.
 type OpenFile struct {
 	File  vfs.File
 	Entry *Entry
-	table *BlockTable // of entry; nil without verification
+	*openCopy
 
 	below        *OpenFile // the next idle one of the same entry
 	older, newer *OpenFile // the neighbors among all idle ones
@@ -55,12 +64,14 @@ const (
 // take returns an idle open file of e, or nil.
 func (o *OpenFiles) take(e *Entry) *OpenFile {
 	o.mu.Lock()
-	f := e.idle
-	if f != nil {
-		o.unlink(f)
-		o.used++
+	defer o.mu.Unlock()
+	c := o.copies[e]
+	if c == nil || c.idle == nil {
+		return nil
 	}
-	o.mu.Unlock()
+	f := c.idle
+	o.unlink(f)
+	o.used++
 	return f
 }
 
@@ -77,11 +88,16 @@ func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile,
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.used++
-	e.opens++
-	if o.verify && e.table == nil {
-		e.table = &BlockTable{budget: &o.fineBlocks}
+	c := o.copies[e]
+	if c == nil {
+		c = &openCopy{}
+		if o.verify {
+			c.table = &BlockTable{budget: &o.fineBlocks}
+		}
+		o.copies[e] = c
 	}
-	return &OpenFile{File: file, Entry: e, table: e.table}, nil
+	c.opens++
+	return &OpenFile{File: file, Entry: e, openCopy: c}, nil
 }
 
 // Spare calls open, which opens a file. When the process has too many open, it
@@ -119,7 +135,7 @@ func (o *OpenFiles) Release(f *OpenFile) error {
 		o.mu.Unlock()
 		return f.File.Close()
 	}
-	f.below, f.Entry.idle = f.Entry.idle, f
+	f.below, f.idle = f.idle, f
 	f.older, f.newer = o.newest, nil
 	if o.newest != nil {
 		o.newest.newer = f
@@ -152,9 +168,12 @@ func (o *OpenFiles) Discard(f *OpenFile) error {
 
 // closing notes that a file is about to be closed. o.mu is held.
 func (o *OpenFiles) closing(f *OpenFile) {
-	if f.Entry.opens--; f.Entry.opens == 0 && f.Entry.table != nil {
-		f.Entry.table.drop()
-		f.Entry.table = nil
+	if f.opens--; f.opens > 0 {
+		return
+	}
+	delete(o.copies, f.Entry)
+	if f.table != nil {
+		f.table.drop()
 	}
 }
 
@@ -164,8 +183,8 @@ func (o *OpenFiles) retire(e *Entry) {
 	o.mu.Lock()
 	e.retired = true
 	var closing []*OpenFile
-	for e.idle != nil {
-		f := e.idle
+	for c := o.copies[e]; c != nil && c.idle != nil; {
+		f := c.idle
 		closing = append(closing, f)
 		o.unlink(f)
 		o.closing(f)
@@ -203,7 +222,7 @@ func (o *OpenFiles) unlink(f *OpenFile) {
 		o.newest = f.older
 	}
 	// An entry's list is short: no longer than its peak number of concurrent readers.
-	for at := &f.Entry.idle; *at != nil; at = &(*at).below {
+	for at := &f.idle; *at != nil; at = &(*at).below {
 		if *at == f {
 			*at = f.below
 			break

@@ -68,10 +68,11 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	flags := r.byte()
 	pathText, etag, version := r.text(), r.text(), r.text()
 	// One string for all, as there may be millions.
-	all := string(pathText) + string(etag) + string(version)
+	r.joined = appendLabels(append(r.joined[:0], pathText...), etag, version)
+	all := string(r.joined)
 	e = &Entry{
-		labels: all[len(pathText):], etagSize: int32(len(etag)), modified: noTime,
-		Size: r.size(), dataTime: r.varint(), metaTime: r.varint(), metaSize: r.size(),
+		labels: all[len(pathText):], modified: noTime,
+		Size: r.size(), dataTime: r.varint(), metaTime: r.varint(), metaSize: uint32(r.size()),
 		hashed: flags&recordHashed != 0,
 	}
 	if flags&recordModified != 0 {
@@ -93,8 +94,9 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 // recordReader reads the parts of a record. After a part that is not there,
 // bad is set and all parts are zero.
 type recordReader struct {
-	data []byte
-	bad  bool
+	data   []byte
+	bad    bool
+	joined []byte // scratch
 	// last are the attributes read last, and lastBytes their encoding: most records
 	// repeat them.
 	last      *objectstore.Attributes

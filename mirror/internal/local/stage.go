@@ -94,7 +94,7 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), metaInfo.Size
+	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
 	if err := s.publish(metaTemp, e); err != nil {
 		return nil, err
 	}

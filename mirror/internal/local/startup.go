@@ -233,7 +233,7 @@ func (r *Recovery) settle(f found) error {
 	}
 	if err == nil {
 		e := newEntry(f.md)
-		e.dataTime, e.metaTime, e.metaSize = f.pair.dataTime, f.pair.metaTime, f.pair.metaSize
+		e.dataTime, e.metaTime, e.metaSize = f.pair.dataTime, f.pair.metaTime, uint32(f.pair.metaSize)
 		if e.hashed, err = r.d.Layout.form(f.path, f.name); err == nil {
 			err = r.adopt(f.path, e)
 		}

@@ -21,7 +21,7 @@ type fileState struct {
 // files returns the files that a record of the startup index describes.
 func (r *Recovery) files(x Indexed) [2]fileState {
 	name, e := r.d.Layout.Name(x.Path, x.Entry.hashed), x.Entry
-	return [2]fileState{{name, ObjectFile, e.Size, e.dataTime}, {name, MetaFile, e.metaSize, e.metaTime}}
+	return [2]fileState{{name, ObjectFile, e.Size, e.dataTime}, {name, MetaFile, int64(e.metaSize), e.metaTime}}
 }
 
 // fromIndex lists the directory, and adopts the copies whose files are as the startup index
