@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/digest"
 )
@@ -26,6 +27,7 @@ func (h *Heap) ReadUnhashed(loc Location, digest digest.Digest, data []byte) err
 	if err := loc.check(data, loc.Size); err != nil {
 		return err
 	}
+	data = slices.Clip(data)
 	if h.sealer != nil {
 		return h.readSealedChunk(loc, digest, data)
 	}
@@ -137,6 +139,7 @@ func (h *Heap) Probe(loc Location, digest digest.Digest) error {
 // readBlocks fills p from off. Blocks that p covers entirely are read into it; the
 // others go through a buffer.
 func (h *Heap) readBlocks(head *header, loc Location, p []byte, off int64) error {
+	p = slices.Clip(p)
 	var part []byte
 	for len(p) > 0 {
 		block := int(off / BlockSize)

@@ -32,8 +32,8 @@ func newUnpacker() *unpacker {
 }
 
 // block fills p, which has the block's size, from the stored block, and verifies its
-// checksum. However long the frame claims to be, no more than p is written, and no
-// memory is taken for it.
+// checksum. It may overwrite p's spare capacity, but takes no memory, however long the frame
+// claims to be.
 func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	if err := h.checkBlock(i, stored); err != nil {
 		return err
@@ -46,19 +46,22 @@ func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	if err != nil {
 		return err
 	}
-	// With room after the block the decoder copies in wide steps, which saves more than one
-	// more copy costs.
+	// With room after the block the decoder copies in wide steps, which is worth a detour.
 	const slack = 64
-	scratch := u.pieces.Get().(*[pieceSize]byte)
-	defer u.pieces.Put(scratch)
-	out, err := d.DecodeAll(stored, scratch[:0:len(p)+slack])
+	target := p
+	if cap(p) < len(p)+slack {
+		scratch := u.pieces.Get().(*[pieceSize]byte)
+		defer u.pieces.Put(scratch)
+		target = scratch[:]
+	}
+	out, err := d.DecodeAll(stored, target[:0:len(p)+slack])
 	if err != nil {
 		return fmt.Errorf("%w: block %d: %w", ErrCorrupt, i, err)
 	}
 	if len(out) != len(p) {
 		return fmt.Errorf("%w: block %d: decompresses to %d bytes, want %d", ErrCorrupt, i, len(out), len(p))
 	}
-	copy(p, out)
+	copy(p, out) // free if it is in place
 	return nil
 }
 

@@ -62,6 +62,7 @@ func newCipher(key []byte, watch Watch) *Cipher {
 // Seal seals messages under one salt. Each has a number of its own, which is a part
 // of its nonce. It may be used concurrently.
 type Seal struct {
+	key   [KeySize]byte
 	block cipher.Block
 	aead  cipher.AEAD
 	salt  [SaltSize]byte
@@ -78,9 +79,8 @@ func (c *Cipher) New() *Seal {
 // At returns the seal with a salt of SaltSize bytes, to open what was sealed.
 func (c *Cipher) At(salt []byte) *Seal {
 	s := &Seal{salt: [SaltSize]byte(salt), watch: c.watch}
-	var key [KeySize]byte
 	for i := range 2 {
-		half := key[i*aes.BlockSize:][:aes.BlockSize]
+		half := s.key[i*aes.BlockSize:][:aes.BlockSize]
 		half[1], half[2] = byte(i+1), 'X'
 		copy(half[aes.BlockSize-saltInKey:], salt[:saltInKey])
 		for j := range half {
@@ -89,7 +89,7 @@ func (c *Cipher) At(salt []byte) *Seal {
 		c.block.Encrypt(half, half)
 	}
 	var err error
-	if s.block, err = aes.NewCipher(key[:]); err == nil {
+	if s.block, err = aes.NewCipher(s.key[:]); err == nil {
 		s.aead, err = cipher.NewGCM(s.block)
 	}
 	if err != nil {
@@ -135,10 +135,14 @@ func (s *Seal) Open(dst, sealed []byte, number uint32, context []byte) ([]byte, 
 // saves half of the work. dst has the message's size.
 func (s *Seal) Decrypt(dst, sealed []byte, number uint32) {
 	n := s.nonce(number)
-	var counter [aes.BlockSize]byte // GCM's, for the first block of a message
-	copy(counter[:], n[saltInKey:])
-	counter[aes.BlockSize-1] = 2
-	cipher.NewCTR(s.block, counter[:]).XORKeyStream(dst, sealed[:len(dst)])
+	const first = 2 // GCM's counter for the first block of a message
+	var counter [aes.BlockSize]byte
+	count := counter[copy(counter[:], n[saltInKey:]):]
+	binary.BigEndian.PutUint32(count, first)
+	if done := decryptWide(&s.key, &counter, dst, sealed); done < len(dst) {
+		binary.BigEndian.PutUint32(count, uint32(first+done/aes.BlockSize))
+		cipher.NewCTR(s.block, counter[:]).XORKeyStream(dst[done:], sealed[done:len(dst)])
+	}
 }
 
 // alone seals one message under a salt of its own, which comes first.

@@ -5,7 +5,10 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // TestItIsXAES256GCM checks the cipher against the test vectors in its specification,
@@ -35,11 +38,6 @@ func TestOnlyWhatWasSealedOpens(t *testing.T) {
 	if got, err := c.At(s.Salt()).Open(nil, sealed, 7, []byte("place")); err != nil || string(got) != "message" {
 		t.Fatalf("it does not open: %q, %v", got, err)
 	}
-	long := bytes.Repeat([]byte("message"), 10_000)
-	got := make([]byte, len(long))
-	if s.Decrypt(got, s.Seal(nil, long, 8, nil), 8); !bytes.Equal(got, long) {
-		t.Error("decrypted without looking, it is another message")
-	}
 	changed := bytes.Clone(sealed)
 	changed[0] ^= 1
 	salt := bytes.Clone(s.Salt())
@@ -64,4 +62,21 @@ func TestOnlyWhatWasSealedOpens(t *testing.T) {
 			t.Errorf("with %s: %q, %v", what, got, err)
 		}
 	}
+}
+
+// The standard library encrypts, so this compares our counter mode with it.
+func FuzzDecryptUndoesSeal(f *testing.F) {
+	for _, size := range []uint32{0, 1, 16, 255, 256, 257, 4095, 4096, 4113, 1 << 16, 1<<18 + 300} {
+		f.Add(uint64(size), size, ^size)
+	}
+	f.Fuzz(func(t *testing.T, seed uint64, size, number uint32) {
+		s := newCipher(noise.Bytes(seed, KeySize), nil).At(noise.Bytes(seed+1, SaltSize))
+		message, margin := noise.Bytes(seed+2, int(size%(1<<19))), make([]byte, 1+seed%32)
+		want := slices.Concat(margin, message, margin)
+		got := make([]byte, len(want))
+		s.Decrypt(got[len(margin):][:len(message)], s.Seal(nil, message, number, nil), number)
+		if !bytes.Equal(got, want) {
+			t.Errorf("a message of %d bytes, or the memory around it, differs", len(message))
+		}
+	})
 }
