@@ -371,3 +371,42 @@ func TestSalvageRefusals(t *testing.T) {
 		}
 	}
 }
+
+// Before they think of salvage, people go on using a damaged file. Whichever page is hit,
+// and whether their work fails or not, it must not cost them any content.
+func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
+	a := newArchive(t, 150)
+	work := map[string]func(*DB){
+		"put":     func(db *DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
+		"compact": func(db *DB) { _, _ = db.Compact(t.Context(), nil) },
+		"forget and compact": func(db *DB) {
+			_, _ = db.Forget(t.Context(), &ForgetOptions{KeepLast: 1, Unnamed: true})
+			_, _ = db.Compact(t.Context(), nil)
+		},
+	}
+	path := filepath.Join(need.FastDir(t), "db")
+	for page := a.pages[1][0]; a.file[page] != 0; page += 4096 { // up to the first unused one
+		for name, do := range work {
+			damaged := bytes.Clone(a.file)
+			damaged[page+2000] ^= 1
+			if err := os.WriteFile(path, damaged, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if db, err := Open(path, &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}}); err == nil {
+				do(db)
+				_ = db.Close()
+			}
+			after, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for file, d := range a.files {
+				for _, s := range a.spans[d] {
+					if s.End() > int64(len(after)) || !bytes.Equal(after[s.Offset:s.End()], a.file[s.Offset:s.End()]) {
+						t.Fatalf("with the page at %d damaged, %s destroyed the content of %s", page, name, file)
+					}
+				}
+			}
+		}
+	}
+}

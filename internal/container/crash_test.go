@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -143,7 +142,11 @@ func (s *session) verify() (int, error) {
 	if err := stmt.Err(); err != nil {
 		return 0, err
 	}
-	if err := s.h.SetLive(slices.Values(locs)); err != nil {
+	live := func(yield func(heap.Location, error) bool) {
+		for i := 0; i < len(locs) && yield(locs[i], nil); i++ {
+		}
+	}
+	if err := s.h.SetLive(live); err != nil {
 		return 0, err
 	}
 	second, _, err := s.conn.Prepare(`SELECT count(*), coalesce(max(n), 0), sum(length(body)) FROM u`)

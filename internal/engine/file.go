@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"iter"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -66,14 +65,16 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 }
 
 func (f *File) setLive(v *catalog.View) error {
-	var bad error
-	live := func(yield func(heap.Location) bool) {
-		bad = v.Chunks(0, func(c *catalog.Chunk) bool {
-			return !c.Local() || yield(payload.Place(c))
+	return f.Heap.SetLive(func(yield func(heap.Location, error) bool) {
+		more := true
+		err := v.Chunks(0, func(c *catalog.Chunk) bool {
+			more = !c.Local() || yield(payload.Place(c), nil)
+			return more
 		})
-	}
-	err := f.Heap.SetLive(iter.Seq[heap.Location](live))
-	return errors.Join(bad, err)
+		if err != nil && more {
+			yield(heap.Location{}, err)
+		}
+	})
 }
 
 // lastRecord returns where the last record that a row names ends.

@@ -146,14 +146,14 @@ func locationsThatCannotBeAreDamage(t *testing.T, file func(testing.TB, containe
 		{{Offset: a.Offset, Size: a.Size}},
 		{{Offset: a.Offset, Size: -1}},
 	} {
-		if err := h.SetLive(slices.Values(live)); !errors.Is(err, heap.ErrCorrupt) {
+		if err := h.SetLive(listed(live)); !errors.Is(err, heap.ErrCorrupt) {
 			t.Errorf("%v: %v", live, err)
 		}
 	}
-	if err := h.SetLive(slices.Values([]heap.Location{a, {Offset: b.Offset, Size: 100_000, Stored: 100_000}})); !errors.Is(err, container.ErrTruncated) {
+	if err := h.SetLive(listed([]heap.Location{a, {Offset: b.Offset, Size: 100_000, Stored: 100_000}})); !errors.Is(err, container.ErrTruncated) {
 		t.Errorf("a record beyond the end: %v", err)
 	}
-	if err := h.SetLive(slices.Values([]heap.Location{b, a})); err != nil {
+	if err := h.SetLive(listed([]heap.Location{b, a})); err != nil {
 		t.Error(err)
 	}
 }

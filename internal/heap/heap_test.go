@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -130,7 +131,7 @@ func TestManyAppendAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if err := h.SetLive(slices.Values(slices.Concat(locs...))); err != nil {
+	if err := h.SetLive(listed(slices.Concat(locs...))); err != nil {
 		t.Error(err) // they overlap
 	}
 }
@@ -158,16 +159,16 @@ func freeSpaceIsUsedAgain(t *testing.T, file func(testing.TB, container.Hook) *c
 	if c.Tail() != tail || h.FreeBytes() != 0 {
 		t.Errorf("the tail went from %d to %d, %d bytes are free", tail, c.Tail(), h.FreeBytes())
 	}
-	if err := h.SetLive(slices.Values(kept)); err != nil {
+	if err := h.SetLive(listed(kept)); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.SetLive(slices.Values(kept[:50])); err != nil { // the odd ones
+	if err := h.SetLive(listed(kept[:50])); err != nil { // the odd ones
 		t.Fatal(err)
 	}
 	if free := h.FreeBytes(); free < 49*10_000 {
 		t.Errorf("%d bytes are free", free)
 	}
-	if err := h.SetLive(slices.Values(kept[:1])); err != nil {
+	if err := h.SetLive(listed(kept[:1])); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.Tail(); got > h.End(kept[0])+64 {
@@ -377,4 +378,12 @@ func FuzzRecord(f *testing.F) {
 			}
 		}
 	})
+}
+
+// listed yields locations without an error.
+func listed(all []heap.Location) iter.Seq2[heap.Location, error] {
+	return func(yield func(heap.Location, error) bool) {
+		for i := 0; i < len(all) && yield(all[i], nil); i++ {
+		}
+	}
 }

@@ -3,7 +3,6 @@ package heap_test
 import (
 	"crypto/sha256"
 	"errors"
-	"slices"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/heap"
@@ -27,7 +26,7 @@ func TestLiveRecordsAreAskedForBeforeTheFirstAppend(t *testing.T) {
 		if failure != nil {
 			return failure
 		}
-		return h.SetLive(slices.Values([]heap.Location{a, last}))
+		return h.SetLive(listed([]heap.Location{a, last}))
 	})
 	readBack(t, h, b, noise.Bytes(2, 10_000))
 	if asked != 0 {

@@ -15,9 +15,9 @@ type span struct{ begin, end int64 }
 // everything after them, that is, records of uploads that were never published, is cut
 // off. It takes 16 bytes of memory for each.
 //
-// The error wraps ErrCorrupt when records overlap each other or other parts of the
-// file, and the file's own error when it ends before they do. Nothing is changed then.
-func (h *Heap) SetLive(live iter.Seq[Location]) error {
+// The error is that of live, wraps ErrCorrupt when records overlap each other or other parts
+// of the file, or is the file's own when it ends before they do. Nothing is changed then.
+func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 	used, err := h.usedSpans(live)
 	if err != nil {
 		return err
@@ -80,13 +80,16 @@ func (h *Heap) Retire(gone []Location) {
 
 // usedSpans returns all ranges in use, in order, and checks that the file
 // reaches as far as the records do.
-func (h *Heap) usedSpans(live iter.Seq[Location]) ([]span, error) {
+func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 	var used []span
 	last := int64(0)
 	for _, e := range h.file.Reserved() {
 		used = append(used, span{e.Offset, e.End()})
 	}
-	for loc := range live {
+	for loc, err := range live {
+		if err != nil {
+			return nil, err
+		}
 		if !loc.valid() {
 			return nil, at(loc, fmt.Errorf("%w: invalid record location", ErrCorrupt))
 		}

@@ -19,10 +19,11 @@ func (h *Heap) Sync() error { return h.syncs.do(h.sync) }
 
 // sync is one sync of the file. One runs at a time.
 func (h *Heap) sync() error {
+	h.mu.Lock() // throughout, or a record could become suspect after the rewrite and be overlooked
 	if err := h.rewrite(); err != nil {
+		h.mu.Unlock()
 		return err
 	}
-	h.mu.Lock()
 	// If the sync fails they stay here. What is appended meanwhile is fresh.
 	h.suspect, h.fresh = h.fresh, make(map[int64]record)
 	h.bytes = 0
@@ -42,11 +43,9 @@ func (h *Heap) sync() error {
 }
 
 // rewrite writes the records again that a failed sync may have lost, and moves
-// them back to fresh. The lock keeps their ranges from being freed and used
-// again meanwhile; this happens only after a disk failed.
+// them back to fresh. h.mu is held, which keeps their ranges from being freed and
+// used again meanwhile; this happens only after a disk failed.
 func (h *Heap) rewrite() error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	for off, r := range maps.Clone(h.suspect) {
 		body := make([]byte, r.location.Stored)
 		head, err := h.loadChunk(r.location, r.digest, body)
