@@ -76,7 +76,7 @@ DAMAGE_TESTS    := TestSimulationOfRetention|TestACopyOverWholeSessionsIsRefused
 SIMULATIONS     := TestSimulation|TestSimulationOfLiveDatabases|TestSchedulesOfFiles|TestASeedRepeats
 LONG_TESTS      := $(SIMULATIONS)|$(DAMAGE_TESTS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded
 # These start a thousand commands, or move many bytes on paths that other tests run watched.
-BULK_TESTS      := TestScripts|TestDocumentedExamples|TestConformance|TestMinIOClient|TestHolesAreNotRead|TestAFullDiskIsTriedAgainNowAndThenOnly|TestDamageOfCompressedChunksIsFound|TestCompressedChunksComeBack|TestChunksDoNotDependOnTheSizesOfWrites|TestEveryFlippedByteOfAFixtureIsSurvived
+BULK_TESTS      := TestScripts|TestASmallFileTakesLittleSpace|TestDocumentedExamples|TestConformance|TestMinIOClient|TestHolesAreNotRead|TestAFullDiskIsTriedAgainNowAndThenOnly|TestDamageOfCompressedChunksIsFound|TestCompressedChunksComeBack|TestChunksDoNotDependOnTheSizesOfWrites|TestEveryFlippedByteOfAFixtureIsSurvived
 SERIAL_TESTS    := ^($(LONG_TESTS)|$(BULK_TESTS))$$
 SERIAL_HOMES     = $(sort $(dir $(shell grep -rlwE --include='*_test.go' --exclude-dir=node_modules '^func ($(LONG_TESTS)|$(BULK_TESTS))' .)))
 

@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -167,9 +171,23 @@ func TestCompactRefusesWhatItCannotDo(t *testing.T) {
 // TestCompactShortensTablesOfEarlierSoftware checks that old tables keep their format
 // for reads and writes until compaction, and hold the same data afterward.
 func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
-	path, _ := earlier(t, "tables3")
-	for _, compact := range []bool{false, true, false} {
+	for _, name := range []string{"tables3", "tables4"} {
+		t.Run(name, func(t *testing.T) {
+			path, _ := earlier(t, name)
+			db := openAt(t, path, withObjects())
+			if err := errors.Join(db.Backup(t.Context(), path+".dense", nil), db.Close()); err != nil {
+				t.Fatal(err)
+			}
+			compactShortens(t, path)
+			compactShortens(t, path+".dense")
+		})
+	}
+}
+
+func compactShortens(t *testing.T, path string) {
+	for i, compact := range []bool{false, true, false} {
 		db := openAt(t, path, withObjects())
+		upload(t, db, []byte{byte(i)})
 		for name, want := range map[string]string{"a.txt": "hello\n", "d/b.txt": "again\n"} {
 			record, err := db.Tree().Resolve(name)
 			if err != nil {
@@ -197,5 +215,30 @@ func TestCompactShortensTablesOfEarlierSoftware(t *testing.T) {
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// The goal is 300 bytes among 200,000 (decision 0058). Among so few, the unused pages of the
+// last extent add up to 52.
+func TestASmallFileTakesLittleSpace(t *testing.T) {
+	const files = 5000
+	source := fstest.MapFS{}
+	for i := range files {
+		source[fmt.Sprintf("f%04d.txt", i)] = &fstest.MapFile{
+			Data: bytes.Repeat(fmt.Appendf(nil, "file %d\n", i), 1+i%24), Mode: 0o644, ModTime: time.Unix(1.8e9, int64(i)*77_777),
+		}
+	}
+	path := filepath.Join(need.FastDir(t), "db")
+	db := openAt(t, path, withObjects())
+	_, err := db.Tree().Import(t.Context(), source, 0, nil)
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	data, err := os.ReadFile(path)
+	if err != nil || len(data) > 352*files {
+		t.Errorf("%d bytes a file, %v", len(data)/files, err)
+	}
+	if report, err := openAt(t, path, withObjects()).Check(t.Context(), nil); err != nil || report.Damaged > 0 || report.Nodes != files {
+		t.Errorf("%+v, %v", report, err)
 	}
 }

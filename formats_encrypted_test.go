@@ -211,7 +211,7 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	}
 	plain := formatsFile{t: t}
 	packed := 0
-	rows(t, f.tables(), `SELECT offset, size, digest FROM chunk`, func(s *sqlite3.Stmt) {
+	rows(t, f.tables(), `SELECT offset, size, `+digestOfChunk+` FROM chunk`, func(s *sqlite3.Stmt) {
 		offset, column, digest := uint64(s.ColumnInt64(0)), uint64(s.ColumnInt64(1)), s.ColumnBlob(2, nil)
 		size, stored := column&(1<<32-1), column>>32
 		if stored == 0 {

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -43,7 +44,7 @@ func (f *formatsFile) superblock(at uint64) uint64 {
 	if want := "\x89Stardust DB\r\n\x1a\n"; string(slot[:16]) != want {
 		f.t.Errorf("slot at %d: magic %q", at, slot[:16])
 	}
-	if version, page, reserved := f.u32(at+16), f.u32(at+20), f.u32(at+56); version != 2 || page != 4096 || reserved != 4 {
+	if version, page, reserved := f.u32(at+16), f.u32(at+20), f.u32(at+56); version != 4 || page != 4096 || reserved != 4 {
 		f.t.Errorf("slot at %d: version %d, pages of %d, %d reserved", at, version, page, reserved)
 	}
 	if f.u32(at+4092) != castagnoli(slot[:4092]) {
@@ -196,7 +197,7 @@ func (f *formatsFile) chunk(at, size uint64, digest []byte) {
 	data := f.data[at+44+4*blocks:][:size]
 	sum := sha256.Sum256(data)
 	switch {
-	case at%64 != 0 || string(head[:4]) != "SDc\x01" || uint64(f.u32(at+4)) != size:
+	case string(head[:4]) != "SDc\x01" || uint64(f.u32(at+4)) != size:
 		f.t.Errorf("record at %d: begins % x", at, head[:8])
 	case !bytes.Equal(head[8:40], digest) || !bytes.Equal(sum[:], digest):
 		f.t.Errorf("record at %d: digest", at)
@@ -209,6 +210,18 @@ func (f *formatsFile) chunk(at, size uint64, digest []byte) {
 		}
 	}
 }
+
+// short reads the short record of an uncompressed chunk.
+func (f *formatsFile) short(at, size uint64, digest []byte) {
+	head, data := f.data[at:at+6], f.data[at+10:][:size]
+	if sum := sha256.Sum256(data); string(head[:3]) != "SDs" || uint64(f.u32(at+3)&0xffffff) != size+4096*size ||
+		!bytes.Equal(sum[:], digest) || f.u32(at+6) != castagnoli(slices.Concat(head, digest, data)) {
+		f.t.Errorf("short record at %d: begins % x", at, head)
+	}
+}
+
+const digestOfChunk = `CASE length(digest) WHEN 32 THEN digest
+	ELSE (SELECT digest FROM payload WHERE payload.id - chunk.id = CAST(chunk.digest AS INTEGER)) END`
 
 // transactionText decodes a transaction record as text.
 func transactionText(b []byte) string {
@@ -301,13 +314,13 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 	}
 	c := f.tables()
 	rows(t, c, `PRAGMA user_version`, func(s *sqlite3.Stmt) {
-		if version := s.ColumnInt64(0); version != 4 {
+		if version := s.ColumnInt64(0); version != 6 {
 			t.Errorf("tables of version %d", version)
 		}
 	})
 
 	chunks, packed := make(map[int64]int64), 0
-	rows(t, c, `SELECT id, offset, size, digest, crc FROM chunk`, func(s *sqlite3.Stmt) {
+	rows(t, c, `SELECT id, offset, size, `+digestOfChunk+`, crc FROM chunk`, func(s *sqlite3.Stmt) {
 		id, offset, size, digest := s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnInt64(2), s.ColumnBlob(3, nil)
 		if rowSum('c', id, offset, size, digest) != s.ColumnInt64(4) {
 			t.Errorf("chunk %d: checksum", id)
@@ -316,6 +329,8 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 			packed++
 			size &= 1<<32 - 1
 			f.packed(uint64(offset), uint64(size), stored, digest)
+		} else if size <= 1024 {
+			f.short(uint64(offset), uint64(size), digest)
 		} else {
 			f.chunk(uint64(offset), uint64(size), digest)
 		}

@@ -189,7 +189,7 @@ func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {
 	r := &SalvageReport{
 		Files: p.Files, Directories: p.Directories, Payloads: int64(len(p.Payloads)),
 		Transactions: int64(len(p.Transactions)),
-		DamagedPages: int64(len(f.Lost)), DamagedChunks: int64(len(f.Damaged)),
+		DamagedPages: int64(len(f.Lost)), DamagedChunks: f.Damaged,
 		LogWhole: f.LogWhole, Doubt: f.Doubt, Replica: p.Rows.Kept,
 		Incomplete: p.Incomplete, Unsure: p.Unsure, Orphans: p.Orphans,
 	}

@@ -74,7 +74,7 @@ func run() error {
 	only := flag.String("only", "", "run the cases whose name contains this")
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	rounds := flag.Int("rounds", 3, "rounds of each case; the median ratio counts")
-	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, unchanged and directory, commits of bucket-log")
+	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, unchanged, small-files and directory, commits of bucket-log")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -155,6 +155,7 @@ func cases() []benchCase {
 		{"encryption", encryption},
 		{"import", importTree},
 		{"unchanged", unchanged},
+		{"small-files", smallFiles},
 		{"directory", directory},
 		{"lookup", lookup},
 		{"commit", commits},

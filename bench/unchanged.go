@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -44,14 +45,16 @@ func unchanged(b *bench) error {
 	return nil
 }
 
-// writeSmallFiles writes distinct files, a thousand to a directory.
+// writeSmallFiles writes distinct files, a thousand to a directory: a line, repeated up to 24
+// times, 154 bytes on average.
 func writeSmallFiles(top string, count int) error {
 	for i := range count {
 		dir := filepath.Join(top, strconv.Itoa(i/1000))
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
-		if err := os.WriteFile(filepath.Join(dir, fileName(i)), []byte(fileName(i)), 0o600); err != nil {
+		content := bytes.Repeat(fmt.Appendf(nil, "file %d %d\n", i/1000, i%1000), 1+i%24)
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("f%04d.txt", i%1000)), content, 0o600); err != nil {
 			return err
 		}
 	}

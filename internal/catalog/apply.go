@@ -45,7 +45,14 @@ func (t *Tx) isNew(entity int64) bool { return t.last != 0 && entity > t.last }
 // keepRecord returns a record in the form stored in the log. The first compressed one
 // raises the tables to compressedVersion.
 func (t *Tx) keepRecord(record []byte) ([]byte, error) {
-	kept, err := t.conn.packer.packed(record)
+	if len(record) < leastPacked {
+		return record, nil
+	}
+	version, err := t.version()
+	if err != nil {
+		return nil, err
+	}
+	kept, err := t.conn.packer.packed(record, version >= denseVersion)
 	if err == nil && kept[0] == packedVersion {
 		err = t.makeCompressed()
 	}
@@ -181,12 +188,16 @@ func (t *Tx) applyAttribute(id int64, f *Fact) error {
 
 // endAttribute ends the value that an attribute has, if any, with a transaction.
 func (t *Tx) endAttribute(id int64, f *Fact) error {
+	kept, err := t.keptAttribute(AttributeRow{Name: f.Attribute})
+	if err != nil {
+		return err
+	}
 	var old AttributeRow
-	err := t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? AND until IN (0, ?)`,
+	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? AND until IN (0, ?)`,
 		func(s *sqlite3.Stmt) (_ bool, err error) {
 			old, err = scanAttribute(s, f.Entity)
 			return false, err
-		}, f.Entity, []byte(f.Attribute), forever)
+		}, f.Entity, []byte(kept.Name), forever)
 	if err != nil || old.Revision == 0 {
 		return err
 	}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -16,12 +17,13 @@ type AttributeRow struct {
 }
 
 // The checksum covers a row as it reads here. Tables of shortVersion keep two of its
-// columns in short forms, since every file that was imported has such a row.
+// columns in short forms, and those of denseVersion three, since every imported file has
+// such a row.
 const attributeColumns = `name, revision, until, value, crc`
 
 func scanAttribute(s *sqlite3.Stmt, entity int64) (a AttributeRow, err error) {
 	a = AttributeRow{
-		Name: string(s.ColumnRawBlob(0)), Revision: s.ColumnInt64(1), Until: longUntil(s.ColumnInt64(2)),
+		Name: longName(s.ColumnRawBlob(0)), Revision: s.ColumnInt64(1), Until: longUntil(s.ColumnInt64(2)),
 		Value: appendLong(nil, s.ColumnRawBlob(3)),
 	}
 	if attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != s.ColumnInt64(4) {
@@ -35,20 +37,20 @@ func attributeSum(entity, revision, until int64, name string, value []byte) *row
 }
 
 func (t *Tx) putAttribute(entity int64, a *AttributeRow) error {
-	until, value := a.Until, a.Value
-	short, err := t.isShort()
+	kept, err := t.keptAttribute(*a)
 	if err != nil {
 		return err
 	}
-	if short {
-		until, value = shortUntil(until), shortValue(value)
-	}
 	return t.conn.exec(`INSERT INTO attribute(entity, name, revision, until, value, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-		entity, []byte(a.Name), a.Revision, until, value, attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum())
+		entity, []byte(kept.Name), a.Revision, kept.Until, kept.Value, attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum())
 }
 
 func (t *Tx) dropAttribute(entity int64, a *AttributeRow) error {
-	return t.conn.exec(`DELETE FROM attribute WHERE entity = ? AND name = ? AND revision = ?`, entity, []byte(a.Name), a.Revision)
+	kept, err := t.keptAttribute(*a)
+	if err != nil {
+		return err
+	}
+	return t.conn.exec(`DELETE FROM attribute WHERE entity = ? AND name = ? AND revision = ?`, entity, []byte(kept.Name), a.Revision)
 }
 
 // moveAttribute changes when an attribute begins and ends.
@@ -56,24 +58,35 @@ func (t *Tx) moveAttribute(entity int64, a, to *AttributeRow) error {
 	if a.Revision == to.Revision && a.Until == to.Until {
 		return nil
 	}
-	short, err := t.isShort()
+	kept, err := t.keptAttribute(*to)
 	if err != nil {
 		return err
 	}
-	until := to.Until
-	if short {
-		until = shortUntil(until)
-	}
 	return t.conn.exec(`UPDATE attribute SET revision = ?, until = ?, crc = ? WHERE entity = ? AND name = ? AND revision = ?`,
-		to.Revision, until, attributeSum(entity, to.Revision, to.Until, a.Name, a.Value).sum(),
-		entity, []byte(a.Name), a.Revision)
+		to.Revision, kept.Until, attributeSum(entity, to.Revision, to.Until, a.Name, a.Value).sum(),
+		entity, []byte(kept.Name), a.Revision)
 }
 
-// isShort reports whether the tables may have short forms.
-func (t *Tx) isShort() (bool, error) {
+// keptAttribute returns a row in the short forms that the tables' version has.
+func (t *Tx) keptAttribute(a AttributeRow) (AttributeRow, error) {
 	version, err := t.version()
-	return version >= shortVersion, err
+	if version >= shortVersion {
+		a.Until, a.Value = shortUntil(a.Until), shortValue(a.Value)
+	}
+	if version >= denseVersion && a.Name == commonName {
+		a.Name = ""
+	}
+	return a, err
 }
+
+// commonName is the attribute whose short name is empty, which no name is.
+const (
+	commonName   = "stardust/file"
+	shortenNames = `UPDATE main.attribute SET name = x'' WHERE name = CAST('` + commonName + `' AS BLOB);`
+)
+
+// longName returns the name that a column stands for.
+func longName(column []byte) string { return cmp.Or(string(column), commonName) }
 
 // shortUntil returns the short form of when an attribute ends, which takes no space
 // while the attribute is current.

@@ -2,7 +2,10 @@ package catalog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/ncruces/go-sqlite3"
@@ -115,4 +118,43 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 		found(d, true)
 	}
 	found(digest.Digest{7}, false)
+}
+
+func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
+	c := openTest(t)
+	for i, names := range [][]string{{commonName}, {"a", commonName}, {commonName, "z"}, {"a", "b", commonName, "y", "z"}} {
+		entity := int64(2*i + 1)
+		facts := node(entity, 0, fmt.Sprint(i))
+		for _, name := range names {
+			facts = append(facts, Raw(entity, name, []byte("1")))
+		}
+		apply(t, c, entity+1, facts...)
+		for last := range names {
+			var got []string
+			read(t, c, Live, func(v *View) error {
+				return v.Attributes(entity, func(name string, _ []byte) bool { got = append(got, name); return len(got) <= last })
+			})
+			if !slices.Equal(got, names[:last+1]) {
+				t.Errorf("got %q, want %q", got, names[:last+1])
+			}
+		}
+	}
+}
+
+func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
+	from, to, image := openTest(t), openTest(t), filepath.Join(t.TempDir(), "image")
+	write(t, from, older)
+	apply(t, from, 2, append(node(1, 0, "f"), Raw(1, commonName, []byte("1")))...)
+	_, err := from.WriteImage(t.Context(), image)
+	if err := errors.Join(err, to.LoadImage(t.Context(), image, func(*Tx) error { return nil })); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, to, 3, Raw(1, commonName, []byte("2")))
+	read(t, to, Live, func(v *View) error {
+		got, err := v.Attribute(1, commonName)
+		if string(got) != "2" {
+			t.Errorf("it is %s", got)
+		}
+		return err
+	})
 }

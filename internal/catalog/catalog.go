@@ -82,7 +82,7 @@ func (c *Catalog) prepare() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translate(t.conn.sq.Exec(schema + schemaSince1 + schemaSince3 + setShortVersion))
+			err := translate(t.conn.sq.Exec(schema + schemaSince1 + schemaSince3 + schemaSince5 + setDenseVersion))
 			if err == nil && c.options.Made != nil {
 				err = c.options.Made(t)
 			}

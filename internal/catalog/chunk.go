@@ -59,7 +59,7 @@ func (c *Chunk) sum() *rowsum {
 	return newRowsum('c').ints(c.ID, c.Offset, c.sizes()).bytes(c.Digest[:])
 }
 
-const chunkColumns = `id, digest, offset, size, crc`
+const chunkColumns = `id, ` + chunkDigest + `, offset, size, crc`
 
 func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 	c.ID = s.ColumnInt64(0)
@@ -97,23 +97,21 @@ func (v *View) ChunkTotals() (t ChunkTotals, err error) {
 }
 
 // PutChunk adds a chunk's row and sets its ID.
-func (t *Tx) PutChunk(c *Chunk) error {
-	id, err := t.nextRow(kindChunk, `SELECT max(id) FROM chunk`)
-	if err != nil {
+func (t *Tx) PutChunk(c *Chunk) (err error) {
+	if c.ID, err = t.nextRow(kindChunk); err != nil {
 		return err
 	}
-	c.ID = id
-	return t.ReplayChunk(c)
+	return t.putChunk(c, c.Digest[:])
 }
 
-// ReplayChunk adds a chunk's row under the id that it has elsewhere.
-func (t *Tx) ReplayChunk(c *Chunk) error {
+// putChunk adds a chunk's row under its ID, with what stands for its digest.
+func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 	if err := t.allow(c); err != nil {
 		return err
 	}
 	t.hasRow(kindChunk, c.ID)
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
-		c.ID, c.Digest[:], c.Offset, c.sizes(), c.sum().sum())
+		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())
 }
 
 // MoveChunk points a chunk's row at another record of the same bytes, which

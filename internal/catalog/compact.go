@@ -16,21 +16,20 @@ const settleTimeout = 500 * time.Millisecond
 // rest.
 const vacuumPart = 8
 
-// Shorten gives tables of an older version the smaller indexes, and leaves others as they
-// are. Earlier software refuses the file from then on.
+// Shorten gives tables of an older version the smaller indexes and rows, and leaves others as
+// they are. Earlier software refuses the file from then on.
 func (c *Catalog) Shorten(ctx context.Context) error {
 	return c.Write(ctx, func(t *Tx) error {
 		defer t.conn.sq.SetInterrupt(t.conn.sq.SetInterrupt(ctx))
-		return t.shorten()
+		if err := t.shorten(); err != nil {
+			return err
+		}
+		return t.raise(denseVersion, schemaSince5+setDenseVersion)
 	})
 }
 
 func (t *Tx) shorten() error {
-	if short, err := t.isShort(); short || err != nil {
-		return err
-	}
-	t.tables = 0
-	return translate(t.conn.sq.Exec(`DROP INDEX chunk_digest; DROP INDEX payload_digest;` + schemaSince3 + setShortVersion))
+	return t.raise(shortVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+schemaSince3+setShortVersion)
 }
 
 // Vacuum rewrites the tables without their free pages, when these are many, and

@@ -66,13 +66,13 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 // dropRows removes the forgotten payloads and chunks.
 func (t *Tx) dropRows(f *Forgetting) error {
 	// The largest id first: it is noted, and the others need no note then.
-	for _, p := range slices.Backward(f.Payloads) {
-		if err := t.DropPayload(p.ID); err != nil {
+	for _, c := range slices.Backward(f.Chunks) {
+		if err := t.DropChunk(c.ID); err != nil {
 			return err
 		}
 	}
-	for _, c := range slices.Backward(f.Chunks) {
-		if err := t.DropChunk(c.ID); err != nil {
+	for _, p := range slices.Backward(f.Payloads) {
+		if err := t.DropPayload(p.ID); err != nil {
 			return err
 		}
 	}

@@ -132,7 +132,7 @@ func tables(t *testing.T, c *Catalog) string {
 func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(shortVersion), int64(shortVersion)
+		made, forgets := int64(denseVersion), int64(denseVersion)
 		if seed%2 == 1 {
 			write(t, c, older)
 			made, forgets = removedVersion, compressedVersion
@@ -248,7 +248,7 @@ func replayed(t *testing.T, c *Catalog, where string) {
 		}
 		write(t, to, func(tx *Tx) error {
 			for i := range payloads {
-				if err := tx.ReplayPayload(payloads[i].ID, payloads[i].Digest, 10, []ChunkRef{{1, 10}}); err != nil {
+				if err := tx.Replay(nil, []Manifest{{payloads[i].ID, payloads[i].Digest, 10, []ChunkRef{{1, 10}}}}); err != nil {
 					return err
 				}
 			}

@@ -163,7 +163,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 		return true
 	})
 	for i := range list {
-		if err == nil && list[i].Same { // so far only its first fact is known
+		if err == nil && list[i].Same { // so far at most its first fact is known
 			err = v.Transactions(list[i].ID, func(t *Transaction) bool {
 				// The first transaction left by a forget has no facts if its tree is
 				// empty.

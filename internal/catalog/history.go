@@ -86,13 +86,33 @@ func (v *View) Transactions(from int64, fn func(*Transaction) bool) error {
 // Attributes calls fn with an entity's attributes beyond the tree's own, in name order,
 // until fn returns false. The value is compact JSON, and belongs to the caller.
 func (v *View) Attributes(entity int64, fn func(name string, value []byte) bool) error {
-	at := min(v.at, forever-1)
-	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute
+	var common []byte // its short name sorts first, so it waits for its turn
+	more := true
+	yieldCommon := func() {
+		if common != nil && more {
+			more, common = fn(commonName, common), nil
+		}
+	}
+	err := v.conn.query(`SELECT `+attributeColumns+` FROM attribute
 		WHERE entity = ?1 AND revision <= ?2 AND (until > ?2 OR until = 0) ORDER BY name`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, entity)
-			return err == nil && fn(a.Name, a.Value), err
-		}, entity, at)
+			switch {
+			case err != nil:
+				return false, err
+			case a.Name == commonName:
+				common = a.Value
+				return true, nil
+			case a.Name > commonName:
+				yieldCommon()
+			}
+			more = more && fn(a.Name, a.Value)
+			return more, nil
+		}, entity, min(v.at, forever-1))
+	if err == nil {
+		yieldCommon()
+	}
+	return err
 }
 
 // Attribute returns the value of one of an entity's attributes beyond the tree's own;

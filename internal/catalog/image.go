@@ -13,9 +13,6 @@ import (
 // transactions.
 func imageTables() []string { return []string{"log", "node", "version", "attribute"} }
 
-// imageVersion is the newest version of tables that an image has a part of.
-const imageVersion = shortVersion
-
 // ImageDSN returns the URI of an image, for Open with Options.ReadOnly.
 func ImageDSN(path string) string {
 	uri := url.URL{Scheme: "file", Path: path, OmitHost: true}
@@ -55,7 +52,10 @@ func (c *Catalog) WriteImage(ctx context.Context, path string) (at Position, err
 	if err != nil {
 		return at, err
 	}
-	return at, to.execAll(fmt.Sprintf(`PRAGMA main.user_version = %d`, min(version, imageVersion)), `COMMIT`)
+	if version == partialVersion { // which is about other tables
+		version = shortVersion
+	}
+	return at, to.execAll(fmt.Sprintf(`PRAGMA main.user_version = %d`, version), `COMMIT`)
 }
 
 func openImage(path string) (*conn, error) {
@@ -133,11 +133,11 @@ func (t *Tx) loadImage() error {
 	if err != nil {
 		return err
 	}
-	if version > imageVersion {
+	if version > newestVersion {
 		return fmt.Errorf("%w: an image of tables of version %d", ErrNewer, version)
 	}
-	short, err := t.isShort()
-	if err == nil && version >= shortVersion && !short {
+	ours, err := t.version()
+	if err == nil && version >= shortVersion && version > ours {
 		err = fmt.Errorf("%w: an image of version %d cannot be loaded into older tables", ErrNewer, version)
 	}
 	if err == nil && version >= compressedVersion {
@@ -150,6 +150,9 @@ func (t *Tx) loadImage() error {
 		if err := t.loadTable(table); err != nil {
 			return err
 		}
+	}
+	if version < denseVersion && ours >= denseVersion {
+		return t.conn.execAll(shortenNames)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (v *View) Time(id int64) (at time.Time, found bool, err error) {
 type recordHead struct {
 	id int64
 	at time.Time
-	// about says that there is no fact, or that the first one is about the database.
+	// about is false if the first fact is known to be about a node.
 	about bool
 }
 
@@ -63,11 +63,10 @@ func (v *View) heads(fn func(*recordHead) bool) error {
 			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
 			version, id := d.byte(), int64(d.uvarint())
 			at := d.varint()
-			if d.bad || version != recordVersion && version != packedVersion || id != s.ColumnInt64(0) {
+			if d.bad || version != recordVersion && !isPacked(version) || id != s.ColumnInt64(0) {
 				return false, corrupt("transaction %d: its record is malformed", s.ColumnInt64(0))
 			}
-			// A record about the database is too short to be compressed.
-			about := version == recordVersion && (d.uvarint() == 0 || d.uvarint() == uint64(Root))
+			about := isPacked(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
 			return fn(&recordHead{id, time.Unix(0, at), about}), nil
 		}, header, v.at)
 }

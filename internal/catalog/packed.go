@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -11,6 +12,8 @@ import (
 const (
 	// packedVersion begins a record in the log that is compressed.
 	packedVersion = 2
+	// separatedVersion begins one whose digests were separated from its facts before that.
+	separatedVersion = 3
 	// leastPacked is the size from which a record is compressed: shorter ones do not
 	// overflow their page.
 	leastPacked = 4 << 10
@@ -40,17 +43,22 @@ func newPacker() *packer {
 
 // packed returns a record in the form stored in the log: compressed, except the id and
 // time at its beginning, when that is shorter.
-func (p *packer) packed(record []byte) ([]byte, error) {
-	if len(record) < leastPacked {
-		return record, nil
-	}
+func (p *packer) packed(record []byte, separated bool) ([]byte, error) {
 	encoder, err := p.encoder()
 	if err != nil {
 		return nil, fmt.Errorf("compress a record: %w", err)
 	}
 	head, rest := splitRecord(record)
 	out := append([]byte{packedVersion}, head[1:]...)
-	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest))))
+	var digests []byte
+	if separated {
+		out[0] = separatedVersion
+		rest, digests = separate(rest)
+	}
+	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
+	if len(digests) > 0 {
+		out = encoder.EncodeAll(digests, out)
+	}
 	if len(out) >= len(record) {
 		return record, nil
 	}
@@ -59,7 +67,7 @@ func (p *packer) packed(record []byte) ([]byte, error) {
 
 // record unpacks a record stored in the log. The result may share memory with kept.
 func (p *packer) record(kept []byte) ([]byte, error) {
-	if len(kept) == 0 || kept[0] != packedVersion {
+	if len(kept) == 0 || !isPacked(kept[0]) {
 		return kept, nil
 	}
 	head, rest := splitRecord(kept)
@@ -77,8 +85,13 @@ func (p *packer) record(kept []byte) ([]byte, error) {
 	if err != nil || len(out)-len(head) != int(size) {
 		return nil, corrupt("compressed transaction record: %d bytes of %d, %v", len(out)-len(head), size, err)
 	}
+	if kept[0] == separatedVersion {
+		return appendJoined(slices.Clip(out[:len(head)]), out[len(head):])
+	}
 	return out, nil
 }
+
+func isPacked(version byte) bool { return version == packedVersion || version == separatedVersion }
 
 // splitRecord returns a record's version, id and time, and the rest. The rest is empty
 // for a malformed record.

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // TestLargeRecordsAreCompressedAndReadAsTheyWere commits many nodes at once: the log
@@ -34,10 +37,10 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		}); err != nil {
 			return err
 		}
-		if len(kept) > len(want)/3 || kept[0] != packedVersion {
+		if len(kept) > len(want)/3 || kept[0] != separatedVersion {
 			t.Errorf("the log has %d bytes for a record of %d", len(kept), len(want))
 		}
-		if version, err := v.conn.version(); version != shortVersion || err != nil {
+		if version, err := v.conn.version(); version != denseVersion || err != nil {
 			t.Errorf("tables of version %d, %v", version, err)
 		}
 		var got []*Transaction
@@ -69,7 +72,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 // decompressing.
 func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}})
-	kept, err := newPacker().packed(record)
+	kept, err := newPacker().packed(record, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +80,7 @@ func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 	var work sync.WaitGroup
 	for range 4 {
 		work.Go(func() {
-			if got, err := p.packed(record); err != nil || !bytes.Equal(got, kept) {
+			if got, err := p.packed(record, true); err != nil || !bytes.Equal(got, kept) {
 				t.Errorf("compressed: %d bytes, %v", len(got), err)
 			}
 		})
@@ -95,7 +98,7 @@ func FuzzKeptRecord(f *testing.F) {
 	p := newPacker()
 	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}}
 	record := AppendRecord(nil, tr)
-	kept, err := p.packed(record)
+	kept, err := p.packed(record, true)
 	if err != nil || len(kept) >= len(record) {
 		f.Fatal(len(kept), err)
 	}
@@ -117,5 +120,55 @@ func FuzzKeptRecord(f *testing.F) {
 		case err == nil:
 			_, _ = DecodeRecord(record)
 		}
+	})
+}
+
+// These bytes are in files and must never change.
+func TestSeparatedFactsStayAsTheyAre(t *testing.T) {
+	_, rest := splitRecord(AppendRecord(nil, &Transaction{ID: 9, Facts: []Fact{
+		Int64(7, AttributeParent, 1), Digest(7, AttributeDigest, digest.Digest{0xab}), Raw(5, "a", []byte("1")), Retract(6, AttributeName),
+	}}))
+	facts, digests := separate(rest)
+	if got, want := fmt.Sprintf("%x %x", facts, digests), "04"+"0e010102"+"000303"+"03000161040131"+"020200"+" ab"+strings.Repeat("00", 31); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
+	facts := []Fact{Raw(Root, "a", bytes.Repeat([]byte("1"), 300))}
+	for _, entity := range []int64{forever - 1, 1, 300} {
+		facts = append(append(facts, node(entity, 0, "n")...), Digest(entity, AttributeDigest, digest.Digest{byte(entity)}), Retract(entity, "b"))
+		f.Add(AppendRecord(nil, &Transaction{ID: 9, Facts: facts}))
+	}
+	p := newPacker()
+	f.Fuzz(func(t *testing.T, record []byte) {
+		if _, err := appendJoined(nil, record); err != nil && !errors.Is(err, ErrCorrupt) {
+			t.Error(err)
+		}
+		if _, err := DecodeRecord(record); err != nil {
+			return
+		}
+		for _, separated := range []bool{false, true} {
+			kept, err := p.packed(record, separated)
+			back, restored := p.record(kept)
+			if err := errors.Join(err, restored); err != nil || !bytes.Equal(back, record) {
+				t.Errorf("separated %v: %x, %v", separated, back, err)
+			}
+		}
+	})
+}
+
+// Otherwise it would count as one of the last trees that a forget keeps, in place of a real one.
+func TestALongMessageIsNoNewTree(t *testing.T) {
+	c := openTest(t)
+	apply(t, c, 2, node(1, 0, "a")...)
+	apply(t, c, 3, Raw(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*leastPacked)))
+	apply(t, c, 4, Raw(1, "note", bytes.Repeat([]byte("1"), 2*leastPacked)))
+	read(t, c, Live, func(v *View) error {
+		all, err := v.Revisions()
+		if len(all) != 3 || all[0].Same || !all[1].Same {
+			t.Errorf("%+v", all)
+		}
+		return err
 	})
 }

@@ -104,8 +104,7 @@ func (t *Tx) MakePartial(keep string) error {
 
 // MakeWhole is the reverse of MakePartial, for a file that lacks none.
 func (t *Tx) MakeWhole() error {
-	version, err := t.version()
-	if err != nil || version != partialVersion {
+	if partial, err := t.IsPartial(); err != nil || !partial {
 		return err
 	}
 	totals, err := t.ChunkTotals()
@@ -118,15 +117,18 @@ func (t *Tx) MakeWhole() error {
 	if err := t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(SettingKeep)); err != nil {
 		return err
 	}
+	if err := t.conn.execAll(`DROP TABLE place`); err != nil {
+		return err
+	}
+	if version, err := t.version(); err != nil || version != partialVersion {
+		return err
+	}
 	t.tables = 0
-	return translate(t.conn.sq.Exec(`DROP TABLE place;` + setShortVersion))
+	return t.conn.execAll(setShortVersion)
 }
 
 // IsPartial reports whether the file may lack chunks.
-func (v *View) IsPartial() (bool, error) {
-	version, err := v.conn.version()
-	return version >= partialVersion, err
-}
+func (v *View) IsPartial() (bool, error) { return v.hasTable(`place`) }
 
 // PutPlaces records the locations of chunks in a pack, instead of those known so far. The
 // file must be partial.

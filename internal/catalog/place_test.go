@@ -10,10 +10,16 @@ import (
 	"testing"
 )
 
-// TestOnlyWhatHasAPlaceLeavesAFile also checks that the tables have a distinct version
+// TestOnlyWhatHasAPlaceLeavesAFile also checks that older tables have a distinct version
 // until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
+	onlyWhatHasAPlaceLeaves(t, openTest(t), denseVersion, denseVersion)
 	c := openTest(t)
+	write(t, c, older)
+	onlyWhatHasAPlaceLeaves(t, c, partialVersion, shortVersion)
+}
+
+func onlyWhatHasAPlaceLeaves(t *testing.T, c *Catalog, whilePartial, afterward int64) {
 	write := func(fn func(*Tx) error) {
 		t.Helper()
 		if err := c.Write(context.Background(), fn); err != nil {
@@ -41,7 +47,7 @@ func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
 		}
 		return tx.MakePartial("read")
 	})
-	if version() != partialVersion {
+	if version() != whilePartial {
 		t.Errorf("a partial file has tables of version %d", version())
 	}
 	write(func(tx *Tx) error {
@@ -94,7 +100,7 @@ func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
 		}
 		return tx.MakeWhole()
 	})
-	if version() != shortVersion {
+	if version() != afterward {
 		t.Errorf("a whole file has tables of version %d", version())
 	}
 }

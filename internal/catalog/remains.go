@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/btree"
@@ -26,7 +27,14 @@ type Remains struct {
 	// digests.
 	Beginnings map[int64][]Beginning
 
-	packer *packer
+	borrowers []borrower
+	packer    *packer
+}
+
+// borrower is the row of a chunk that borrows its digest. It cannot be verified without it.
+type borrower struct {
+	Chunk
+	payload, crc int64
 }
 
 // Beginning is the prefix of a digest that an index stores.
@@ -117,13 +125,32 @@ func (r row) are(types string) bool {
 func (r row) crc() int64 { return r[len(r)-1].Int }
 
 func (r *Remains) addChunk(id int64, v row) {
-	if len(v[1].Blob) != len(digest.Digest{}) {
+	c := Chunk{ID: id, Offset: v[2].Int}
+	if !c.setSizes(v[3].Int) {
 		return
 	}
-	c := Chunk{ID: id, Digest: digest.Digest(v[1].Blob), Offset: v[2].Int}
-	if c.setSizes(v[3].Int) && c.sum().sum() == v.crc() {
-		r.Chunks[id] = c
+	if len(v[1].Blob) == len(c.Digest) {
+		if c.Digest = digest.Digest(v[1].Blob); c.sum().sum() == v.crc() {
+			r.Chunks[id] = c
+		}
+	} else if difference, err := strconv.ParseInt(string(v[1].Blob), 10, 64); err == nil {
+		r.borrowers = append(r.borrowers, borrower{c, id + difference, v.crc()})
 	}
+}
+
+// Complete adds the chunks that borrow their digest, after the last Add. Where the payload's
+// row is lost, the digest is that of the chunk's record, given by offset, and restores that row.
+func (r *Remains) Complete(records map[int64]digest.Digest) {
+	for _, b := range r.borrowers {
+		p, known := r.Payloads[b.payload]
+		if !known {
+			p = Payload{ID: b.payload, Digest: records[b.Offset], Size: b.Size, Chunks: 1, Chunk: b.ID}
+		}
+		if b.Digest = p.Digest; b.sum().sum() == b.crc {
+			r.Chunks[b.ID], r.Payloads[p.ID] = b.Chunk, p
+		}
+	}
+	r.borrowers = nil
 }
 
 func (r *Remains) addPayload(id int64, v row) {
@@ -174,7 +201,7 @@ func (r *Remains) addVersion(v row) {
 func (r *Remains) addAttribute(v row) {
 	entity := v[0].Int
 	a := AttributeRow{
-		Name: string(v[1].Blob), Revision: v[2].Int, Until: longUntil(v[3].Int),
+		Name: longName(v[1].Blob), Revision: v[2].Int, Until: longUntil(v[3].Int),
 		Value: appendLong(nil, v[4].Blob),
 	}
 	if attributeSum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != v.crc() {

@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"slices"
+
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/digest"
@@ -72,16 +74,38 @@ func (v *View) FindPayload(id int64) (p Payload, found bool, err error) {
 	return p, found, err
 }
 
-// ReplayPayload publishes a payload under the row id that it has elsewhere.
-func (t *Tx) ReplayPayload(id int64, d digest.Digest, size int64, entries []ChunkRef) error {
-	p := Payload{ID: id, Digest: d, Size: size}
-	return t.putPayload(&p, func(yield func(ChunkRef) bool) {
-		for _, e := range entries {
-			if !yield(e) {
-				return
-			}
+// Manifest is a payload with all of its entries.
+type Manifest struct {
+	Row     int64
+	Digest  digest.Digest
+	Size    int64 // in bytes
+	Entries []ChunkRef
+}
+
+// Replay adds chunks and publishes payloads under the row ids that they have elsewhere.
+func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
+	single := make(map[int64]*Manifest) // by the row of their only chunk
+	for i, m := range payloads {
+		if len(m.Entries) == 1 {
+			single[m.Entries[0].Chunk] = &payloads[i]
 		}
-	})
+	}
+	for _, c := range chunks {
+		if m := single[c.ID]; m != nil && m.Digest == c.Digest {
+			err = t.putBorrower(&c, m.Row)
+		} else {
+			err = t.putChunk(&c, c.Digest[:])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, m := range payloads {
+		if err := t.putPayload(&Payload{ID: m.Row, Digest: m.Digest, Size: m.Size}, slices.Values(m.Entries)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // SkipTo makes the ids of the next chunks and payloads start beyond a position, as if

@@ -14,9 +14,13 @@ const (
 )
 
 // nextRow returns an id that no row has or ever had, since caches and streams
-// identify chunks by it. The query gives the largest id in use.
-func (t *Tx) nextRow(kind rowKind, query string) (int64, error) {
+// identify chunks by it.
+func (t *Tx) nextRow(kind rowKind) (int64, error) {
 	if t.rows[kind] == 0 {
+		query := `SELECT max(id) FROM chunk`
+		if kind == kindPayload {
+			query = `SELECT max(id) FROM payload`
+		}
 		last, err := t.conn.number(query)
 		if err != nil {
 			return 0, err
@@ -77,6 +81,9 @@ func (t *Tx) DropChunk(id int64) error {
 func (t *Tx) DropPayload(id int64) error {
 	t.published = nil
 	if err := t.removeRow(kindPayload, id); err != nil {
+		return err
+	}
+	if err := t.handOverDigest(id); err != nil {
 		return err
 	}
 	if err := t.conn.exec(`DELETE FROM manifest WHERE payload = ?`, id); err != nil {

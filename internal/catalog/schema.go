@@ -1,22 +1,24 @@
 package catalog
 
-// The tables' version is kept in SQLite's user_version. New tables have shortVersion.
+// The tables' version is kept in SQLite's user_version. New tables have denseVersion.
 // Older ones are raised: to removedVersion by the next writer; to compressedVersion by
 // the first Forget, since earlier software would read a past that no longer exists, and
-// by the first compressed chunk, which it could not read; and to shortVersion by
-// Shorten. Those of a file that may lack chunks have partialVersion, and shortVersion
-// again once it has all its chunks. No other version is ever lowered.
+// by the first compressed chunk, which it could not read; and to denseVersion by
+// Shorten. While a file may lack chunks, it has partialVersion in place of shortVersion.
+// No other version is ever lowered.
 const (
 	removedVersion    = 2
 	compressedVersion = 3
 	shortVersion      = 4
 	partialVersion    = 5
-	newestVersion     = partialVersion
+	denseVersion      = 6
+	newestVersion     = denseVersion
 
 	setRemovedVersion    = `PRAGMA user_version = 2;`
 	setCompressedVersion = `PRAGMA user_version = 3;`
 	setShortVersion      = `PRAGMA user_version = 4;`
 	setPartialVersion    = `PRAGMA user_version = 5;`
+	setDenseVersion      = `PRAGMA user_version = 6;`
 )
 
 // schemaSince2 is what version 2 lacked: the revisions that were forgotten.
@@ -36,6 +38,13 @@ const schemaSince3 = `
 CREATE INDEX chunk_digest ON chunk(substr(digest, 1, 8));
 CREATE INDEX payload_digest ON payload(substr(digest, 1, 8));
 `
+
+// schemaSince5 leaves the chunks that borrow their digest out of the index, and gives
+// attributes their short names.
+const schemaSince5 = `
+DROP INDEX chunk_digest;
+CREATE INDEX chunk_digest ON chunk(substr(digest, 1, 8)) WHERE ` + ownDigest + `;
+` + shortenNames
 
 // byDigest finds the rows of a digest by either index.
 const byDigest = `WHERE substr(digest, 1, 8) = substr(?1, 1, 8) AND digest = ?1`

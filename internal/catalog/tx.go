@@ -39,7 +39,7 @@ func (t *Tx) raise(to int64, set string) error {
 // PutPayload publishes a payload whose manifest has the given entries, and
 // sets its ID, Chunks and Chunk.
 func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
-	id, err := t.nextRow(kindPayload, `SELECT max(id) FROM payload`)
+	id, err := t.nextRow(kindPayload)
 	if err != nil {
 		return err
 	}

@@ -187,7 +187,7 @@ func (v *View) Chunk(id int64) (Chunk, error) {
 
 // ChunkByDigest returns a chunk by digest, and whether it is stored.
 func (v *View) ChunkByDigest(digest digest.Digest) (c Chunk, found bool, err error) {
-	err = v.conn.query(`SELECT `+chunkColumns+` FROM chunk `+byDigest,
+	err = v.conn.query(chunkByDigest,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			return false, scanChunk(s, &c)

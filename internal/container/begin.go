@@ -84,13 +84,13 @@ func (c *Container) makeLog() error {
 	return f.Close()
 }
 
-// upgrade brings a file of version 1 to this version, which has a trailer.
+// upgrade brings a file of version 1 to version 2, which has a trailer.
 // c.mu is held.
 func (c *Container) upgrade() error {
 	c.tail = align(c.tail, PageSize)
 	at := c.tail
 	c.tail += trailerSize
-	c.log.Info("upgrading file format", "path", c.path, "from", c.super.version, "to", FormatVersion)
+	c.log.Info("upgrading file format", "path", c.path, "from", c.super.version, "to", paddedVersion)
 	return c.moveTrailer(c.super.extents, at, func() { c.tail = at })
 }
 
@@ -100,9 +100,7 @@ func (c *Container) upgrade() error {
 func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
 	next := c.super
 	next.trailer = at
-	if !next.encrypted() {
-		next.version = FormatVersion
-	}
+	next.version = max(next.version, paddedVersion)
 	next.extents, next.tail = list, c.tail
 	c.notes.Lock()
 	defer c.notes.Unlock()

@@ -199,6 +199,9 @@ func workload(t *testing.T, commits int, r *recorder) (before []byte) {
 		}
 		r.commits = n
 	}
+	if _, err := s.c.Take(100); err != nil { // never written, so Close extends the file
+		t.Fatal(err)
+	}
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}

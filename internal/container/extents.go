@@ -71,9 +71,3 @@ func (x extents) check(tail int64) error {
 	}
 	return nil
 }
-
-// growth returns how large an extent to add so that need bytes fit.
-func (x extents) growth(need int64) int64 {
-	have := x.capacity()
-	return align(max(minExtent, have/growthPart, need-have), PageSize)
-}

@@ -4,19 +4,21 @@ import "github.com/stardustdb/stardust/internal/seal"
 
 // The layout of a file. Everything is little endian.
 const (
-	// FormatVersion is the version of the layout that this package writes. It
-	// reads version 1, too, and upgrades such a file before it writes.
-	FormatVersion = 2
+	// FormatVersion is the version of a new plain file. Its records are dense: they have no
+	// padding, and those of small chunks have short headers.
+	FormatVersion = 4
 	// EncryptedVersion is the version of an encrypted file.
 	EncryptedVersion = 3
 
+	// Earlier plain files keep paddedVersion, or are raised to it by the next writer.
+	paddedVersion = 2
 	oldestVersion = 1
 
 	// PageSize is the size of SQLite's pages, of a superblock's slot and of the
 	// holder's note, in bytes. Extents are aligned to it.
 	PageSize = 4096
 
-	// RecordUnit is what the heap's records are aligned to, in bytes.
+	// RecordUnit is what the heap's records are aligned to unless they are dense, in bytes.
 	RecordUnit = 64
 
 	// ReservedBytes is what SQLite leaves to us at the end of each page, in an
@@ -37,6 +39,9 @@ const (
 	// capacity. At that growth rate the list of extents never outgrows its slot.
 	minExtent  = 256 << 10
 	growthPart = 8
+	// The longer list of a plain file has room for smaller steps at first, which leave
+	// fewer pages unused.
+	earlyPart, earlyCapacity = 32, 128 << 20
 )
 
 // magic begins both slots. Like PNG's signature it contains bytes that any

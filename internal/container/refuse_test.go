@@ -107,7 +107,7 @@ func TestRefusedFilesStayAsTheyAre(t *testing.T) {
 		{"cut in the second slot", good[:6000], ErrTruncated},
 		{"cut in the pages", good[:len(good)/2], ErrTruncated},
 		{"cut by one byte", good[:len(good)-1], ErrTruncated},
-		{"newer", bothSlots(func(s []byte) { s[sbVersion] = EncryptedVersion + 1 }), ErrNewer},
+		{"newer", bothSlots(func(s []byte) { s[sbVersion] = FormatVersion + 1 }), ErrNewer},
 		{"newer in one slot", edit(good, func(p []byte) { p[sbVersion] = 9; resum(p[:PageSize]) }), ErrNewer},
 		{"version 0", bothSlots(func(s []byte) { s[sbVersion] = 0 }), ErrDamaged},
 		{"both slots damaged", edit(good, func(p []byte) { p[100] ^= 1; p[PageSize+3000] ^= 1 }), ErrDamaged},

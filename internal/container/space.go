@@ -6,13 +6,20 @@ import (
 	"slices"
 )
 
-// Take takes n bytes from the tail and returns where they begin, at a multiple of 64.
+// Dense reports whether the file's records are dense; see FormatVersion. That never changes.
+func (c *Container) Dense() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.super.version == FormatVersion
+}
+
+// Take takes n bytes from the tail and returns where they begin, aligned for a record.
 // Nothing is written: the caller fills the range. After a crash, unreferenced ranges
 // are free again.
 func (c *Container) Take(n int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.take(n, RecordUnit)
+	return c.take(n, c.super.recordUnit())
 }
 
 func (c *Container) take(n, unit int64) (int64, error) {
@@ -44,7 +51,7 @@ func (c *Container) SetTail(end int64) error {
 		return ErrClosed
 	}
 	end = max(end, c.super.fixedEnd())
-	if end-c.tail > 0 && end-c.tail < RecordUnit && !c.readOnly {
+	if end-c.tail > 0 && end-c.tail < c.super.recordUnit() && !c.readOnly {
 		c.tail = end // a record is padded to where the next one may begin
 	}
 	if end > c.tail && !c.readOnly {
@@ -165,7 +172,7 @@ func (c *Container) growPages(need int64) error {
 	if need <= have {
 		return nil
 	}
-	size := c.super.extents.growth(need)
+	size := c.super.growth(need)
 	from := c.tail
 	off, err := c.take(size+trailerSize, PageSize)
 	if err != nil {

@@ -39,6 +39,23 @@ func (s *superblock) maxExtents() int {
 	return maxExtents
 }
 
+// growth returns how large an extent to add so that need bytes fit.
+func (s *superblock) growth(need int64) int64 {
+	have, part := s.extents.capacity(), int64(growthPart)
+	if have < earlyCapacity && !s.encrypted() {
+		part = earlyPart
+	}
+	return align(max(minExtent, have/part, need-have), PageSize)
+}
+
+// recordUnit returns what records are aligned to.
+func (s *superblock) recordUnit() int64 {
+	if s.version == FormatVersion {
+		return 1
+	}
+	return RecordUnit
+}
+
 // noteOffset returns the offset of the second note, or 0.
 func (s *superblock) noteOffset() int64 {
 	if s.trailer == 0 {
@@ -164,8 +181,8 @@ func decodeSlot(p []byte) (*superblock, error) {
 	switch {
 	case v < oldestVersion:
 		return nil, fmt.Errorf("%w: format version %d does not exist", ErrDamaged, v)
-	case v > EncryptedVersion:
-		return nil, fmt.Errorf("%w: version %d, this software knows %d; use a newer one", ErrNewer, v, EncryptedVersion)
+	case v > FormatVersion:
+		return nil, fmt.Errorf("%w: version %d, this software knows %d; use a newer one", ErrNewer, v, FormatVersion)
 	}
 	if n := binary.LittleEndian.Uint32(p[sbPageSize:]); n != PageSize {
 		return nil, fmt.Errorf("%w: pages of %d bytes", ErrDamaged, n)

@@ -233,3 +233,6 @@ func (w *Wreck) Close() error {
 
 // Punch implements heap.File. It fails.
 func (w *Wreck) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
+
+// Dense reports whether the file's records may be dense.
+func (w *Wreck) Dense() bool { return !w.whole || w.c.Dense() }

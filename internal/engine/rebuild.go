@@ -105,23 +105,15 @@ func (b *rebuild) payloads(ctx context.Context, target *File, to *catalog.Catalo
 	if err := target.Heap.Sync(); err != nil {
 		return err
 	}
-	return to.Write(ctx, func(tx *catalog.Tx) error {
-		for i := range fresh {
-			if err := tx.ReplayChunk(&fresh[i]); err != nil {
-				return err
-			}
+	manifests := make([]catalog.Manifest, len(list))
+	for i, p := range list {
+		entries := make([]catalog.ChunkRef, len(p.Chunks))
+		for j, d := range p.Chunks {
+			entries[j] = catalog.ChunkRef{Chunk: b.plan.Rows.Chunks[d], Size: b.found.Stored[d].Size}
 		}
-		for _, p := range list {
-			entries := make([]catalog.ChunkRef, len(p.Chunks))
-			for i, d := range p.Chunks {
-				entries[i] = catalog.ChunkRef{Chunk: b.plan.Rows.Chunks[d], Size: b.found.Stored[d].Size}
-			}
-			if err := tx.ReplayPayload(b.plan.Rows.Payloads[p.Digest], p.Digest, p.Size, entries); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+		manifests[i] = catalog.Manifest{Row: b.plan.Rows.Payloads[p.Digest], Digest: p.Digest, Size: p.Size, Entries: entries}
+	}
+	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.Replay(fresh, manifests) })
 }
 
 // copy copies a chunk, which is verified once more.

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-func TestWrongLocationsAreDamage(t *testing.T) { inBothForms(t, wrongLocationsAreDamage) }
+func TestWrongLocationsAreDamage(t *testing.T) { inAllForms(t, wrongLocationsAreDamage) }
 
 func wrongLocationsAreDamage(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	h := heap.New(file(t, nil))
@@ -49,7 +49,7 @@ func wrongLocationsAreDamage(t *testing.T, file func(testing.TB, container.Hook)
 
 // A misdirected disk write leaves an intact record in the wrong place.
 func TestAWholeRecordOfAnotherChunkIsDamage(t *testing.T) {
-	inBothForms(t, aWholeRecordOfAnotherChunkIsDamage)
+	inAllForms(t, aWholeRecordOfAnotherChunkIsDamage)
 }
 
 func aWholeRecordOfAnotherChunkIsDamage(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
@@ -92,7 +92,7 @@ func mustFindDamage(t *testing.T, h *heap.Heap, loc heap.Location, data []byte, 
 }
 
 // Every bit of a record is checked by some kind of read.
-func TestDamageIsFound(t *testing.T) { inBothForms(t, damageIsFound) }
+func TestDamageIsFound(t *testing.T) { inAllForms(t, damageIsFound) }
 
 func damageIsFound(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	c := file(t, nil)
@@ -131,7 +131,7 @@ func damageIsFound(t *testing.T, file func(testing.TB, container.Hook) *containe
 	}
 }
 
-func TestLocationsThatCannotBeAreDamage(t *testing.T) { inBothForms(t, locationsThatCannotBeAreDamage) }
+func TestLocationsThatCannotBeAreDamage(t *testing.T) { inAllForms(t, locationsThatCannotBeAreDamage) }
 
 func locationsThatCannotBeAreDamage(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	c := file(t, nil)
@@ -158,7 +158,7 @@ func locationsThatCannotBeAreDamage(t *testing.T, file func(testing.TB, containe
 	}
 }
 
-func TestALostRecordIsReported(t *testing.T) { inBothForms(t, aLostRecordIsReported) }
+func TestALostRecordIsReported(t *testing.T) { inAllForms(t, aLostRecordIsReported) }
 
 func aLostRecordIsReported(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	broken := false

@@ -3,7 +3,8 @@
 // Its nouns:
 //
 //   - A record is one chunk: a header that names it, checksums of its blocks of
-//     64 KiB, and its bytes, or each block in compressed form.
+//     64 KiB, and its bytes, or each block in compressed form. A short record, of a
+//     small chunk, has only sizes and one checksum before them.
 //   - A [Location] gives a record's offset, how large its chunk is and how much
 //     of it is stored. The catalog keeps it; the heap keeps no index of its own.
 //   - Free ranges are those that no location refers to. They are known from

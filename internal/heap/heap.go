@@ -13,7 +13,10 @@ import (
 
 // File is what the heap needs of its file. *container.Container is one.
 type File interface {
-	// Take takes n bytes from the end of what is in use, at a multiple of 64.
+	// Dense reports whether records begin at any offset, and those of small chunks are short.
+	// Otherwise they begin at multiples of container.RecordUnit.
+	Dense() bool
+	// Take takes n bytes from the end of what is in use, where a record may begin.
 	Take(n int64) (int64, error)
 	// Tail returns the end of what is in use.
 	Tail() int64
@@ -55,6 +58,7 @@ const syncAhead = 64 << 20
 // concurrently. The file is the caller's, who closes it after the Heap.
 type Heap struct {
 	file     File
+	dense    bool
 	packers  chan *packer // idle packers; nil when nothing is compressed
 	unpacker *unpacker
 	sealer   *sealer // nil in a plain file
@@ -90,7 +94,7 @@ type record struct {
 // end is used for new records.
 func New(file File) *Heap {
 	return &Heap{
-		file: file, unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
+		file: file, dense: file.Dense(), unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
 		fresh: make(map[int64]record), suspect: make(map[int64]record),
 	}
 }
@@ -117,7 +121,7 @@ func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, pa
 	p := <-h.packers
 	defer func() { h.packers <- p }()
 	head, body := p.pack(digest, data)
-	if head == nil {
+	if head == nil || h.span(Location{Size: head.size, Stored: head.stored()}) >= h.span(Location{Size: head.size, Stored: head.size}) {
 		return Location{}, false, nil
 	}
 	loc, err = h.write(head, body)
@@ -153,6 +157,17 @@ func (h *Heap) write(head *header, body []byte) (Location, error) {
 		h.work.Go(h.runAhead)
 	}
 	return loc, nil
+}
+
+// writeRecord writes a record at an offset: header, then body.
+func (h *Heap) writeRecord(off int64, head *header, body []byte) error {
+	switch {
+	case h.sealer != nil:
+		return h.sealer.write(h.file, off, head, body)
+	case h.isShort(head.size):
+		return h.file.WriteAt(off, head.encodeShort(body), body)
+	}
+	return h.file.WriteAt(off, head.encode(), body)
 }
 
 // runAhead syncs ahead. An error is not lost: the records are suspect then, and the

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"iter"
 	"os"
 	"path/filepath"
@@ -34,6 +36,30 @@ func fileOf(t testing.TB, o container.Options) *container.Container {
 	return c
 }
 
+// padded returns an empty file of version 2.
+func padded(t testing.TB, hook container.Hook) *container.Container {
+	t.Helper()
+	made := file(t, nil)
+	closed := made.Close()
+	data, err := os.ReadFile(made.Path())
+	if err := errors.Join(closed, err); err != nil {
+		t.Fatal(err)
+	}
+	for slot := range slices.Chunk(data[:2*container.PageSize], container.PageSize) {
+		slot[16] = 2
+		binary.LittleEndian.PutUint32(slot[4092:], crc32.Checksum(slot[:4092], crc32.MakeTable(crc32.Castagnoli)))
+	}
+	if err := os.WriteFile(made.Path(), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := container.Open(made.Path(), container.Options{Hook: hook})
+	if err != nil || c.Dense() {
+		t.Fatal("no file of version 2:", err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
 // encrypted makes a new file encrypted.
 func encrypted(t testing.TB) *container.Sealing {
 	t.Helper()
@@ -46,9 +72,10 @@ func encrypted(t testing.TB) *container.Sealing {
 	return &container.Sealing{Key: key, Slots: []seal.Slot{slot}}
 }
 
-// inBothForms runs a test in plain files and in encrypted ones.
-func inBothForms(t *testing.T, test func(t *testing.T, file func(testing.TB, container.Hook) *container.Container)) {
+// inAllForms runs a test in plain files, in those of version 2, and in encrypted ones.
+func inAllForms(t *testing.T, test func(t *testing.T, file func(testing.TB, container.Hook) *container.Container)) {
 	t.Run("plain", func(t *testing.T) { test(t, file) })
+	t.Run("padded", func(t *testing.T) { test(t, padded) })
 	t.Run("encrypted", func(t *testing.T) {
 		test(t, func(t testing.TB, hook container.Hook) *container.Container {
 			return fileOf(t, container.Options{Create: true, Hook: hook, Seal: encrypted(t)})
@@ -65,15 +92,16 @@ func appendTo(t testing.TB, h *heap.Heap, data []byte) heap.Location {
 	return loc
 }
 
-func TestChunksOfAllSizesComeBack(t *testing.T) { inBothForms(t, chunksOfAllSizesComeBack) }
+func TestChunksOfAllSizesComeBack(t *testing.T) { inAllForms(t, chunksOfAllSizesComeBack) }
 
 func chunksOfAllSizesComeBack(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
-	h := heap.New(file(t, nil))
-	for _, size := range []int{0, 1, 63, 64, heap.BlockSize - 1, heap.BlockSize, heap.BlockSize + 1, 3*heap.BlockSize + 5, 4 << 20} {
+	c := file(t, nil)
+	h := heap.New(c)
+	for _, size := range []int{0, 1, 63, 64, 1024, 1025, heap.BlockSize - 1, heap.BlockSize, heap.BlockSize + 1, 3*heap.BlockSize + 5, 4 << 20} {
 		data := noise.Bytes(uint64(size), size)
 		digest := sha256.Sum256(data)
 		loc := appendTo(t, h, data)
-		if loc.Size != int64(size) || loc.Offset%64 != 0 {
+		if loc.Size != int64(size) || !c.Dense() && loc.Offset%64 != 0 {
 			t.Errorf("%d bytes: %+v", size, loc)
 		}
 		got := make([]byte, size)
@@ -136,7 +164,7 @@ func TestManyAppendAtOnce(t *testing.T) {
 	}
 }
 
-func TestFreeSpaceIsUsedAgain(t *testing.T) { inBothForms(t, freeSpaceIsUsedAgain) }
+func TestFreeSpaceIsUsedAgain(t *testing.T) { inAllForms(t, freeSpaceIsUsedAgain) }
 
 func freeSpaceIsUsedAgain(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	c := file(t, nil)
@@ -176,7 +204,7 @@ func freeSpaceIsUsedAgain(t *testing.T, file func(testing.TB, container.Hook) *c
 	}
 }
 
-func TestAFailedAppendGivesItsSpaceBack(t *testing.T) { inBothForms(t, aFailedAppendGivesItsSpaceBack) }
+func TestAFailedAppendGivesItsSpaceBack(t *testing.T) { inAllForms(t, aFailedAppendGivesItsSpaceBack) }
 
 func aFailedAppendGivesItsSpaceBack(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	full := false
@@ -244,7 +272,7 @@ func TestShrinkGivesTheFilesEndBack(t *testing.T) {
 
 // After a failed sync the kernel may drop the written data and report success the next
 // time, so the records are rewritten.
-func TestRecordsOutliveAFailedSync(t *testing.T) { inBothForms(t, recordsOutliveAFailedSync) }
+func TestRecordsOutliveAFailedSync(t *testing.T) { inAllForms(t, recordsOutliveAFailedSync) }
 
 func recordsOutliveAFailedSync(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	var mu sync.Mutex
@@ -287,7 +315,7 @@ func recordsOutliveAFailedSync(t *testing.T, file func(testing.TB, container.Hoo
 }
 
 func TestScanFindsRecordsWithoutACatalog(t *testing.T) {
-	inBothForms(t, scanFindsRecordsWithoutACatalog)
+	inAllForms(t, scanFindsRecordsWithoutACatalog)
 }
 
 func scanFindsRecordsWithoutACatalog(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
@@ -352,21 +380,22 @@ func FuzzRecord(f *testing.F) {
 	defer c.Close()
 	h := heap.New(c)
 	data := noise.Bytes(1, 300)
-	loc := appendTo(f, h, data)
+	loc, long := appendTo(f, h, data), appendTo(f, h, noise.Bytes(2, 1100))
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(raw[loc.Offset:], int64(300))
-	f.Add([]byte("SDc\x01\xff\xff\xff\xff"), int64(1<<40))
-	f.Fuzz(func(t *testing.T, record []byte, size int64) {
+	f.Add(raw[loc.Offset:], loc.Size, loc.Stored)
+	f.Add(raw[long.Offset:], long.Size, long.Stored)
+	f.Add([]byte("SDc\x01\xff\xff\xff\xff"), int64(1<<40), int64(1))
+	f.Fuzz(func(t *testing.T, record []byte, size, stored int64) {
 		if len(record) > 1<<20 {
 			return
 		}
 		if err := c.WriteAt(loc.Offset, record); err != nil {
 			t.Fatal(err)
 		}
-		at := heap.Location{Offset: loc.Offset, Size: size}
+		at := heap.Location{Offset: loc.Offset, Size: size, Stored: stored}
 		p := make([]byte, max(0, min(size, 1<<20)))
 		if err := h.Read(at, [32]byte{}, p); err == nil {
 			t.Error("bytes with a digest of zeros")

@@ -28,8 +28,7 @@ func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 		if s.begin < end {
 			return fmt.Errorf("%w: two ranges of the file, the later one at offset %d, overlap", ErrCorrupt, s.begin)
 		}
-		begin := (end + unit - 1) / unit * unit
-		gaps.add(begin, s.begin/unit*unit-begin)
+		gaps.add(end, s.begin-end)
 		end = s.end
 	}
 	h.mu.Lock()
@@ -90,7 +89,7 @@ func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !loc.valid() {
+		if !loc.valid() || loc.Offset != h.aligned(loc.Offset) {
 			return nil, at(loc, fmt.Errorf("%w: invalid record location", ErrCorrupt))
 		}
 		last = max(last, h.End(loc))

@@ -9,7 +9,7 @@ import (
 
 const (
 	// leastPacked is the size from which chunks are compressed.
-	leastPacked = 128
+	leastPacked = 32
 	// A chunk larger than sampledFrom is not compressed when no sample of it gets
 	// smaller: samples cost a hundredth of trying the whole.
 	sampledFrom = 16 << 10
@@ -77,8 +77,7 @@ func (p *packer) pack(name digest.Digest, data []byte) (*header, []byte) {
 		h.sums = append(h.sums, checksum(out[begin:]))
 		h.ends = append(h.ends, int64(len(out)))
 	}
-	plain := Location{Size: h.size, Stored: h.size}
-	if len(out) > worthwhile(len(data)) || (Location{Size: h.size, Stored: h.stored()}).plainSpan() >= plain.plainSpan() {
+	if len(out) > worthwhile(len(data)) {
 		return nil, nil
 	}
 	return h, out

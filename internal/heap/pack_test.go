@@ -53,7 +53,7 @@ func mixed(n int) []byte {
 	return p
 }
 
-func TestCompressedChunksComeBack(t *testing.T) { inBothForms(t, compressedChunksComeBack) }
+func TestCompressedChunksComeBack(t *testing.T) { inAllForms(t, compressedChunksComeBack) }
 
 func compressedChunksComeBack(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	h := compressing(t, file(t, nil))
@@ -114,7 +114,7 @@ func compressedChunksComeBack(t *testing.T, file func(testing.TB, container.Hook
 // TestWhatDoesNotGetSmallerStaysAsItIs checks that incompressible data needs no
 // decompression when read.
 func TestWhatDoesNotGetSmallerStaysAsItIs(t *testing.T) {
-	inBothForms(t, whatDoesNotGetSmallerStaysAsItIs)
+	inAllForms(t, whatDoesNotGetSmallerStaysAsItIs)
 }
 
 func whatDoesNotGetSmallerStaysAsItIs(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
@@ -153,7 +153,7 @@ func TestLittleScratchMemoryStoresLargeChunksAsTheyAre(t *testing.T) {
 
 // TestDamageOfCompressedChunksIsFound flips bits all over a record.
 func TestDamageOfCompressedChunksIsFound(t *testing.T) {
-	inBothForms(t, damageOfCompressedChunksIsFound)
+	inAllForms(t, damageOfCompressedChunksIsFound)
 }
 
 func damageOfCompressedChunksIsFound(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
@@ -266,7 +266,7 @@ func TestCompressedRecordsStayAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestScanFindsCompressedChunks(t *testing.T) { inBothForms(t, scanFindsCompressedChunks) }
+func TestScanFindsCompressedChunks(t *testing.T) { inAllForms(t, scanFindsCompressedChunks) }
 
 func scanFindsCompressedChunks(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	c := file(t, nil)
@@ -295,7 +295,7 @@ func scanFindsCompressedChunks(t *testing.T, file func(testing.TB, container.Hoo
 
 // TestAFailedSyncWritesCompressedChunksAgain also checks that the lost chunk is detected.
 func TestAFailedSyncWritesCompressedChunksAgain(t *testing.T) {
-	inBothForms(t, aFailedSyncWritesCompressedChunksAgain)
+	inAllForms(t, aFailedSyncWritesCompressedChunksAgain)
 }
 
 func aFailedSyncWritesCompressedChunksAgain(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {

@@ -10,8 +10,8 @@ func (h *Heap) ReadRaw(loc Location, p []byte, off int64) error {
 	if !loc.valid() || off < 0 || off > loc.Size || int64(len(p)) > loc.Size-off {
 		return at(loc, fmt.Errorf("%w: bytes %d to %d are out of range", ErrCorrupt, off, off+int64(len(p))))
 	}
-	if loc.packed() || h.sealer != nil {
-		head, err := h.readHeader(loc)
+	if loc.packed() || h.sealer != nil || h.isShort(loc.Size) {
+		head, err := h.readHeader(loc, nil)
 		if err != nil {
 			return err
 		}

@@ -31,6 +31,9 @@ func (h *Heap) ReadUnhashed(loc Location, digest digest.Digest, data []byte) err
 	if h.sealer != nil {
 		return h.readSealedChunk(loc, digest, data)
 	}
+	if h.isShort(loc.Size) {
+		return h.ReadAt(loc, digest, data, 0)
+	}
 	if loc.packed() {
 		return h.readPacked(loc, digest, data)
 	}
@@ -57,14 +60,22 @@ func mismatch(digest digest.Digest) error {
 	return fmt.Errorf("%w: it does not match its digest %x", ErrCorrupt, digest)
 }
 
-// readHeader reads the header of the record at a location, and fills the pieces with
-// what follows it. In an encrypted file there can be no pieces.
-func (h *Heap) readHeader(loc Location, pieces ...[]byte) (*header, error) {
-	if h.sealer != nil {
+// readHeader reads the header of the record at a location, and fills body, which may be
+// nil, with what follows it. In an encrypted file it leaves body alone.
+func (h *Heap) readHeader(loc Location, body []byte) (*header, error) {
+	switch {
+	case h.sealer != nil:
 		return h.readSealedHeader(loc)
+	case h.isShort(loc.Size):
+		return h.readShort(loc, body)
 	}
+	return h.readLong(loc, body)
+}
+
+// readLong is readHeader for a plain record that is not short.
+func (h *Heap) readLong(loc Location, body []byte) (*header, error) {
 	raw := make([]byte, headerSize(loc.Size, loc.packed()))
-	if err := h.file.ReadPieces(loc.Offset, append([][]byte{raw}, pieces...)...); err != nil {
+	if err := h.file.ReadPieces(loc.Offset, raw, body); err != nil {
 		return nil, at(loc, cutOff(err))
 	}
 	head, err := decodeHeader(raw, loc)
@@ -119,7 +130,7 @@ func (h *Heap) ReadAt(loc Location, digest digest.Digest, p []byte, off int64) e
 	if !loc.valid() || off < 0 || off > loc.Size || int64(len(p)) > loc.Size-off {
 		return at(loc, fmt.Errorf("%w: bytes %d to %d are out of range", ErrCorrupt, off, off+int64(len(p))))
 	}
-	head, err := h.readHeader(loc)
+	head, err := h.readHeader(loc, nil)
 	switch {
 	case err != nil:
 		return err
@@ -139,6 +150,10 @@ func (h *Heap) Probe(loc Location, digest digest.Digest) error {
 // readBlocks fills p from off. Blocks that p covers entirely are read into it; the
 // others go through a buffer.
 func (h *Heap) readBlocks(head *header, loc Location, p []byte, off int64) error {
+	if head.chunk != nil {
+		copy(p, head.chunk[off:])
+		return nil
+	}
 	p = slices.Clip(p)
 	var part []byte
 	for len(p) > 0 {
@@ -207,7 +222,7 @@ func (h *Heap) compare(loc Location, data []byte) error {
 	if h.sealer != nil {
 		return h.compareSealed(loc, data)
 	}
-	if loc.packed() {
+	if loc.packed() || h.isShort(loc.Size) {
 		restored := make([]byte, min(BlockSize, len(data)))
 		return h.walkPacked(loc, func(*header) error { return nil },
 			func(_ int, size int64) []byte { return restored[:size] },
@@ -219,7 +234,7 @@ func (h *Heap) compare(loc Location, data []byte) error {
 				return nil
 			})
 	}
-	if _, err := h.readHeader(loc); err != nil {
+	if _, err := h.readHeader(loc, nil); err != nil {
 		return err
 	}
 	piece := make([]byte, min(256<<10, len(data)))

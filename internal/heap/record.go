@@ -22,11 +22,13 @@ const MaxSize = 64 << 20
 // the wrong one. Errors of the disk do not wrap it.
 var ErrCorrupt = errors.New("stored chunk is damaged")
 
-// The magic that begins every record: for an uncompressed chunk, and for a compressed
-// one.
+// The magic that begins a record: of an uncompressed chunk, of a compressed one, and a short
+// record of either.
 const (
-	plainMagic  = "SDc\x01"
-	packedMagic = "SDc\x02"
+	anyMagic    = "SD"
+	plainMagic  = anyMagic + "c\x01"
+	packedMagic = anyMagic + "c\x02"
+	shortMagic  = anyMagic + "s"
 )
 
 // The fields of a header. Everything is little endian. Per-block information follows
@@ -47,10 +49,15 @@ type Location struct {
 	Stored int64
 }
 
-// End returns the offset after the record's last byte in a plain file; see [Heap.End].
-func (l Location) End() int64 { return l.body() + l.Stored }
+// End returns the offset after the record's last byte in a dense file; see [Heap.End].
+func (l Location) End() int64 {
+	if l.Size <= maxShort {
+		return l.Offset + shortHeader + l.Stored
+	}
+	return l.body() + l.Stored
+}
 
-// body returns where the chunk's bytes begin.
+// body returns where the chunk's bytes begin, unless the record is short.
 func (l Location) body() int64 { return l.Offset + headerSize(l.Size, l.packed()) }
 
 // packed reports whether the chunk is compressed.
@@ -58,7 +65,7 @@ func (l Location) packed() bool { return l.Stored != l.Size }
 
 // valid reports whether a location can be a record's.
 func (l Location) valid() bool {
-	return l.Offset > 0 && l.Offset%unit == 0 && l.Offset <= 1<<62 && l.Size >= 0 && l.Size <= MaxSize &&
+	return l.Offset > 0 && l.Offset <= 1<<62 && l.Size >= 0 && l.Size <= MaxSize &&
 		(l.Stored == l.Size || l.Stored > 0 && l.Stored < l.Size)
 }
 
@@ -70,15 +77,24 @@ func (l Location) check(buffer []byte, size int64) error {
 	return nil
 }
 
-// plainSpan returns how many bytes a record occupies in a plain file.
-func (l Location) plainSpan() int64 { return aligned(l.End() - l.Offset) }
+// End returns the offset after the last byte of the record at a location.
+func (h *Heap) End(loc Location) int64 {
+	if h.dense {
+		return loc.End()
+	}
+	return loc.body() + loc.Stored + h.sealer.extra(loc.Size)
+}
 
-// aligned returns a size rounded up to a whole unit.
-func aligned(size int64) int64 { return (size + unit - 1) / unit * unit }
+// span returns how many bytes the record at a location occupies.
+func (h *Heap) span(loc Location) int64 { return h.aligned(h.End(loc) - loc.Offset) }
 
-// unit is what records are aligned to. Without a catalog, a search for records
-// needs to look only at these places.
-const unit = container.RecordUnit
+// aligned rounds an offset or size up to where a record may begin.
+func (h *Heap) aligned(n int64) int64 {
+	if h.dense {
+		return n
+	}
+	return (n + container.RecordUnit - 1) / container.RecordUnit * container.RecordUnit
+}
 
 func blocks(size int64) int64 { return (size + BlockSize - 1) / BlockSize }
 
@@ -101,6 +117,7 @@ type header struct {
 	ends   []int64  // of the blocks in the record's body, nil unless compressed
 
 	sealed *seal.Seal // opens the blocks, when the header was read in an encrypted file
+	chunk  []byte     // matches the digest; only when a short record was read
 }
 
 // newHeader describes a chunk that is stored as it is.

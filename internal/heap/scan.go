@@ -1,6 +1,7 @@
 package heap
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -38,7 +39,7 @@ func (h *Heap) Scan(ctx context.Context) iter.Seq2[Found, error] {
 				return
 			}
 			next := from + scanWindow
-			for i := 0; i < scanWindow && i+headerFixed <= n; i += unit {
+			for i := 0; i < min(scanWindow, n); i = h.nextCandidate(window[:n], i+1) {
 				found, err := h.scanAt(from+int64(i), window[i:n])
 				if err != nil {
 					yield(Found{}, err)
@@ -51,9 +52,8 @@ func (h *Heap) Scan(ctx context.Context) iter.Seq2[Found, error] {
 					return
 				}
 				if found.Whole { // nothing else begins within it
-					span := h.span(found.Location)
-					next = max(next, found.Location.Offset+span)
-					i += int(span) - unit
+					end := h.End(found.Location)
+					next, i = max(next, h.aligned(end)), int(end-from)-1
 				}
 			}
 			if n < len(window) && next >= from+int64(n) {
@@ -64,8 +64,24 @@ func (h *Heap) Scan(ctx context.Context) iter.Seq2[Found, error] {
 	}
 }
 
+// nextCandidate returns the first place from i on where a record may begin.
+func (h *Heap) nextCandidate(window []byte, i int) int {
+	if !h.dense || i >= len(window) {
+		return int(h.aligned(int64(i)))
+	}
+	skipped, _, _ := bytes.Cut(window[i:], []byte(anyMagic))
+	return i + len(skipped)
+}
+
 // scanAt returns the record that begins at off, or nil when none does.
 func (h *Heap) scanAt(off int64, p []byte) (*Found, error) {
+	if loc, ok := peekShort(off, p); ok && h.dense {
+		head, err := h.readShort(loc, nil)
+		if err != nil {
+			return nil, notTheEnd(err) // nothing tells a damaged one from other bytes
+		}
+		return &Found{Location: loc, Digest: head.digest, Whole: true}, nil
+	}
 	if h.sealer != nil {
 		first, ok := h.sealer.unveil(p)
 		if !ok {

@@ -45,24 +45,10 @@ func (s *sealer) extra(size int64) int64 {
 	return sealedPrefix + seal.TagSize*(1+blocks(size))
 }
 
-// End returns the offset after the last byte of the record at a location.
-func (h *Heap) End(loc Location) int64 { return loc.End() + h.sealer.extra(loc.Size) }
-
-// span returns how many bytes the record at a location occupies.
-func (h *Heap) span(loc Location) int64 { return aligned(h.End(loc) - loc.Offset) }
-
 // headerContext is what a record's header is bound to: its offset, and the bytes before
 // it.
 func headerContext(off int64, prefix []byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(nil, uint64(off)), prefix[seal.SaltSize:sealedPrefix]...)
-}
-
-// writeRecord writes a record at an offset: header, then body.
-func (h *Heap) writeRecord(off int64, head *header, body []byte) error {
-	if h.sealer == nil {
-		return h.file.WriteAt(off, head.encode(), body)
-	}
-	return h.sealer.write(h.file, off, head, body)
 }
 
 func (s *sealer) write(file File, off int64, head *header, body []byte) error {

@@ -65,7 +65,7 @@ func (u *unpacker) block(h *header, i int, p, stored []byte) error {
 	return nil
 }
 
-// walkPacked reads the blocks of a compressed record one after the other. The
+// walkPacked reads the blocks of a compressed or short record in order. The
 // header is handed to check first. Each block is restored into what into returns,
 // and then handed to use.
 func (h *Heap) walkPacked(loc Location, check func(*header) error, into func(i int, size int64) []byte, use func(block []byte) error) error {

@@ -163,9 +163,16 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 		return err
 	}
 	d.published.Deduplicated = found
+	put := tx.PutChunk
+	if len(d.order) == 1 {
+		put = func(c *catalog.Chunk) error {
+			found = true // from here on
+			return tx.PutSingle(c)
+		}
+	}
 	rows := make([]int64, len(d.chunks))
 	for i := range d.chunks {
-		row, used, err := d.chunks[i].publish(tx, found)
+		row, used, err := d.chunks[i].publish(tx, found, put)
 		if err != nil {
 			return err
 		}
@@ -190,7 +197,7 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 // publish returns the row of a chunk, and whether it references the draft's own record.
 // What was seen when the chunk was stored may have changed: the row is looked up again.
 // If the payload exists, perhaps cut in other places, it only heals and adds no row.
-func (c *draftChunk) publish(tx *catalog.Tx, exists bool) (row int64, used bool, err error) {
+func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chunk) error) (row int64, used bool, err error) {
 	there, found, err := tx.ChunkByDigest(c.digest)
 	switch {
 	case err != nil:
@@ -201,7 +208,7 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool) (row int64, used bool,
 		return 0, false, fail(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
 	case !found:
 		fresh := catalog.Chunk{Digest: c.digest, Offset: c.location.Offset, Size: c.size, Stored: c.location.Stored}
-		err = tx.PutChunk(&fresh)
+		err = put(&fresh)
 		return fresh.ID, true, err
 	case c.fresh() && there.Offset == c.location.Offset: // by an earlier commit of this draft
 		return there.ID, true, nil

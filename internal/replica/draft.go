@@ -113,7 +113,8 @@ func (t *Draft) replay(p *commit.Plan, after, to Position, rows *Rows) error {
 	if at != after {
 		return ErrMoved
 	}
-	for _, c := range rows.Chunks {
+	chunks := make([]catalog.Chunk, len(rows.Chunks))
+	for i, c := range rows.Chunks {
 		location, ok := t.records[c.Row]
 		if !ok && !t.partial {
 			return fmt.Errorf("chunk %v was not added", c.Digest)
@@ -121,19 +122,13 @@ func (t *Draft) replay(p *commit.Plan, after, to Position, rows *Rows) error {
 		if !ok {
 			location = heap.Location{Stored: c.Size}
 		}
-		row := catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, Stored: location.Stored}
-		if err := tx.ReplayChunk(&row); err != nil {
-			return err
-		}
+		chunks[i] = catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, Stored: location.Stored}
+	}
+	if err := tx.Replay(chunks, rows.Payloads); err != nil {
+		return err
 	}
 	for i := range t.places {
 		if err := tx.PutPlaces(&t.places[i]); err != nil {
-			return err
-		}
-	}
-	for i := range rows.Payloads {
-		q := &rows.Payloads[i]
-		if err := tx.ReplayPayload(q.Row, q.Digest, q.Size, q.Entries); err != nil {
 			return err
 		}
 	}

@@ -22,12 +22,7 @@ type Chunk struct {
 }
 
 // Payload is a payload's row, with the whole list of its chunks.
-type Payload struct {
-	Row     int64
-	Digest  digest.Digest
-	Size    int64 // in bytes
-	Entries []ChunkRef
-}
+type Payload = catalog.Manifest
 
 // Record is an encoded transaction.
 type Record struct {

@@ -17,8 +17,8 @@ type Found struct {
 	*catalog.Remains
 	// Stored are the records that match their digests.
 	Stored map[digest.Digest]heap.Location
-	// Damaged are the records that do not, by offset.
-	Damaged []heap.Found
+	// Damaged counts the records that do not, or that a row names and that were not found.
+	Damaged int64
 	// Lost are the pages that are damaged.
 	Lost []int64
 	// LogWhole says that every transaction is known, and LogEnd that at least none
@@ -38,6 +38,7 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 	if err != nil {
 		return nil, err
 	}
+	records := make(map[int64]digest.Digest) // by offset
 	for found, err := range heap.New(w).Scan(ctx) {
 		switch {
 		case err != nil:
@@ -45,10 +46,17 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 		case found.Whole:
 			f.Stored[found.Digest] = found.Location
 		default:
-			f.Damaged = append(f.Damaged, found)
+			f.Damaged++
 		}
+		records[found.Location.Offset] = found.Digest
 		if step != nil {
 			step(found.Location.Offset, size)
+		}
+	}
+	f.Complete(records)
+	for _, c := range f.Chunks {
+		if _, found := records[c.Offset]; !found && c.Local() {
+			f.Damaged++
 		}
 	}
 	f.nameBeginnings()
@@ -196,5 +204,5 @@ func (f *Found) walk(p *pages, number uint32, seen map[uint32]bool, last bool) b
 
 // Summary says in one line what is lost of the file itself.
 func (f *Found) Summary() string {
-	return fmt.Sprintf("%d of the catalog's pages and %d chunks are damaged", len(f.Lost), len(f.Damaged))
+	return fmt.Sprintf("%d of the catalog's pages and %d chunks are damaged", len(f.Lost), f.Damaged)
 }
