@@ -72,7 +72,7 @@ unit:
 # is their own. Those of our packages keep the invariants that the race detector
 # turns on.
 SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/dust ./internal/lint ./mirror/simtest
-DAMAGE_TESTS    := TestSimulationOfRetention|TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestWorkOnADamagedCatalogDestroysNoContent|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
+DAMAGE_TESTS    := TestSimulationOfRetention|TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestSalvageBringsBackNothingThatWasForgotten|TestWorkOnADamagedCatalogDestroysNoContent|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
 SIMULATIONS     := TestSimulation|TestSimulationOfLiveDatabases|TestSchedulesOfFiles|TestASeedRepeats
 LONG_TESTS      := $(SIMULATIONS)|$(DAMAGE_TESTS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded
 # These start a thousand commands, or move many bytes on paths that other tests run watched.

@@ -23,12 +23,13 @@ type BackupProgress struct {
 // read and write. The copy has the same payloads, tree, revisions and history, an
 // identity of its own, and no free space. A copy of an encrypted database is encrypted,
 // too, and the same keys open it. It is written beside the path, under the name with
-// ".partial" added, and renamed when it is complete. Every chunk is verified on the
-// way. Content missing from a partial file is fetched from the bucket; if the bucket is
+// ".partial" added, and renamed when it is complete. The tables and every chunk are
+// verified on the way. The copy has the newest file format, which older versions may refuse.
+// Content missing from a partial file is fetched from the bucket; if the bucket is
 // not available, Backup returns StatusUnavailable with CodeNotLocal.
 //
 // It returns StatusConflict when the path exists, StatusEvaluationFailed when a
-// chunk is damaged, StatusIO when the disk fails or is full, and StatusCanceled
+// row or chunk is damaged, StatusIO when the disk fails or is full, and StatusCanceled
 // when ctx ends first; no new file is left then. StatusConflict with CodeInUse
 // says that another backup is writing to the same path.
 func (db *DB) Backup(ctx context.Context, path string, options *BackupOptions) error {

@@ -200,7 +200,11 @@ func compactShortens(t *testing.T, path string) {
 				t.Error(err)
 			}
 		}
-		file, err := db.Tree().FileAttributes(2)
+		record, err := db.Tree().Resolve("a.txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, err := db.Tree().FileAttributes(record.Entity)
 		if want := time.Date(2026, 12, 2, 10, 15, 30, 123456789, time.UTC); file.Mode != 0o640 || !file.ModTime.Equal(want) || err != nil {
 			t.Errorf("attributes %+v, %v", file, err)
 		}

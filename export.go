@@ -32,6 +32,7 @@ type ExportOptions struct {
 	// the tree does not have are removed at the end, and those of another kind are
 	// replaced. It implies Replace. If the database is in the directory, it is kept,
 	// and so are the files beside it whose names continue its name with "." or "-".
+	// If a file or directory cannot be exported, nothing is removed at the end.
 	Delete bool
 	// Exclude lists gitignore patterns for paths that are neither exported nor removed.
 	// The last matching pattern wins.

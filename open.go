@@ -103,7 +103,7 @@ func openError(path string, err error) error {
 		e.Status = StatusEvaluationFailed
 	case errors.Is(err, container.ErrLogMissing), errors.Is(err, container.ErrLogDamaged), errors.Is(err, container.ErrTornCopy):
 		e.Status, e.Code = StatusEvaluationFailed, CodeLogMissing
-		e.Message = "the latest commits are not there; put the log that belongs to the file back beside it, restore a backup, " +
+		e.Message = "the latest commits are not there; put the log that belongs to the file back beside it, restore a backup, try Salvage, " +
 			"or open it as it was before them with Options.AcceptMissingLog"
 	case errors.Is(err, container.ErrOccupied):
 		e.Status = StatusConflict

@@ -113,7 +113,7 @@ func (c *collection) run(ctx context.Context, store objectstore.Store) (err erro
 			return err
 		}
 	}
-	if err := c.read(ctx); err != nil {
+	if err := c.readWhole(ctx); err != nil {
 		return err
 	}
 	if err := c.find(ctx); err != nil {
@@ -170,6 +170,19 @@ func (c *collection) forbid(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// readWhole reads the log, and refuses one that is known to have lost its end: the packs of
+// the lost batches would pass for garbage.
+func (c *collection) readWhole(ctx context.Context) error {
+	snapshots, err := c.bucket.snapshots(ctx)
+	if err == nil {
+		err = c.read(ctx)
+	}
+	if err == nil && len(snapshots) > 0 && (c.log.last == nil || c.log.last.Number < snapshots[0]) {
+		return damaged("the log ends before %q; restore its end, or delete that snapshot to give it up", snapshotPath(snapshots[0]))
+	}
+	return err
 }
 
 // read records the packs referenced by the part of the log not yet read.

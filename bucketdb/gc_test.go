@@ -239,3 +239,17 @@ func TestGCNeedsTheRightToDelete(t *testing.T) {
 	mustPush(t, db, store)
 	mustEqual(t, db, mustClone(t, store))
 }
+
+// The packs of the lost batches may be the only copy of a partial file's content.
+func TestGCRefusesALogThatEndsBeforeASnapshot(t *testing.T) {
+	store, db := newStore(), newDB(t)
+	put(t, db, "f", noise.Bytes(7, 900<<10))
+	mustPush(t, db, store)
+	_, err := store.Put(t.Context(), snapshotPath(1), objectstore.Bytes(nil), nil)
+	if err := errors.Join(err, store.Delete(t.Context(), logPath(1))); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := GC(t.Context(), store, &GCOptions{Grace: -1}); !errors.Is(err, ErrDamaged) || report.Packs > 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+}

@@ -92,7 +92,7 @@ func hint(e *stardust.Error) string {
 	case e.Code == stardust.CodeNotDatabase, e.Code == stardust.CodeNewerFormat:
 		return "the file was left as it is"
 	case e.Code == stardust.CodeLogMissing:
-		return "put the log that belongs to the file back beside it, restore a backup, or open it as it was before with --accept-missing-log"
+		return "put the log that belongs to the file back beside it, restore a backup, try stardust salvage, or open it as it was before with --accept-missing-log"
 	case e.Code == stardust.CodeNotLocal && e.Err == nil:
 		return "name the bucket with --upstream URL"
 	case e.Code == stardust.CodeKeyRequired:

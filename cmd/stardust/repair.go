@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -28,6 +29,11 @@ func repair(ctx context.Context, e *env, file string) error {
 	} else if whole {
 		e.printf("%s is repaired from its bucket; nothing was lost.\n", e.name(file))
 		return nil
+	}
+	if _, err := os.Readlink(file); err == nil { // the file is replaced, not the link
+		if file, err = filepath.EvalSymlinks(file); err != nil {
+			return err
+		}
 	}
 	aside := damagedName(file)
 	for _, suffix := range append(container.SideSuffixes(file), "") {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,26 @@ func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 func (v *View) CheckTree(ctx context.Context, problem func(error)) error {
 	c := checker{view: v, problem: problem}
 	return c.run(ctx, c.nodes, c.tree, c.versions, c.attributes, c.log)
+}
+
+// CheckNoChunkIsMissing compares the table of chunks with what leads to it. A disk that lost
+// a write leaves an older page with a right checksum, and the records of the rows that it lacks
+// would pass for free space. The error wraps ErrCorrupt.
+func (v *View) CheckNoChunkIsMissing() error {
+	missing, err := v.conn.number(`SELECT
+		(SELECT count(*) FROM chunk INDEXED BY chunk_digest WHERE ` + ownDigest + `) <>
+		(SELECT count(*) FROM chunk NOT INDEXED WHERE ` + ownDigest + `)
+		OR EXISTS(SELECT 1 FROM payload p WHERE chunk IS NOT NULL AND NOT EXISTS(SELECT 1 FROM chunk WHERE id = p.chunk))`)
+	if err == nil && missing != 0 {
+		return corrupt("rows of chunks are missing")
+	}
+	return err
+}
+
+// FirstProblem is Check for a caller that needs sound tables.
+func (v *View) FirstProblem(ctx context.Context) (first error) {
+	_, err := v.Check(ctx, func(problem error) { first = cmp.Or(first, problem) })
+	return errors.Join(first, err)
 }
 
 func (c *checker) run(ctx context.Context, steps ...func() error) error {

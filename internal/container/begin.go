@@ -118,22 +118,23 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
 	c.durable = true
 	// From here on the range stays taken, whatever happens: a slot that may have
 	// reached the disk refers to it.
-	if err := c.replaceSuper(next); err != nil {
+	err = c.replaceSuper(next)
+	if c.super.trailer != at { // otherwise it is in effect, even if its copy failed
 		return err
 	}
 	c.behind = c.log0.log
 	old := c.trailerNote.Swap(next.noteOffset())
 	if old == 0 {
-		return nil
+		return err
 	}
 	// A program that is copying the file has read the old superblock, and learns
 	// here that what follows is newer.
 	gone := c.log0
 	gone.moved = true
 	if c.keys != nil { // key slots are not left in free space
-		return c.disk.write(old-PageSize, make([]byte, PageSize), c.encodeNote(&gone))
+		return errors.Join(err, c.disk.write(old-PageSize, make([]byte, PageSize), c.encodeNote(&gone)))
 	}
-	return c.disk.write(old, c.encodeNote(&gone))
+	return errors.Join(err, c.disk.write(old, c.encodeNote(&gone)))
 }
 
 // notePage returns a page that begins with a note.

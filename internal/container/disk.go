@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
+	"syscall"
 )
 
 // disk is the open file: everything that is read from it and written to it,
@@ -13,14 +15,41 @@ type disk struct {
 	file *os.File
 	hook Hook
 
-	mu      sync.Mutex
-	pages   uint64 // writes of pages that were begun
-	durable uint64 // of these, those that a good sync covers
-	lost    bool   // a failed sync may have lost pages; SQLite doesn't know yet
+	// forgiving reads bad sectors as zeros, for a Wreck.
+	forgiving bool
+
+	pages    atomic.Uint64 // writes of pages that were begun
+	failures atomic.Uint64 // of syncs
+
+	syncing sync.Mutex // held during a sync; guards what follows
+	durable uint64     // writes of pages that a good sync covers
+	// A failed sync may have lost these, and their writer doesn't know yet.
+	pagesLost, recordsLost bool
 }
 
 func (d *disk) readAt(p []byte, off int64) (int, error) {
+	if d.forgiving {
+		return readAround(d.file, p, off)
+	}
 	return d.file.ReadAt(p, off)
+}
+
+// readAround is ReadAt, with zeros for the pages that the medium cannot read.
+func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
+	if n, err = file.ReadAt(p, off); !errors.Is(err, syscall.EIO) {
+		return n, err
+	}
+	for err = nil; n < len(p) && err == nil; {
+		at := off + int64(n)
+		page := p[n:min(len(p), n+int(PageSize-at%PageSize))]
+		var got int
+		if got, err = file.ReadAt(page, at); errors.Is(err, syscall.EIO) {
+			clear(page)
+			got, err = len(page), nil
+		}
+		n += got
+	}
+	return n, err
 }
 
 // write writes the pieces one after the other. A failed write may have written
@@ -36,44 +65,37 @@ func (d *disk) write(off int64, pieces ...[]byte) error {
 
 // writePage writes a page and remembers that it is not durable yet.
 func (d *disk) writePage(off int64, page []byte) error {
-	d.mu.Lock()
-	d.pages++
-	d.mu.Unlock()
+	d.pages.Add(1)
 	return d.write(off, page)
 }
 
 // sync makes everything written before durable, and the file's size.
 //
-// After a failed sync the kernel has forgotten what it could not write, so a later good
-// one proves nothing about it. The heap's writer learns of the failure from this error.
-// SQLite might not be the caller, so its pages are marked as lost until syncPages tells
-// it.
+// The kernel tells only one sync what it could not write, and a later good one proves
+// nothing about that. So the next sync of SQLite's pages and the next of the heap's records
+// fail with ErrSyncLost, which makes them write again, as does any sync that was waiting.
 func (d *disk) sync(why SyncReason) error {
-	d.mu.Lock()
-	begun := d.pages
-	d.mu.Unlock()
+	failures := d.failures.Load()
+	d.syncing.Lock()
+	defer d.syncing.Unlock()
+	begun := d.pages.Load()
 	err := d.hook.run(Op{Kind: OpSync, Why: why}, func() error { return syncFile(d.file) })
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	switch {
-	case err == nil:
-		d.durable = max(d.durable, begun)
-	case d.pages > d.durable:
-		d.lost = true
+	if err == nil {
+		d.durable = begun
+	} else {
+		d.failures.Add(1)
+		d.pagesLost, d.recordsLost = d.pagesLost || d.pages.Load() > d.durable, true
 	}
-	return err
-}
-
-// syncPages is SQLite's sync. It fails once after any sync failed, which makes
-// SQLite keep its log and write the pages again.
-func (d *disk) syncPages() error {
-	err := d.sync(SyncPages)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if err == nil && d.lost {
-		err = ErrSyncLost
+	lost := d.failures.Load() != failures
+	switch why {
+	case SyncPages:
+		lost, d.pagesLost = d.pagesLost, false
+	case SyncRecords:
+		lost, d.recordsLost = d.recordsLost, false
 	}
-	d.lost = false
+	if err == nil && lost {
+		return ErrSyncLost
+	}
 	return err
 }
 

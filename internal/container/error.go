@@ -48,10 +48,9 @@ var ErrPage = errors.New("page is damaged")
 // ErrClosed is returned by the methods of a closed Container.
 var ErrClosed = errors.New("container is closed")
 
-// ErrSyncLost is wrapped by the error of SQLite's sync after one of the file's
-// syncs failed: the pages written before it may not have reached the disk, and
-// SQLite must write them again, which it does at its next checkpoint.
-var ErrSyncLost = errors.New("pages may have been lost by an earlier failed sync")
+// ErrSyncLost is wrapped by the error of a sync after another of the file's syncs failed: what
+// was written before may not have reached the disk, and must be written again.
+var ErrSyncLost = errors.New("writes may have been lost by an earlier failed sync")
 
 // LockedError says who has the file. It wraps [ErrLocked].
 type LockedError struct {

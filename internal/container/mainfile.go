@@ -221,7 +221,7 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 
 // Sync implements vfs.File.
 func (f *mainFile) Sync(vfs.SyncFlag) error {
-	return syncError(f.c.disk.syncPages())
+	return syncError(f.c.disk.sync(SyncPages))
 }
 
 // syncError tells SQLite of a full disk, which some file systems notice only

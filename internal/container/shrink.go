@@ -47,6 +47,11 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	for n < len(list) && list[:n].capacity() < size {
 		n++
 	}
+	// Salvage must not find old rows there, should the first page be lost.
+	unused := max(0, list[:n].capacity()-size)
+	if err := writeBlankPages(c.disk, c.sums, Extent{list[n-1].End() - unused, unused}, size); err != nil {
+		return nil, err
+	}
 	if n == len(list) {
 		return nil, nil
 	}

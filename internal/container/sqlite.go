@@ -32,6 +32,7 @@ func Pragmas() []string {
 		`PRAGMA fullfsync = ON`, // Darwin: through the drive's cache
 		`PRAGMA checkpoint_fullfsync = ON`,
 		`PRAGMA cell_size_check = ON`,
+		`PRAGMA secure_delete = ON`, // or salvage may find old rows on free pages
 		`PRAGMA trusted_schema = OFF`,
 		`PRAGMA temp_store = MEMORY`,
 		`PRAGMA mmap_size = 0`,

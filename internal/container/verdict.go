@@ -28,7 +28,11 @@ func (e *evidence) judge() (logFate, error) {
 	// A trailer that moved leaves free space, which may hold a record by the time
 	// that somebody who copies the file reaches it.
 	if !e.oneNote && e.trailerKind != noteWhole && e.trailerKind != noteDamaged {
-		return logForeign, fmt.Errorf("%w: its second note has moved meanwhile, or is lost", ErrTornCopy)
+		fate := logForeign
+		if e.headKind == noteWhole && e.log.header && e.log.salts == head.log.salts {
+			fate = logOurs // for salvage, and for those who accept the file
+		}
+		return fate, fmt.Errorf("%w: its second note has moved meanwhile, or is lost", ErrTornCopy)
 	}
 	switch e.headKind {
 	case noteZero, noteOld:

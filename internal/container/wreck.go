@@ -34,7 +34,7 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	w := &Wreck{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f}}, frames: make(map[int64]int64)}
+	w := &Wreck{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true}}, frames: make(map[int64]int64)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -134,7 +134,8 @@ func (w *Wreck) readLog() error {
 // Doubt says why the latest commits may not be there, nil when all are.
 func (w *Wreck) Doubt() error { return w.doubt }
 
-// Pages returns how many pages the file and its log may have.
+// Pages returns how many pages the file and its log may have. Those beyond a known end
+// are left out, since their rows are out of date.
 func (w *Wreck) Pages() int64 {
 	n := int64(0)
 	if w.whole {
@@ -142,6 +143,12 @@ func (w *Wreck) Pages() int64 {
 	}
 	for page := range w.frames {
 		n = max(n, page)
+	}
+	first := make([]byte, PageSize)
+	if intact, _ := w.Page(1, first); intact && w.doubt == nil {
+		if size, err := sqliteSize(first); err == nil {
+			return min(n, size/PageSize)
+		}
 	}
 	return n
 }
@@ -187,7 +194,15 @@ func (w *Wreck) Size() (int64, error) { return w.c.disk.size() }
 func (w *Wreck) ReadAt(p []byte, off int64) (int, error) { return w.c.disk.readAt(p, off) }
 
 // ReadPieces fills the pieces with the bytes at off, one after the other.
-func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error { return w.c.ReadPieces(off, pieces...) }
+func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error {
+	for _, p := range pieces {
+		if _, err := w.ReadAt(p, off); err != nil {
+			return err
+		}
+		off += int64(len(p))
+	}
+	return nil
+}
 
 // Take returns ErrReadOnly, as everything does that would change the file.
 func (w *Wreck) Take(int64) (int64, error) { return 0, ErrReadOnly }

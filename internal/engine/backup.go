@@ -54,7 +54,10 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	err = b.copyChunks(ctx, copied, target)
+	err = copied.Read(ctx, catalog.Live, func(v *catalog.View) error { return v.FirstProblem(ctx) })
+	if err == nil {
+		err = b.copyChunks(ctx, copied, target)
+	}
 	if err == nil { // what the file lacked came from the bucket
 		err = copied.Write(ctx, (*catalog.Tx).MakeWhole)
 	}

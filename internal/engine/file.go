@@ -65,6 +65,9 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 }
 
 func (f *File) setLive(v *catalog.View) error {
+	if err := v.CheckNoChunkIsMissing(); err != nil {
+		return err
+	}
 	return f.Heap.SetLive(func(yield func(heap.Location, error) bool) {
 		more := true
 		err := v.Chunks(0, func(c *catalog.Chunk) bool {

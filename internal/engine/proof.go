@@ -23,13 +23,7 @@ const (
 // commits, and, where the log is missing, tables from different points in time.
 func (f *File) proof(ctx context.Context, v *catalog.View) error {
 	if lacking := f.Container.Accepted(); lacking != nil {
-		var first error
-		_, err := v.Check(ctx, func(problem error) {
-			if first == nil {
-				first = problem
-			}
-		})
-		if err = errors.Join(first, err); err != nil {
+		if err := v.FirstProblem(ctx); err != nil {
 			return fmt.Errorf("its tables are from different points in time (%w); salvage what is left: %w", lacking, err)
 		}
 		return nil

@@ -186,3 +186,32 @@ func aLostRecordIsReported(t *testing.T, file func(testing.TB, container.Hook) *
 		t.Error(err)
 	}
 }
+
+// The kernel reports lost writes to one sync of a file, which may be another part's.
+func TestRecordsOutliveAFailedSyncOfSomethingElse(t *testing.T) {
+	broken := false
+	c := file(t, func(op container.Op, do func() error) error {
+		if op.Kind == container.OpSync && broken {
+			return syscall.EIO
+		}
+		return do()
+	})
+	h := heap.New(c)
+	for _, want := range []error{nil, heap.ErrLost} {
+		loc := appendTo(t, h, noise.Bytes(1, 2000))
+		_, trailer := c.LowestTrailer()
+		broken = true
+		if _, err := c.LowerTrailer(trailer); !errors.Is(err, syscall.EIO) {
+			t.Fatal(err)
+		}
+		broken = false
+		if want != nil {
+			if err := c.WriteAt(loc.Offset, make([]byte, 200)); err != nil { // what the disk has
+				t.Fatal(err)
+			}
+		}
+		if err := h.Sync(); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // Sync makes durable all records whose Append has returned. Concurrent callers share
@@ -15,7 +17,13 @@ import (
 // nothing. So the records are remembered, and the next Sync first reads each one
 // again, compares it with its digest and writes it once more. It fails with
 // ErrLost when one can no longer be read, until that one is freed.
-func (h *Heap) Sync() error { return h.syncs.do(h.sync) }
+func (h *Heap) Sync() error {
+	err := h.syncs.do(h.sync)
+	if errors.Is(err, container.ErrSyncLost) { // an earlier failure, which need not be the caller's
+		return h.syncs.do(h.sync)
+	}
+	return err
+}
 
 // sync is one sync of the file. One runs at a time.
 func (h *Heap) sync() error {

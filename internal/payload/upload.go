@@ -51,7 +51,7 @@ func (u *Upload) room(ctx context.Context, more int) ([]byte, error) {
 	if u.err != nil {
 		return nil, u.err
 	}
-	if u.draft != nil {
+	if u.draft != nil || u.pipeline != nil && u.pipeline.final {
 		return nil, fail(ErrClosed, "cannot write after Finish; call Finish again, or close the upload")
 	}
 	if err := ctx.Err(); err != nil {

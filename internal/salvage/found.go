@@ -112,7 +112,7 @@ func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 	if firstWhole {
 		free, _ = btree.FreePages(first, container.PageSize-w.ReservedBytes(), p.read)
 	}
-	for n := uint32(1); int64(n) <= w.Pages() && p.err == nil; n++ {
+	for n, last := uint32(1), w.Pages(); int64(n) <= last && p.err == nil; n++ {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

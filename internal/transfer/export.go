@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -59,6 +60,8 @@ type exporter struct {
 	rules   *Rules
 	// deleteExcluded removes what rules exclude.
 	deleteExcluded bool
+	// incomplete says that a file or directory of the tree could not be made.
+	incomplete atomic.Bool
 	// skipped is the excluded directory that the walk is in, absent one that a dry
 	// run did not make, and barred one that it could not, with a "/" at the end;
 	// empty for none.
@@ -348,6 +351,7 @@ func cleanChild(root *os.Root, name string) error {
 
 // lost reports a node that could not be made.
 func (ex *exporter) lost(node *Node, err error) {
+	ex.incomplete.Store(true)
 	ex.failed(node.Path, err)
 	if node.File {
 		ex.done(Failed)
@@ -385,6 +389,7 @@ func (ex *exporter) written(ctx context.Context, node *Node, outcome Outcome, er
 		ex.failed(node.Path, err)
 	case err != nil:
 		ex.failed(node.Path, err)
+		ex.incomplete.Store(true)
 		outcome = Failed
 	}
 	ex.done(outcome)

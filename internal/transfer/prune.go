@@ -13,6 +13,10 @@ import (
 
 // prune removes the entries of the export's directories that are not in the tree.
 func (ex *exporter) prune(ctx context.Context, to string) error {
+	if ex.incomplete.Load() {
+		ex.skip(".", errors.New("files that are not in the database were kept: one may be the last copy of what failed"))
+		return nil
+	}
 	root, err := os.OpenRoot(to)
 	if ex.options.DryRun && errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -230,6 +234,11 @@ func (p *pruner) remove(s *pruneStep) error {
 func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
 	if !ex.delete || !info.IsDir() {
 		return ex.mayReplace(info)
+	}
+	if !ex.options.DryRun { // the directory may have the last copy of damaged content
+		if err := ex.from.WriteContent(node, io.Discard); err != nil {
+			return err
+		}
 	}
 	gone, err := ex.clearPlace(ctx, in, node)
 	if err == nil && !gone {

@@ -59,6 +59,9 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	if err == nil && !kept.MTime.IsZero() {
 		err = root.Chtimes(temporary, kept.MTime, kept.MTime)
 	}
+	if err == nil && old != nil {
+		err = file.Sync() // or a late write error or a power cut leaves neither version
+	}
 	if err == nil && renamesOpen {
 		// Renamed while it is locked, or another run could take it for a
 		// leftover.

@@ -1,0 +1,248 @@
+package stardust
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+)
+
+// In these tests something goes wrong once, and the user carries on.
+
+// user is somebody whose every step must succeed.
+type user struct {
+	*testing.T
+	*DB
+	path string
+}
+
+func newUser(t *testing.T, hook container.Hook) *user {
+	u := &user{T: t, path: filepath.Join(need.FastDir(t), "db")}
+	u.open(hook)
+	t.Cleanup(func() { _ = u.Close() })
+	return u
+}
+
+func (u *user) must(_ any, err error) {
+	u.Helper()
+	if err != nil {
+		u.Fatal(err)
+	}
+}
+
+func (u *user) open(hook container.Hook) {
+	u.Helper()
+	db, err := Open(u.path, &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}, hook: hook})
+	u.must(nil, err)
+	u.DB = db
+}
+
+func (u *user) put(name string, data []byte) {
+	u.Helper()
+	u.must(u.Tree().Put(name, bytes.NewReader(data), nil))
+}
+
+func (u *user) read(path string) []byte {
+	u.Helper()
+	data, err := os.ReadFile(path)
+	u.must(nil, err)
+	return data
+}
+
+// atRest closes the database and returns its bytes.
+func (u *user) atRest() []byte {
+	u.Helper()
+	u.must(nil, u.Close())
+	return u.read(u.path)
+}
+
+// salvage returns the files that salvage finds in these bytes.
+func (u *user) salvage(file []byte) map[string]Digest {
+	u.Helper()
+	saved := user{T: u.T, path: filepath.Join(need.FastDir(u.T), "saved")}
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	u.must(Salvage(u.Context(), u.path, saved.path, nil))
+	saved.open(nil)
+	defer saved.Close()
+	return treeOf(u.T, saved.DB)
+}
+
+// Before they think of salvage, people go on using a damaged file. Whichever page is hit,
+// and whether their work fails or not, it must not cost them any content.
+func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
+	a := newArchive(t, 150)
+	work := map[string]func(*DB){
+		"put":     func(db *DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
+		"compact": func(db *DB) { _, _ = db.Compact(t.Context(), nil) },
+		"forget and compact": func(db *DB) {
+			_, _ = db.Forget(t.Context(), &ForgetOptions{KeepLast: 1, Unnamed: true})
+			_, _ = db.Compact(t.Context(), nil)
+		},
+	}
+	path := filepath.Join(need.FastDir(t), "db")
+	for page := a.pages[1][0]; a.file[page] != 0; page += 4096 { // up to the first unused one
+		for name, do := range work {
+			damaged := bytes.Clone(a.file)
+			damaged[page+2000] ^= 1
+			if err := os.WriteFile(path, damaged, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if db, err := Open(path, &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}}); err == nil {
+				do(db)
+				_ = db.Close()
+			}
+			after, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for file, d := range a.files {
+				for _, s := range a.spans[d] {
+					if s.End() > int64(len(after)) || !bytes.Equal(after[s.Offset:s.End()], a.file[s.Offset:s.End()]) {
+						t.Fatalf("with the page at %d damaged, %s destroyed the content of %s", page, name, file)
+					}
+				}
+			}
+		}
+	}
+}
+
+// A disk that loses a write leaves an older page, whose checksum is right.
+func TestALostPageWriteCostsNoContent(t *testing.T) {
+	for _, size := range []int{5000, 5 << 20} { // one chunk, and several
+		u := newUser(t, nil)
+		u.put("x", []byte("x"))
+		before := u.atRest()
+		u.open(nil)
+		u.put("y", noise.Bytes(1, size))
+		want, file := treeOf(t, u.DB), u.atRest()
+		const chunks = 4 * container.PageSize // the table's only page
+		copy(file[chunks:], before[chunks:][:container.PageSize])
+		u.must(nil, os.WriteFile(u.path, file, 0o600))
+		u.open(nil)
+		_, put := u.Tree().Put("z", strings.NewReader("z"), nil)
+		if backup := u.Backup(t.Context(), u.path+".backup", nil); !errors.Is(put, StatusEvaluationFailed) || !errors.Is(backup, StatusEvaluationFailed) {
+			t.Errorf("put: %v; backup: %v", put, backup)
+		}
+		if got := u.salvage(u.atRest()); !maps.Equal(got, want) {
+			t.Errorf("salvage finds %v", got)
+		}
+	}
+}
+
+// Pages that are free, or beyond the end after a compaction, once had rows that are no longer true.
+func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
+	u := newUser(t, nil)
+	for round := range 6 {
+		source := fstest.MapFS{}
+		for i := range 150 {
+			file := &fstest.MapFile{Data: fmt.Append(nil, i)}
+			source[fmt.Sprint("k", i)], source[fmt.Sprint("f", round, "-", i)] = file, file
+		}
+		u.must(u.Tree().Import(t.Context(), source, 0, &ImportOptions{Delete: true}))
+	}
+	unforgotten := u.atRest()
+	u.open(nil)
+	u.must(u.Forget(t.Context(), &ForgetOptions{KeepLast: 1}))
+	want, forgotten := treeOf(t, u.DB), u.atRest()
+	u.open(nil)
+	u.must(u.Compact(t.Context(), nil))
+	extent, compacted := u.engine.Container.Reserved()[1], u.atRest()
+	earlier := bytes.Clone(compacted) // as earlier versions left it
+	end := extent.Offset + container.PageSize*int64(binary.BigEndian.Uint32(earlier[extent.Offset+28:]))
+	copy(earlier[end:extent.End()], unforgotten[end:])
+	forgotten[extent.Offset] ^= 1 // the first page says which are in use
+	compacted[extent.Offset] ^= 1
+	for name, file := range map[string][]byte{"forgotten": forgotten, "compacted": compacted, "earlier": earlier} {
+		if got := u.salvage(file); !maps.Equal(got, want) {
+			t.Errorf("%s: %d files are not the %d that it had", name, len(got), len(want))
+		}
+	}
+}
+
+func TestSalvageUsesTheLogThoughTheSecondNoteIsLost(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("f", []byte("in the log"))
+	want, file, log := treeOf(t, u.DB), u.read(u.path), u.read(u.path+"-wal")
+	u.atRest()
+	u.must(nil, os.WriteFile(u.path+"-wal", log, 0o600))
+	file[bytes.LastIndex(file, []byte("SDnote"))] ^= 1
+	if got := u.salvage(file); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestATrailerThatMovedDespiteAnErrorOverwritesNothing(t *testing.T) {
+	u := newUser(t, nil)
+	u.atRest()
+	var slots atomic.Int32
+	u.open(func(op container.Op, do func() error) error {
+		if !op.WAL && op.Kind == container.OpWrite && op.Offset < 2*container.PageSize && slots.Add(1) == 2 {
+			return syscall.EIO // the copy of the new superblock
+		}
+		return do()
+	})
+	for i := uint64(0); slots.Load() < 2; i++ { // until the tables grow
+		u.must(u.Tree().Put(fmt.Sprintf("%x", noise.Bytes(i, 1000)), strings.NewReader(""), nil))
+	}
+	u.put("f", noise.Bytes(1, 7000))
+	u.atRest()
+	u.open(nil)
+	u.must(nil, checkClean(u.DB))
+}
+
+func TestAWriteAfterAFailedFinishIsRefusedOrCounts(t *testing.T) {
+	var full atomic.Bool
+	u := newUser(t, func(op container.Op, do func() error) error {
+		if op.Kind == container.OpWrite && full.Load() {
+			return syscall.ENOSPC
+		}
+		return do()
+	})
+	for _, size := range []int{100, 4<<20 + 1000} {
+		data := noise.Bytes(1, size+4)
+		upload, err := u.Tree().Upload()
+		u.must(nil, err)
+		u.must(upload.Write(data[:size]))
+		full.Store(true)
+		if _, err := upload.Finish(); err == nil {
+			t.Fatal("it finished on a full disk")
+		}
+		full.Store(false)
+		n, _ := upload.Write(data[size:])
+		published, err := upload.Finish()
+		u.must(nil, errors.Join(err, upload.Close()))
+		if got, err := load(u.DB, published.Digest); err != nil || !bytes.Equal(got, data[:size+n]) {
+			t.Errorf("%d and %d bytes were written, %d are read: %v", size, n, len(got), err)
+		}
+	}
+}
+
+// The directory has the damaged content under an earlier name, so heal can still use it.
+func TestAnExportThatFailsRemovesNoLastCopy(t *testing.T) {
+	u, data := newUser(t, nil), noise.Bytes(1, 5000)
+	u.put("new", data)
+	file := u.atRest()
+	file[bytes.Index(file, data)] ^= 1
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	u.open(nil)
+	for _, name := range []string{"old", "new/old"} {
+		dir := need.FastDir(t)
+		u.must(nil, os.CopyFS(dir, fstest.MapFS{name: {Data: data}}))
+		if report, err := u.Tree().Export(t.Context(), 0, dir, &ExportOptions{Delete: true}); err != nil || report.Failed != 1 {
+			t.Errorf("%+v, %v", report, err)
+		}
+		u.read(filepath.Join(dir, name))
+	}
+}
