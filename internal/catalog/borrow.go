@@ -10,12 +10,12 @@ import (
 // the column has the difference of the two row ids, in decimal. The checksum of the chunk's
 // row still covers the digest.
 const (
-	ownDigest   = `length(digest) = 32`
-	chunkDigest = `iif(` + ownDigest + `, digest,
-		(SELECT p.digest FROM payload p WHERE p.id = chunk.id + CAST(chunk.digest AS INTEGER)))`
-	chunkByDigest = `SELECT ` + chunkColumns + ` FROM chunk ` + byDigest + ` AND ` + ownDigest + `
-		UNION ALL SELECT ` + chunkColumns + ` FROM chunk
-		WHERE id = (SELECT chunk FROM payload ` + byDigest + `) AND NOT ` + ownDigest
+	ownDigest    = `length(digest) = 32`
+	selectChunks = `SELECT id, coalesce(lent, digest), offset, size, crc FROM chunk
+		LEFT JOIN (SELECT id AS lender, digest AS lent FROM payload)
+		ON lender = iif(` + ownDigest + `, NULL, id + CAST(digest AS INTEGER)) `
+	chunkByDigest = selectChunks + byDigest + ` AND ` + ownDigest + ` UNION ALL ` +
+		selectChunks + `WHERE id = (SELECT chunk FROM payload ` + byDigest + `) AND NOT ` + ownDigest
 )
 
 // PutSingle adds a chunk's row, sets its ID, and publishes the payload that is just this chunk.
@@ -48,6 +48,6 @@ func (t *Tx) putBorrower(c *Chunk, payload int64) error {
 // handOverDigest gives the digest of a payload that is about to be removed to the chunk that
 // borrows it, if any.
 func (t *Tx) handOverDigest(payload int64) error {
-	return t.conn.exec(`UPDATE chunk SET digest = `+chunkDigest+`
-		WHERE id = (SELECT chunk FROM payload WHERE id = ?) AND NOT `+ownDigest, payload)
+	return t.conn.exec(`UPDATE chunk SET digest = (SELECT digest FROM payload WHERE id = ?1)
+		WHERE id = (SELECT chunk FROM payload WHERE id = ?1) AND NOT `+ownDigest, payload)
 }

@@ -60,3 +60,26 @@ func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
+	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.shorten()) }} {
+		c := openTest(t)
+		write(t, c, prepare)
+		publish(t, c, 1)
+		write(t, c, func(tx *Tx) error {
+			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingle(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
+		})
+		read(t, c, Live, (*View).CheckNoChunkIsMissing)
+		err := c.Write(t.Context(), func(tx *Tx) error {
+			if err := tx.conn.execAll(`PRAGMA writable_schema = ON`,
+				`UPDATE sqlite_schema SET rootpage = (SELECT rootpage FROM sqlite_schema WHERE name = 'earlier') WHERE name = 'chunk'`,
+				`DELETE FROM sqlite_schema WHERE name = 'earlier'`, `PRAGMA writable_schema = RESET`); err != nil {
+				t.Error(err)
+			}
+			return tx.CheckNoChunkIsMissing()
+		})
+		if err == nil || !strings.Contains(err.Error(), "are missing") {
+			t.Error(err)
+		}
+	}
+}

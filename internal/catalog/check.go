@@ -34,11 +34,23 @@ func (v *View) CheckTree(ctx context.Context, problem func(error)) error {
 // a write leaves an older page with a right checksum, and the records of the rows that it lacks
 // would pass for free space. The error wraps ErrCorrupt.
 func (v *View) CheckNoChunkIsMissing() error {
-	missing, err := v.conn.number(`SELECT
-		(SELECT count(*) FROM chunk INDEXED BY chunk_digest WHERE ` + ownDigest + `) <>
-		(SELECT count(*) FROM chunk NOT INDEXED WHERE ` + ownDigest + `)
-		OR EXISTS(SELECT 1 FROM payload p WHERE chunk IS NOT NULL AND NOT EXISTS(SELECT 1 FROM chunk WHERE id = p.chunk))`)
-	if err == nil && missing != 0 {
+	const (
+		rows    = `SELECT count(*) FROM chunk NOT INDEXED`
+		entries = `SELECT count(*) FROM chunk INDEXED BY chunk_digest`
+		own     = ` WHERE ` + ownDigest
+	)
+	version, err := v.conn.version()
+	if err != nil {
+		return err
+	}
+	query := `SELECT (` + rows + `) = (` + entries + `)`
+	if version >= denseVersion { // the first case is quick, and holds where every chunk borrows that can
+		query = `SELECT CASE WHEN (` + rows + `) = (` + entries + own + `) + (SELECT count(chunk) FROM payload) THEN 1
+			ELSE (` + rows + own + `) = (` + entries + own + `)
+			AND (SELECT count(p.chunk) = count(c.id) FROM payload p LEFT JOIN chunk c ON c.id = p.chunk) END`
+	}
+	complete, err := v.conn.number(query)
+	if err == nil && complete == 0 {
 		return corrupt("rows of chunks are missing")
 	}
 	return err

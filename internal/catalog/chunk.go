@@ -59,8 +59,7 @@ func (c *Chunk) sum() *rowsum {
 	return newRowsum('c').ints(c.ID, c.Offset, c.sizes()).bytes(c.Digest[:])
 }
 
-const chunkColumns = `id, ` + chunkDigest + `, offset, size, crc`
-
+// scanChunk reads a row of selectChunks.
 func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 	c.ID = s.ColumnInt64(0)
 	digest := s.ColumnRawBlob(1)

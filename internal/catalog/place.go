@@ -195,12 +195,12 @@ func (v *View) LastPlaced() (chunk int64, err error) {
 
 // LocalChunks is Chunks restricted to the chunks that the file has.
 func (v *View) LocalChunks(after int64, fn func(*Chunk) bool) error {
-	return v.someChunks(`SELECT `+chunkColumns+` FROM chunk WHERE id > ? AND offset > 0 ORDER BY id`, after, fn)
+	return v.someChunks(selectChunks+`WHERE id > ? AND offset > 0 ORDER BY id`, after, fn)
 }
 
 // MissingChunks is Chunks restricted to the chunks that the file lacks.
 func (v *View) MissingChunks(after int64, fn func(*Chunk) bool) error {
-	return v.someChunks(`SELECT `+chunkColumns+` FROM chunk WHERE id > ? AND offset = 0 ORDER BY id`, after, fn)
+	return v.someChunks(selectChunks+`WHERE id > ? AND offset = 0 ORDER BY id`, after, fn)
 }
 
 func (v *View) someChunks(query string, after int64, fn func(*Chunk) bool) error {

@@ -174,7 +174,7 @@ func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
 func (v *View) Chunk(id int64) (Chunk, error) {
 	var c Chunk
 	found := false
-	err := v.conn.query(`SELECT `+chunkColumns+` FROM chunk WHERE id = ?`,
+	err := v.conn.query(selectChunks+`WHERE id = ?`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			return false, scanChunk(s, &c)
@@ -202,7 +202,7 @@ func (v *View) ChunkByDigest(digest digest.Digest) (c Chunk, found bool, err err
 // ascending, until fn returns false.
 func (v *View) Chunks(after int64, fn func(*Chunk) bool) error {
 	var c Chunk
-	return v.conn.query(`SELECT `+chunkColumns+` FROM chunk WHERE id > ? ORDER BY id`,
+	return v.conn.query(selectChunks+`WHERE id > ? ORDER BY id`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if err := scanChunk(s, &c); err != nil {
 				return false, err
@@ -215,7 +215,7 @@ func (v *View) Chunks(after int64, fn func(*Chunk) bool) error {
 // returns false.
 func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 	var c Chunk
-	return v.conn.query(`SELECT `+chunkColumns+` FROM chunk ORDER BY id DESC`,
+	return v.conn.query(selectChunks+`ORDER BY id DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if err := scanChunk(s, &c); err != nil {
 				return false, err
@@ -252,7 +252,7 @@ func (v *View) CopyTo(dsn string) error {
 
 // LastChunk returns the chunk whose record has the highest offset in the file.
 func (v *View) LastChunk() (c Chunk, found bool, err error) {
-	err = v.conn.query(`SELECT `+chunkColumns+` FROM chunk ORDER BY offset DESC LIMIT 1`,
+	err = v.conn.query(selectChunks+`ORDER BY offset DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			return false, scanChunk(s, &c)
