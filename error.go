@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"strconv"
 	"syscall"
@@ -152,8 +153,20 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Unwrap returns the cause.
-func (e *Error) Unwrap() error { return e.Err }
+// Unwrap returns the cause. An Error never matches io.EOF, even if a connection was closed
+// under a read: callers would take that for the end of the content.
+func (e *Error) Unwrap() error {
+	if errors.Is(e.Err, io.EOF) {
+		return notEOFError{e.Err}
+	}
+	return e.Err
+}
+
+// notEOFError matches what its error does, except io.EOF.
+type notEOFError struct{ error }
+
+func (n notEOFError) Is(target error) bool { return target != io.EOF && errors.Is(n.error, target) }
+func (n notEOFError) As(target any) bool   { return errors.As(n.error, target) }
 
 // Is reports whether target is equivalent to e; see [Error].
 func (e *Error) Is(target error) bool {

@@ -3,7 +3,9 @@ package stardust_test
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -412,5 +414,13 @@ func TestAFailedResolveReturnsNoRecord(t *testing.T) {
 	create(t, db, `[{name a}]`)
 	if r, err := db.Tree().Resolve("a/missing"); statusOf(err) != stardust.StatusNotFound || r != (stardust.Record{}) {
 		t.Errorf("got %+v, %v; want the zero record and not_found", r, err)
+	}
+}
+
+func TestAClosedConnectionIsNotTheEndOfTheContent(t *testing.T) {
+	cause := &url.Error{Op: "Get", Err: io.EOF} // as net/http reports it
+	err := &stardust.Error{Status: stardust.StatusUnavailable, Err: cause}
+	if got, _ := errors.AsType[*url.Error](err); errors.Is(err, io.EOF) || !errors.Is(err, cause) || got != cause {
+		t.Errorf("it matches io.EOF, or has lost its cause: %v", got)
 	}
 }

@@ -169,7 +169,7 @@ func (b *openedBody) fill() error {
 	}
 	block := b.buffer[:size]
 	if _, err := io.ReadFull(b.sealed, block); err != nil {
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
 		return b.store.failed(objectstore.OpGet, b.path, err)

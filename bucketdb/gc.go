@@ -180,7 +180,7 @@ func (c *collection) readWhole(ctx context.Context) error {
 		err = c.read(ctx)
 	}
 	if err == nil && len(snapshots) > 0 && (c.log.last == nil || c.log.last.Number < snapshots[0]) {
-		return damaged("the log ends before %q; restore its end, or delete that snapshot to give it up", snapshotPath(snapshots[0]))
+		return damaged("the log ends before %q (delete that snapshot to give up the lost batches)", snapshotPath(snapshots[0]))
 	}
 	return err
 }

@@ -232,7 +232,7 @@ type errorReader struct {
 
 func (r *errorReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF {
 		r.err = err
 	}
 	return n, err

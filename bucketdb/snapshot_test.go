@@ -241,7 +241,7 @@ func TestGCKeepsThreeSnapshots(t *testing.T) {
 	pushed(t, store)
 	before := snapshotsOf(t, store)
 	for i := range int64(4) { // their contents do not matter to GC
-		if _, err := store.Put(t.Context(), snapshotPath(100+i), objectstore.Bytes(nil), nil); err != nil {
+		if _, err := store.Put(t.Context(), snapshotPath(before[0]-1-i), objectstore.Bytes(nil), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -251,7 +251,7 @@ func TestGCKeepsThreeSnapshots(t *testing.T) {
 			t.Errorf("%+v, %v", report, err)
 		}
 	}
-	if left := snapshotsOf(t, store); !slices.Equal(left, []int64{103, 102, 101}) {
+	if left := snapshotsOf(t, store); !slices.Equal(left, []int64{before[0], before[0] - 1, before[0] - 2}) {
 		t.Errorf("%v are left", left)
 	}
 }

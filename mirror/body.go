@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -93,7 +92,7 @@ func (b *body) WriteTo(w io.Writer) (written int64, err error) {
 				return written, err
 			}
 		}
-		if err != nil && !errors.Is(err, io.EOF) {
+		if err != nil && err != io.EOF {
 			return written, err
 		}
 	}
@@ -133,7 +132,7 @@ func (r *plainReader) readAt(p []byte, off int64) error {
 	if n == len(p) {
 		return nil
 	}
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		// Someone has truncated the file. Without its entry, the next fetch and the
 		// next read that may download will bring it back.
 		if r.m.local.Forget(r.path, r.h.Entry) {

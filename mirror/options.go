@@ -67,7 +67,8 @@ type Options struct {
 	// Verify makes every local read check the CRC32C of the 64 KiB blocks
 	// that it touches; a damaged block is replaced by a refetch within the
 	// read. With it, a read's Body is not an objectstore.FileBody, since the
-	// kernel would send unchecked bytes.
+	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: the
+	// remote's own is compared only when one response brought the whole object.
 	Verify bool
 	// Identity is the name of the remote that is kept in LOCK: a directory of
 	// another remote is refused. Empty means the remote's String. Copies in a

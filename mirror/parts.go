@@ -307,7 +307,7 @@ func (p *parts) sum(s *local.Staged, list []*part, shared io.ReaderAt, inPlace b
 		for done := int64(0); done < x.size; {
 			data := buffer[:min(copySize, x.size-done)]
 			if n, err := r.ReadAt(data, x.off+done); n < len(data) {
-				if err == nil || errors.Is(err, io.EOF) {
+				if err == nil || err == io.EOF {
 					err = io.ErrUnexpectedEOF
 				}
 				return nil, err

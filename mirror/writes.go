@@ -170,7 +170,7 @@ func (t *tee) copy(r io.Reader) {
 	for t.err == nil {
 		n, err := r.Read(buffer)
 		_, _ = t.Write(buffer[:n])
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF {
 			return
 		}
 		if err != nil && t.err == nil {

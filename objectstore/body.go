@@ -2,7 +2,6 @@ package objectstore
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 )
@@ -76,7 +75,7 @@ type exactSection struct{ *io.SectionReader }
 
 func (e *exactSection) Read(p []byte) (int, error) {
 	n, err := e.SectionReader.Read(p)
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		at, _ := e.Seek(0, io.SeekCurrent) // cannot fail
 		err = e.atEnd(at)
 	}
@@ -85,7 +84,7 @@ func (e *exactSection) Read(p []byte) (int, error) {
 
 func (e *exactSection) ReadAt(p []byte, off int64) (int, error) {
 	n, err := e.SectionReader.ReadAt(p, off)
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		err = e.atEnd(off + int64(n))
 	}
 	return n, err
@@ -119,10 +118,8 @@ func (e *exactReader) Read(p []byte) (int, error) {
 	n, err := e.r.Read(p)
 	e.left -= int64(n)
 	switch {
-	case errors.Is(err, io.EOF) && e.left > 0:
+	case err == io.EOF && e.left > 0:
 		err = shortBody(e.size-e.left, e.size)
-	case errors.Is(err, io.EOF):
-		err = io.EOF
 	case err == nil && e.left == 0:
 		err = e.atEnd()
 	}
@@ -134,14 +131,11 @@ func (e *exactReader) Read(p []byte) (int, error) {
 // an error of its own there, such as a checksum that does not match.
 func (e *exactReader) atEnd() error {
 	var one [1]byte
-	switch n, err := io.ReadFull(e.r, one[:]); {
-	case n > 0:
+	n, err := io.ReadFull(e.r, one[:])
+	if n > 0 {
 		return NonRetryable(fmt.Errorf("body is longer than its %d bytes", e.size))
-	case errors.Is(err, io.EOF):
-		return io.EOF
-	default:
-		return err
 	}
+	return err
 }
 
 // shortBody is the error of a caller's source that ends early; sending it again

@@ -46,7 +46,7 @@ func readExactly(r io.Reader, size int64) ([]byte, error) {
 		n, err := io.ReadFull(r, grown[have:])
 		data = grown[:have+n]
 		if err != nil {
-			if errors.Is(err, io.EOF) {
+			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}
 			return nil, fmt.Errorf("after %d of %d bytes: %w", len(data), size, err)
@@ -57,7 +57,7 @@ func readExactly(r io.Reader, size int64) ([]byte, error) {
 	switch n, err := io.ReadFull(r, one[:]); {
 	case n > 0:
 		return nil, fmt.Errorf("body is longer than its %d bytes", size)
-	case !errors.Is(err, io.EOF):
+	case err != io.EOF:
 		return nil, err
 	}
 	return data, nil
@@ -81,4 +81,22 @@ func DeleteAll(ctx context.Context, store Store, paths iter.Seq[Path]) iter.Seq2
 			}
 		}
 	}
+}
+
+// ReadFull fills p from the body of a Get. Unlike [io.ReadFull] it keeps an error that comes
+// together with the last bytes, as a wrong checksum does. A body that ends before p is full
+// is io.ErrUnexpectedEOF.
+func ReadFull(body io.Reader, p []byte) (err error) {
+	for len(p) > 0 && err == nil {
+		var n int
+		n, err = body.Read(p)
+		p = p[n:]
+	}
+	switch {
+	case err != io.EOF:
+		return err
+	case len(p) > 0:
+		return io.ErrUnexpectedEOF
+	}
+	return nil
 }

@@ -6,7 +6,6 @@ package main
 import "C"
 
 import (
-	"errors"
 	"io"
 	"sync"
 
@@ -107,7 +106,7 @@ func read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *
 	}
 	n, err := fn(s, into)
 	*count = C.size_t(n)
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if err == io.EOF || err == io.ErrUnexpectedEOF { // a wrapped one is a failed fetch
 		return 0 // count tells the caller about the end
 	}
 	return fail(err)

@@ -44,7 +44,7 @@ func (s *session) refuseOwn(name string, stream io.Reader) io.Reader {
 // streamLimit returns how many bytes a stream may have, judging by its beginning.
 func (s *session) streamLimit(r *bufio.Reader) (int64, error) {
 	head, err := r.Peek(container.IdentityEnd)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF {
 		return 0, err
 	}
 	identity := container.IdentityOf(head)

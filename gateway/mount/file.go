@@ -3,7 +3,6 @@
 package mount
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -183,7 +182,7 @@ func (f *file) readAt(p []byte, offset int64) (n int, err error) {
 	case f.base != nil:
 		n, err = f.base.ReadAt(p, offset)
 	}
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		err = nil
 	}
 	return n, err

@@ -29,6 +29,7 @@ type listing struct {
 	waiting []*file
 	next    func() (stardust.Described, error, bool)
 	stop    func()
+	failed  syscall.Errno // why next has ended early
 	// last is what Lookup is asked for next, if it is of the database; began and
 	// changes say how old it may be.
 	last    *stardust.Described
@@ -69,11 +70,11 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		}
 		record, err, ok = l.next()
 	}
-	if !ok {
-		return nil, 0
-	}
 	if err != nil {
-		return nil, errnoOf(err)
+		l.failed = errnoOf(err)
+	}
+	if !ok || err != nil {
+		return nil, l.failed
 	}
 	l.at++
 	mode := uint32(syscall.S_IFREG)
@@ -159,5 +160,5 @@ func (l *listing) end() {
 	if l.stop != nil {
 		l.stop()
 	}
-	l.next, l.stop = nil, nil
+	l.next, l.stop, l.failed = nil, nil, 0
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 const (
@@ -93,7 +95,7 @@ func readAhead(body io.Reader, n int64, free <-chan []byte, full chan<- piece) {
 			return
 		}
 		data := buffer[:min(n, int64(len(buffer)))]
-		_, err := io.ReadFull(body, data)
+		err := objectstore.ReadFull(body, data)
 		full <- piece{data, err} // there is room for every buffer
 		if err != nil {
 			return

@@ -102,3 +102,16 @@ func (s *stalled) Write(p []byte) (int, error) {
 	s.wants = s.wants[len(p):]
 	return len(p), nil
 }
+
+// Drivers report a wrong checksum together with the last bytes.
+func TestABodyThatFailsItsChecksumIsNotCompleted(t *testing.T) {
+	wrong := errors.New("wrong checksum")
+	buffers := &sync.Pool{New: func() any { return new(make([]byte, copyBufferSize)) }}
+	for _, size := range []int64{1000, aheadLeast} {
+		w := &response{w: httptest.NewRecorder(), timeout: -1, buffers: buffers, ahead: &aheadMemory{}}
+		body := iotest.DataErrReader(io.MultiReader(bytes.NewReader(make([]byte, size)), iotest.ErrReader(wrong)))
+		if err := w.send(body, size); !errors.Is(err, wrong) || w.sent == size {
+			t.Errorf("%d of %d bytes were sent: %v", w.sent, size, err)
+		}
+	}
+}

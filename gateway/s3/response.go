@@ -132,7 +132,7 @@ func (w *response) copyBody(body io.Reader, n int64) error {
 	defer w.buffers.Put(buffer)
 	for n > 0 {
 		piece := (*buffer)[:min(n, int64(len(*buffer)))]
-		if _, err := io.ReadFull(body, piece); err != nil {
+		if err := objectstore.ReadFull(body, piece); err != nil {
 			return fmt.Errorf("reading the body, %d bytes before its end: %w", n, err)
 		}
 		if err := w.write(piece); err != nil {

@@ -151,16 +151,12 @@ func (r *reading) fill(request context.Context, to int64) error {
 		had := len(r.kept)
 		r.kept = append(r.kept, make([]byte, n)...)
 		stop := context.AfterFunc(request, r.cancel)
-		got, err := io.ReadFull(r.body, r.kept[had:])
+		err := objectstore.ReadFull(r.body, r.kept[had:])
 		stop()
-		r.kept = r.kept[:had+got]
-		r.head += int64(got)
 		if err != nil {
-			if errors.Is(err, io.EOF) {
-				err = io.ErrUnexpectedEOF
-			}
 			return err
 		}
+		r.head += n
 	}
 	return nil
 }

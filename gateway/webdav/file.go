@@ -181,6 +181,9 @@ func (n *newFile) Close() error {
 	if n.done {
 		return nil
 	}
+	if n.files.method == "LOCK" { // it found no file, and must not empty one that is there after all
+		n.files.expected.absent = true
+	}
 	_, err := n.ReadFrom(strings.NewReader(""))
 	return err
 }

@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust"
@@ -299,5 +301,23 @@ func TestAGrantBoundsPathsAndWrites(t *testing.T) {
 	w.want(403, "DELETE", "/f", "")
 	if got := w.want(207, "PROPFIND", "/", "", "Depth", "1"); strings.Contains(got, "team") || strings.Contains(got, "secret") {
 		t.Errorf("properties: %s", got)
+	}
+}
+
+func TestALockEmptiesNoFileThatAnotherWriterIsCreating(t *testing.T) {
+	w := run(t, nil, nil)
+	for i := range 30 {
+		name := strconv.Itoa(i)
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			if _, err := w.db.Tree().Put(name, strings.NewReader("content"), nil); err != nil {
+				t.Error(err)
+			}
+		})
+		w.do("LOCK", "/"+name, `<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>`)
+		writer.Wait()
+		if got := w.want(200, "GET", "/"+name, ""); got != "content" {
+			t.Fatalf("round %d: %q", i, got)
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -116,7 +115,7 @@ func Stubs(frame io.Reader) iter.Seq2[*Batch, error] {
 		var body bytes.Buffer
 		for {
 			stub, err := readStub(buffered, &body)
-			if errors.Is(err, io.EOF) || !yield(stub, err) || err != nil {
+			if err == io.EOF || !yield(stub, err) || err != nil {
 				return
 			}
 		}
@@ -126,7 +125,7 @@ func Stubs(frame io.Reader) iter.Seq2[*Batch, error] {
 // readStub reads the next stub; io.EOF says that there is none.
 func readStub(r io.Reader, body *bytes.Buffer) (*Batch, error) {
 	var size [4]byte
-	if _, err := io.ReadFull(r, size[:]); errors.Is(err, io.EOF) {
+	if _, err := io.ReadFull(r, size[:]); err == io.EOF {
 		return nil, io.EOF
 	} else if err != nil {
 		return nil, frameError(err)
@@ -145,7 +144,7 @@ func readStub(r io.Reader, body *bytes.Buffer) (*Batch, error) {
 // frameError says that a frame ends early or is damaged. An error of the source
 // is returned as it is.
 func frameError(err error) error {
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
 	return fmt.Errorf("%w: snapshot: %w", ErrCorrupt, err)

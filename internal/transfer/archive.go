@@ -43,7 +43,7 @@ func (a *archive) Next() (*tar.Header, error) {
 	switch {
 	case before == 0 && (errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF)):
 		return nil, &SourceError{errNoArchive}
-	case !errors.Is(err, io.EOF):
+	case err != io.EOF:
 		return header, err
 	case a.read == 0:
 		return nil, &SourceError{errEmpty}

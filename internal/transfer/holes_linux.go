@@ -46,7 +46,7 @@ func (r *holesReader) Read(p []byte) (int, error) {
 	}
 	n, err := r.file.ReadAt(p[:min(int64(len(p)), r.end-r.at)], r.at)
 	r.at += int64(n)
-	if n > 0 && errors.Is(err, io.EOF) {
+	if n > 0 && err == io.EOF {
 		err = nil
 	}
 	return n, err

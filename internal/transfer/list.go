@@ -40,7 +40,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listed) erro
 			}
 		}
 		entries := im.entries
-		if err != nil && !errors.Is(err, io.EOF) {
+		if err != nil && err != io.EOF {
 			im.fail(path, err)
 			return false, ctx.Err()
 		}

@@ -97,7 +97,7 @@ func (p *pruner) names(path string) ([]string, error) {
 	}
 	defer func() { _ = f.Close() }() // only read from
 	names, err := f.Readdirnames(-1)
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		err = nil
 	}
 	return names, err

@@ -64,7 +64,7 @@ func (t *tarImport) run(ctx context.Context, r *archive) error {
 	}
 	for {
 		header, err := r.Next()
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF {
 			return t.flush(ctx)
 		}
 		if err != nil {

@@ -51,7 +51,7 @@ func RemoveTemporaries(root *os.Root) error {
 			}
 		}
 		if err != nil || len(names) == 0 {
-			if err != nil && !errors.Is(err, io.EOF) {
+			if err != nil && err != io.EOF {
 				errs = append(errs, err)
 			}
 			return errors.Join(errs...)

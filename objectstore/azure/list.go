@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // List implements objectstore.Store, a page of up to 5000 objects per request. The
@@ -38,6 +39,9 @@ func (s *Store) objects(ctx context.Context, options *objectstore.ListOptions) i
 				return
 			}
 			page, err := pages.NextPage(ctx)
+			if err == nil && page.Segment == nil {
+				err = wire.Lacking("list")
+			}
 			if err != nil {
 				yield(objectstore.ObjectMeta{}, err)
 				return
@@ -71,6 +75,9 @@ func (s *Store) level(ctx context.Context, options *objectstore.ListOptions) (*o
 			return nil, err
 		}
 		page, err := pages.NextPage(ctx)
+		if err == nil && page.Segment == nil {
+			err = wire.Lacking("list")
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -139,3 +139,15 @@ func TestOptionsThatCannotBeAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestASuccessWithoutAListIsRetried(t *testing.T) {
+	s := fake(t, func(http.ResponseWriter, *http.Request) {})
+	_, delimited := s.ListWithDelimiter(t.Context(), nil)
+	var flat error
+	for _, err := range s.List(t.Context(), nil) {
+		flat = err
+	}
+	if !objectstore.IsTransient(delimited) || !objectstore.IsTransient(flat) {
+		t.Errorf("%v; %v", delimited, flat)
+	}
+}

@@ -2,10 +2,8 @@ package file
 
 import (
 	"container/heap"
-	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 )
 
@@ -24,8 +22,8 @@ type entry struct {
 
 // readBatch returns the entries of dir with the least keys that keep accepts, in
 // order, and whether there are more.
-func readBatch(root *os.Root, dir string, size int, keep func(key string) bool) (batch []entry, more bool, err error) {
-	file, err := root.Open(dir)
+func (s *Store) readBatch(dir string, size int, keep func(key string) bool) (batch []entry, more bool, err error) {
+	file, err := s.root.Open(dir)
 	if err != nil {
 		return nil, false, err
 	}
@@ -34,7 +32,10 @@ func readBatch(root *os.Root, dir string, size int, keep func(key string) bool) 
 	for {
 		listed, err := file.ReadDir(1024)
 		for _, e := range listed {
-			one, ok := newEntry(root, dir, e)
+			one, ok, err := s.newEntry(dir, e)
+			if err != nil {
+				return nil, false, err
+			}
 			if !ok || !keep(one.key) {
 				continue
 			}
@@ -49,7 +50,7 @@ func readBatch(root *os.Root, dir string, size int, keep func(key string) bool) 
 				more = true
 			}
 		}
-		if errors.Is(err, io.EOF) || err == nil && len(listed) == 0 {
+		if err == io.EOF || err == nil && len(listed) == 0 {
 			break
 		}
 		if err != nil {
@@ -67,28 +68,31 @@ func readBatch(root *os.Root, dir string, size int, keep func(key string) bool) 
 
 // newEntry returns false for what is neither an object nor a directory of
 // objects.
-func newEntry(root *os.Root, dir string, e fs.DirEntry) (entry, bool) {
+func (s *Store) newEntry(dir string, e fs.DirEntry) (entry, bool, error) {
 	name := e.Name()
 	if dir == "." && isReserved(name) {
-		return entry{}, false
+		return entry{}, false, nil
 	}
 	kind := e.Type()
 	if kind&fs.ModeSymlink != 0 {
 		// A link to a file within the directory is an object; one to a
 		// directory is not followed, as it may lead in circles.
-		info, err := root.Stat(join(dir, name))
+		info, err := s.root.Stat(join(dir, name))
+		if err != nil && !s.isMissing(err) {
+			return entry{}, false, err
+		}
 		if err != nil || !info.Mode().IsRegular() {
-			return entry{}, false
+			return entry{}, false, nil
 		}
 		kind = 0
 	}
 	switch {
 	case kind.IsDir():
-		return entry{name + "/", true}, true
+		return entry{name + "/", true}, true, nil
 	case kind.IsRegular():
-		return entry{name, false}, true
+		return entry{name, false}, true, nil
 	default:
-		return entry{}, false
+		return entry{}, false, nil
 	}
 }
 

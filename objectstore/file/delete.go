@@ -76,7 +76,7 @@ func (s *Store) removeEmptyParents(path objectstore.Path) string {
 	dir := parent(path)
 	for dir != "." {
 		// Removing a directory fails when it has entries, which is how we know.
-		if err := s.root.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := removeDirectory(s.root, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 		dir = parent(objectstore.Path(dir))

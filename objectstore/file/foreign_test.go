@@ -250,3 +250,16 @@ func TestOpenSaysWhatIsWrong(t *testing.T) {
 	}
 	open(t, dir+"/made/at/once", nil)
 }
+
+func TestADeleteRemovesNoParentThatIsNotADirectory(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, dir, nil)
+	put(t, s, "v1/a", "a", nil)
+	put(t, s, "v1/b", "b", nil)
+	if err := errors.Join(os.Symlink("v1", filepath.Join(dir, "current")), s.Delete(t.Context(), "current/a")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := objectstore.Head(t.Context(), s, "current/b"); err != nil {
+		t.Error(err)
+	}
+}

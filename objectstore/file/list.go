@@ -90,7 +90,7 @@ func (l *lister) walk(ctx context.Context, dir string) (goOn bool, err error) {
 	}
 	last := ""
 	for {
-		batch, more, err := readBatch(l.store.root, dir, l.batch, func(key string) bool {
+		batch, more, err := l.store.readBatch(dir, l.batch, func(key string) bool {
 			if last == "" && key != folderFile { // later batches meet the same names
 				l.reportInvalid(base + key)
 			}

@@ -164,7 +164,7 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 				return nil, objectstore.ErrAlreadyExists
 			}
 			// An empty directory is not in the way.
-			if e := s.root.Remove(fileName(path)); e != nil && !errors.Is(e, fs.ErrNotExist) {
+			if e := removeDirectory(s.root, fileName(path)); e != nil && !s.isMissing(e) {
 				return nil, fmt.Errorf("%w: %q is a directory of other objects", objectstore.ErrUnsupported, path)
 			}
 		case create && (errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOTSUP) || errors.Is(err, syscall.ENOSYS)):

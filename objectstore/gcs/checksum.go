@@ -3,7 +3,6 @@ package gcs
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash"
 	"hash/crc32"
@@ -42,7 +41,7 @@ type verified struct {
 func (v *verified) Read(p []byte) (int, error) {
 	n, err := v.ReadCloser.Read(p)
 	_, _ = v.crc.Write(p[:n]) // a hash never fails
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		if got := encode(v.crc.Sum32()); got != v.want {
 			return n, objectstore.Transient(fmt.Errorf("the bytes have the CRC32C %s, the object has %s: damaged in transit", got, v.want), 0)
 		}

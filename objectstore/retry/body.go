@@ -48,12 +48,12 @@ func (b *body) Read(p []byte) (int, error) {
 		if n > 0 {
 			b.attempts.progress()
 		}
-		if errors.Is(err, io.EOF) && b.at < b.end {
+		if err == io.EOF && b.at < b.end {
 			// A body must not be short. A store that sends a short one has a fault that
 			// may be gone with the next call.
 			err = fmt.Errorf("%d bytes are missing: %w", b.end-b.at, io.ErrUnexpectedEOF)
 		}
-		if err == nil || errors.Is(err, io.EOF) || !objectstore.IsTransient(err) {
+		if err == nil || err == io.EOF || !objectstore.IsTransient(err) {
 			b.err = err
 			return n, err
 		}

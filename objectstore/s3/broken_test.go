@@ -3,6 +3,7 @@ package s3_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"testing"
 
@@ -57,5 +58,25 @@ func TestACanceledCallIsNotTransient(t *testing.T) {
 	cancel()
 	if _, _, err := objectstore.ReadAll(ctx, openClient(t, endpoint, client), "object"); err == nil || objectstore.IsTransient(err) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestASuccessWithoutItsResultIsRetried(t *testing.T) {
+	for _, body := range []string{
+		"", `<?xml version="1.0" encoding="UTF-8"?>` + "\n  ", "<html>busy</html>", "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+	} {
+		s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodDelete {
+				t.Errorf("%q: the source is deleted without a copy", body)
+			}
+			_, _ = io.WriteString(w, body)
+		})
+		_, listed := s.ListWithDelimiter(t.Context(), nil)
+		_, completed := s.CompleteMultipart(t.Context(), "a", "id", []objectstore.Part{{Number: 1, ETag: "e"}}, nil)
+		for call, err := range map[string]error{"list": listed, "complete": completed, "rename": s.Rename(t.Context(), "a", "b", nil)} {
+			if !objectstore.IsTransient(err) {
+				t.Errorf("%q: %s: %v", body, call, err)
+			}
+		}
 	}
 }

@@ -176,7 +176,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 // encode makes the next chunk ready, or the last, empty one.
 func (r *chunkReader) encode() {
 	n, err := io.ReadFull(r.source, r.chunk)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
 		r.err = err
 		return
 	}
@@ -186,7 +186,7 @@ func (r *chunkReader) encode() {
 	if err != nil {
 		// ReadFull turns the plain EOF of a short last chunk into an early end; a
 		// source's own early end must stay one.
-		if _, err := r.source.Read(r.chunk[:1]); !errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		if _, err := r.source.Read(r.chunk[:1]); err != io.EOF {
 			r.ready.Reset()
 			r.err = fmt.Errorf("body did not end: %w", errors.Join(err, io.ErrUnexpectedEOF))
 			return

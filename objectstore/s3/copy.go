@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // cleanupTimeout bounds the abort of a copy that failed.
@@ -74,7 +75,10 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 		input.ContentType, input.ContentEncoding, input.ContentDisposition = h.contentType, h.contentEncoding, h.contentDisposition
 		input.ContentLanguage, input.CacheControl, input.Metadata = h.contentLanguage, h.cacheControl, h.metadata
 	}
-	_, err = s.client.CopyObject(ctx, input)
+	output, err := s.client.CopyObject(ctx, input)
+	if err == nil && (output.CopyObjectResult == nil || output.CopyObjectResult.ETag == nil) {
+		return wire.Lacking("ETag of the copy")
+	}
 	return copyError(err, options.Mode)
 }
 
@@ -125,8 +129,8 @@ func (s *Store) copyParts(ctx context.Context, source *objectstore.GetResult, to
 		if err != nil {
 			return copyError(err, objectstore.Overwrite)
 		}
-		if output.CopyPartResult == nil {
-			return errors.New("the response to a part copy has no result")
+		if output.CopyPartResult == nil || output.CopyPartResult.ETag == nil {
+			return wire.Lacking("ETag of the part")
 		}
 		parts = append(parts, objectstore.Part{Number: number, ETag: unquote(output.CopyPartResult.ETag), Size: end - start})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // List implements objectstore.Store, a page of up to 1000 objects per request.
@@ -81,16 +82,27 @@ func (s *Store) pages(ctx context.Context, options *objectstore.ListOptions, del
 				return
 			}
 			page, err := s.client.ListObjectsV2(ctx, input)
+			if err == nil {
+				err = checkPage(page.IsTruncated, page.NextContinuationToken)
+			}
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			if !yield(page, nil) || !aws.ToBool(page.IsTruncated) || page.NextContinuationToken == nil {
+			if !yield(page, nil) || !aws.ToBool(page.IsTruncated) {
 				return
 			}
 			input.ContinuationToken = page.NextContinuationToken
 		}
 	}
+}
+
+// checkPage refuses a page that says neither that it is the last nor where the next begins.
+func checkPage(truncated *bool, next *string) error {
+	if truncated == nil || *truncated && aws.ToString(next) == "" {
+		return wire.Lacking("end of the list and no continuation")
+	}
+	return nil
 }
 
 func objectMeta(object *types.Object, encoding types.EncodingType) (objectstore.ObjectMeta, error) {

@@ -121,6 +121,9 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	if err != nil {
 		return nil, writeError(err, options.Mode)
 	}
+	if output.ETag == nil {
+		return nil, wire.Lacking("ETag of the object")
+	}
 	return &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}, nil
 }
 

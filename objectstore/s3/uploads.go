@@ -23,6 +23,9 @@ func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string)
 		input := &s3.ListPartsInput{Bucket: s.bucket, Key: key(path), UploadId: &id}
 		for {
 			page, err := s.client.ListParts(ctx, input)
+			if err == nil {
+				err = checkPage(page.IsTruncated, page.NextPartNumberMarker)
+			}
 			if err != nil {
 				fail(err)
 				return
@@ -35,7 +38,7 @@ func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string)
 					return
 				}
 			}
-			if !aws.ToBool(page.IsTruncated) || aws.ToString(page.NextPartNumberMarker) == "" {
+			if !aws.ToBool(page.IsTruncated) {
 				return
 			}
 			input.PartNumberMarker = page.NextPartNumberMarker
@@ -55,6 +58,9 @@ func (s *Store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[obj
 		input := &s3.ListMultipartUploadsInput{Bucket: s.bucket, Prefix: optional(prefix), EncodingType: types.EncodingTypeUrl}
 		for {
 			page, err := s.client.ListMultipartUploads(ctx, input)
+			if err == nil {
+				err = checkPage(page.IsTruncated, page.NextKeyMarker)
+			}
 			if err != nil {
 				fail(err)
 				return

@@ -90,9 +90,12 @@ func (a *Area) load() error {
 	if err != nil {
 		return err
 	}
+	unread := make(map[string]bool) // not known to be bad, so kept for the next start
 	for _, entry := range entries {
 		if id, ok := strings.CutSuffix(entry.Name(), described); ok && validID(id) {
 			if err := a.loadOne(id); err != nil {
+				_, ofDisk := errors.AsType[*fs.PathError](err)
+				unread[id] = ofDisk && !errors.Is(err, fs.ErrNotExist)
 				a.options.Logger.Warn("cannot resume unfinished upload", "upload", filepath.Join(a.dir, entry.Name()), "error", err)
 			}
 		}
@@ -101,7 +104,7 @@ func (a *Area) load() error {
 		ending := filepath.Ext(entry.Name())
 		id := strings.TrimSuffix(entry.Name(), ending)
 		left := ending == unfinished || (ending == described || ending == content) && a.uploads[id] == nil
-		if left && validID(id) {
+		if left && validID(id) && !unread[id] {
 			_ = os.Remove(filepath.Join(a.dir, entry.Name())) // it is only space
 		}
 	}

@@ -203,3 +203,32 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestBytesThatVanishedAreAskedForAgain(t *testing.T) {
+	a := open(t, t.TempDir(), nil)
+	id := create(t, a, Upload{Path: "f", Size: 6})
+	for sent, next := range map[string]func() error{
+		"abc":    func() error { _, err := a.Append(id, 3, strings.NewReader("def")); return err },
+		"abcdef": func() error { return a.Finish(id, func(*Upload, io.Reader) error { return nil }) },
+	} {
+		_, err := a.Append(id, 0, strings.NewReader(sent))
+		if err := errors.Join(err, os.Truncate(a.file(id, content), 1)); err != nil {
+			t.Fatal(err)
+		}
+		if err := next(); err == nil || a.uploads[id].Offset != 1 {
+			t.Errorf("after %q it is at %d: %v", sent, a.uploads[id].Offset, err)
+		}
+	}
+}
+
+func TestAnUploadThatCannotBeReadNowIsKept(t *testing.T) {
+	a := open(t, t.TempDir(), nil)
+	id := create(t, a, Upload{Path: "f", Size: 6})
+	_, err := a.Append(id, 0, strings.NewReader("abc"))
+	if err := errors.Join(err, os.Remove(a.file(id, described)), os.Mkdir(a.file(id, described), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(open(t, a.dir, nil).file(id, content)); err != nil {
+		t.Error(err)
+	}
+}

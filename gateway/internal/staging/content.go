@@ -3,6 +3,7 @@ package staging
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -64,6 +65,9 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 		return 0, err
 	}
 	defer func() { _ = file.Close() }() // all that counts is synced
+	if err := checkLength(&u, file); err != nil {
+		return 0, err
+	}
 	if u.Offset = offset; offset < before {
 		if err := a.save(&u); err != nil { // before bytes that count are overwritten
 			return 0, err
@@ -88,6 +92,16 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 		err = nil
 	}
 	return u.Offset - offset, err
+}
+
+// checkLength sets an upload back, and fails, if somebody has removed or truncated its file.
+func checkLength(u *Upload, file *os.File) error {
+	info, err := file.Stat()
+	if err != nil || info.Size() >= u.Offset {
+		return err
+	}
+	u.Offset = info.Size()
+	return fmt.Errorf("received bytes have vanished; resume the upload at offset %d", u.Offset)
 }
 
 // advance syncs bytes and then counts them.
@@ -127,6 +141,9 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 		return err
 	}
 	defer func() { _ = file.Close() }() // it was read
+	if err := checkLength(&u, file); err != nil {
+		return err
+	}
 	given := u
 	if err := store(&given, io.NewSectionReader(file, 0, u.Size)); err != nil {
 		return err

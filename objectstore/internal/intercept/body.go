@@ -1,7 +1,6 @@
 package intercept
 
 import (
-	"errors"
 	"io"
 	"os"
 	"sync"
@@ -28,7 +27,7 @@ type ending struct {
 
 func (b *ending) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF {
 		b.err = err
 	}
 	return n, err

@@ -41,7 +41,7 @@ func (a *Answer) Result(meta objectstore.ObjectMeta, options *objectstore.GetOpt
 		return nil, fmt.Errorf("asked for bytes [%d, %d), the response has %d, [%d, %d)", from, to, a.Length, start, end)
 	}
 	// A server without ranges sends everything: skip to what was asked for.
-	if n, err := io.CopyN(io.Discard, a.Body, from-start); errors.Is(err, io.EOF) {
+	if n, err := io.CopyN(io.Discard, a.Body, from-start); err == io.EOF {
 		return nil, Damaged(fmt.Errorf("%d bytes are missing: %w", a.Length-n, io.ErrUnexpectedEOF))
 	} else if err != nil {
 		return nil, Damaged(err)

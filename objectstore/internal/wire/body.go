@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"errors"
 	"fmt"
 	"io"
 )
@@ -31,10 +30,10 @@ func (b *Body) Read(p []byte) (int, error) {
 	}
 	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), b.left)])
 	b.left -= int64(n)
-	if errors.Is(err, io.EOF) && b.left > 0 {
+	if err == io.EOF && b.left > 0 {
 		err = fmt.Errorf("%d bytes are missing: %w", b.left, io.ErrUnexpectedEOF)
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF {
 		err = Damaged(err)
 	}
 	if b.left == 0 && err == nil {
@@ -50,7 +49,7 @@ func (b *Body) Read(p []byte) (int, error) {
 func (b *Body) atEnd() error {
 	var one [1]byte
 	n, err := io.ReadFull(b.ReadCloser, one[:])
-	if n > 0 || errors.Is(err, io.EOF) {
+	if n > 0 || err == io.EOF {
 		return io.EOF
 	}
 	return Damaged(err)

@@ -49,8 +49,14 @@ func IsBroken(err error) bool {
 // was right, so whatever damaged the answer on its way, be it a connection that
 // was cut, a stream that was reset or a bit that flipped, may not do it again.
 func Damaged(err error) error {
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, io.EOF) || objectstore.IsTransient(err) {
+	if err == nil || errors.Is(err, context.Canceled) || err == io.EOF || objectstore.IsTransient(err) {
 		return err
 	}
 	return objectstore.Transient(err, 0)
+}
+
+// Lacking is the error of a 200 response that does not have its result. Servers send the
+// status before they know the outcome, and a proxy may end the body there or put in its own.
+func Lacking(what string) error {
+	return objectstore.Transient(errors.New("the response has no "+what), 0)
 }

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -34,12 +33,12 @@ func (s *Source) Read(p []byte) (int, error) {
 		return 0, s.err
 	}
 	n, err := s.reader.Read(p)
-	if err == nil || errors.Is(err, io.EOF) {
+	if err == nil || err == io.EOF {
 		if ended := s.ctx.Err(); ended != nil {
 			err = ended
 		}
 	}
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil && err != io.EOF {
 		s.err = err
 		// The last bytes may come with the error. Sent, they would complete
 		// the request.
