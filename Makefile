@@ -72,7 +72,7 @@ unit:
 # is their own. Those of our packages keep the invariants that the race detector
 # turns on.
 SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/dust ./internal/lint ./mirror/simtest
-DAMAGE_TESTS    := TestSimulationOfRetention|TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestSalvageBringsBackNothingThatWasForgotten|TestWorkOnADamagedCatalogDestroysNoContent|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
+DAMAGE_TESTS    := TestSimulationOfRetention|TestSimulationOfSalvage|TestNoLostPageWriteCostsAFile|TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestSalvageBringsBackNothingThatWasForgotten|TestWorkOnADamagedCatalogDestroysNoContent|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
 SIMULATIONS     := TestSimulation|TestSimulationOfLiveDatabases|TestSchedulesOfFiles|TestASeedRepeats
 LONG_TESTS      := $(SIMULATIONS)|$(DAMAGE_TESTS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded
 # These start a thousand commands, or move many bytes on paths that other tests run watched.
@@ -104,7 +104,7 @@ encrypted:
 # The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server:
 # about an hour.
 seeds:
-	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^(TestDatabaseAgreesWithTheModel|TestSimulationOfRetention)$$' .
+	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^(TestDatabaseAgreesWithTheModel|TestSimulationOfRetention|TestSimulationOfSalvage)$$' .
 	STARDUST_LONG=1 $(GO) test -timeout 3h ./mirror/simtest ./slatedb
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^($(SIMULATIONS)|TestSimulationsCatchPlantedBugs)$$' -v ./bucketdb
 	STARDUST_LONG=1 $(GO) test -timeout 1h -run 'KilledWriters|EveryStoreHolds|SecondServer' -v ./bucketdb ./objectstore/s3

@@ -68,15 +68,25 @@ func (u *user) atRest() []byte {
 	return u.read(u.path)
 }
 
-// salvage returns the files that salvage finds in these bytes.
-func (u *user) salvage(file []byte) map[string]Digest {
+// salvageReport returns the files that salvage finds in these bytes, except for orphans.
+func (u *user) salvageReport(file []byte) (map[string]Digest, *SalvageReport) {
 	u.Helper()
 	saved := user{T: u.T, path: filepath.Join(need.FastDir(u.T), "saved")}
 	u.must(nil, os.WriteFile(u.path, file, 0o600))
-	u.must(Salvage(u.Context(), u.path, saved.path, nil))
+	report, err := Salvage(u.Context(), u.path, saved.path, nil)
+	u.must(nil, err)
 	saved.open(nil)
 	defer saved.Close()
-	return treeOf(u.T, saved.DB)
+	u.must(nil, checkClean(saved.DB))
+	files := treeOf(u.T, saved.DB)
+	maps.DeleteFunc(files, func(path string, d Digest) bool { return strings.HasSuffix(path, d.String()) })
+	return files, report
+}
+
+func (u *user) salvage(file []byte) map[string]Digest {
+	u.Helper()
+	files, _ := u.salvageReport(file)
+	return files
 }
 
 // Before they think of salvage, people go on using a damaged file. Whichever page is hit,
@@ -245,4 +255,46 @@ func TestAnExportThatFailsRemovesNoLastCopy(t *testing.T) {
 		}
 		u.read(filepath.Join(dir, name))
 	}
+}
+
+// The second session gives forgettable content a name again, and splits pages. Whichever of its
+// page writes is lost, salvage finds every file, before and after an attempt to forget.
+func TestNoLostPageWriteCostsAFile(t *testing.T) {
+	u, shared := newUser(t, nil), noise.Bytes(1, 20_000)
+	u.put("x", shared)
+	u.put("x", nil)
+	before := u.atRest()
+	u.open(nil)
+	u.put("again", shared)
+	for i := range 14 {
+		u.put(fmt.Sprintf("%400d", i), []byte{byte(i)})
+	}
+	want, file := treeOf(t, u.DB), u.atRest()
+	for page := 3 * container.PageSize; file[page] != 0; page += container.PageSize {
+		stale := bytes.Clone(file)
+		copy(stale[page:], before[page:][:container.PageSize])
+		first := u.salvage(stale)
+		if db, err := Open(u.path, &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}}); err == nil {
+			_, _ = db.Forget(t.Context(), &ForgetOptions{KeepLast: 1})
+			_, _ = db.Compact(t.Context(), nil)
+			_ = db.Close()
+		}
+		if second := u.salvage(u.read(u.path)); !maps.Equal(first, want) || !maps.Equal(second, want) {
+			t.Errorf("the page at %d: %d and then %d files are not the %d that it had", page, len(first), len(second), len(want))
+		}
+	}
+}
+
+func TestADamagedPageOfPayloadsLeavesOtherFilesReadableAfterACrash(t *testing.T) {
+	u := newUser(t, nil)
+	for i := range 100 {
+		u.must(store(u.DB, []byte{byte(i)}))
+	}
+	file, first := append(u.atRest(), "the rest of a killed upload"...), digestOf([]byte{0})
+	file[bytes.LastIndex(file, first[:])] ^= 1
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	db, err := Open(u.path, &Options{ReadOnly: true, Plugins: Plugins{Objects: &ObjectsPlugin{}}})
+	u.must(nil, err)
+	defer db.Close()
+	u.must(load(db, digestOf([]byte{99})))
 }

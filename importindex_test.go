@@ -468,3 +468,23 @@ func TestAnInterruptedImportLeavesItsRemovalsToTheNext(t *testing.T) {
 		t.Errorf("what was removed: %v", err)
 	}
 }
+
+// A forget leaves no trace in the log of a file that came and went.
+func TestAnImportBringsBackAFileThatWasRemovedAndForgotten(t *testing.T) {
+	x := newIndexed(t)
+	db := x.open(t, later)
+	for _, name := range []string{"a", "b"} {
+		writeFiles(t, x.dir, map[string]string{name: name})
+		x.run(t, db, stardust.ImportOptions{})
+	}
+	record, err := db.Tree().Resolve("a")
+	if err := errors.Join(err, db.Tree().Remove(record.Entity, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if report, _ := x.run(t, db, stardust.ImportOptions{}); report.Created != 1 {
+		t.Errorf("%+v", report)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -303,7 +304,9 @@ func (c *check) snapshot(ctx context.Context, n int64) error {
 	if err := s.fill(); err != nil {
 		return err
 	}
-	_, err = s.verify(ctx, fileRows{}, n, c.sums[n-1])
+	if _, err = s.verify(ctx, fileRows{}, n, c.sums[n-1]); errors.Is(err, catalog.ErrNewer) {
+		return nil
+	}
 	return err
 }
 

@@ -122,3 +122,8 @@ func FreePages(first []byte, usable int, read Reader) (free map[uint32]bool, who
 	}
 	return free, true
 }
+
+// Header returns the number of pages and the user_version that a whole first page has.
+func Header(first []byte) (pages, version int64) {
+	return int64(binary.BigEndian.Uint32(first[28:])), int64(binary.BigEndian.Uint32(first[60:]))
+}

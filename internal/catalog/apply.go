@@ -34,6 +34,15 @@ func (t *Tx) Apply(tr *Transaction) error {
 	return nil
 }
 
+// AllowEqualNames lets nodes share a name in a directory, until it is called with false. A log
+// that has forgotten revisions passes through such states when it is applied again.
+func (t *Tx) AllowEqualNames(allow bool) error {
+	if allow {
+		return t.conn.execAll(`DROP INDEX node_child`)
+	}
+	return t.conn.execAll(`CREATE UNIQUE INDEX node_child ON node(parent, name)`)
+}
+
 // worthAsking is the least number of facts for which it pays to ask for the last
 // transaction.
 const worthAsking = 16

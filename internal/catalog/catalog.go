@@ -89,13 +89,21 @@ func (c *Catalog) prepare() error {
 			return err
 		})
 	case version > newestVersion:
-		return fmt.Errorf("%w: tables of version %d, this software knows %d; use a newer one", ErrNewer, version, newestVersion)
+		return CheckVersion(version)
 	case version < 1:
 		return corrupt("tables of version %d, want 1 to %d", version, newestVersion)
 	case c.options.ReadOnly || c.options.Begin != nil:
 		return nil
 	}
 	return c.Upgrade()
+}
+
+// CheckVersion returns an error that wraps ErrNewer for tables that this software cannot read.
+func CheckVersion(version int64) error {
+	if version > newestVersion {
+		return fmt.Errorf("%w: tables of version %d, this software knows %d; use a newer one", ErrNewer, version, newestVersion)
+	}
+	return nil
 }
 
 // Upgrade brings tables of an older version to this one.

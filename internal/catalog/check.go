@@ -62,6 +62,11 @@ func (v *View) FirstProblem(ctx context.Context) (first error) {
 	return errors.Join(first, err)
 }
 
+// Sound is FirstProblem of the latest state.
+func (c *Catalog) Sound(ctx context.Context) error {
+	return c.Read(ctx, Live, func(v *View) error { return v.FirstProblem(ctx) })
+}
+
 func (c *checker) run(ctx context.Context, steps ...func() error) error {
 	before := c.view.conn.sq.SetInterrupt(ctx) // a check of large tables is long
 	defer c.view.conn.sq.SetInterrupt(before)

@@ -72,8 +72,11 @@ func (v *View) heads(fn func(*recordHead) bool) error {
 }
 
 // TouchedAfter reports whether a transaction after a revision is about a node,
-// not only about the database.
+// not only about the database. A forgotten one may have been.
 func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
+	if gaps, err := v.Gaps(); err != nil || gaps.After(revision-1) {
+		return true, err
+	}
 	err = v.Transactions(revision+1, func(t *Transaction) bool {
 		touched = t.ofNodes()
 		return !touched

@@ -252,7 +252,7 @@ func (v *View) CopyTo(dsn string) error {
 
 // LastChunk returns the chunk whose record has the highest offset in the file.
 func (v *View) LastChunk() (c Chunk, found bool, err error) {
-	err = v.conn.query(selectChunks+`ORDER BY offset DESC LIMIT 1`,
+	err = v.conn.query(selectChunks+`WHERE id = (SELECT id FROM chunk ORDER BY offset DESC LIMIT 1)`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			return false, scanChunk(s, &c)

@@ -134,8 +134,7 @@ func (w *Wreck) readLog() error {
 // Doubt says why the latest commits may not be there, nil when all are.
 func (w *Wreck) Doubt() error { return w.doubt }
 
-// Pages returns how many pages the file and its log may have. Those beyond a known end
-// are left out, since their rows are out of date.
+// Pages returns how many pages the file and its log may have.
 func (w *Wreck) Pages() int64 {
 	n := int64(0)
 	if w.whole {
@@ -143,12 +142,6 @@ func (w *Wreck) Pages() int64 {
 	}
 	for page := range w.frames {
 		n = max(n, page)
-	}
-	first := make([]byte, PageSize)
-	if intact, _ := w.Page(1, first); intact && w.doubt == nil {
-		if size, err := sqliteSize(first); err == nil {
-			return min(n, size/PageSize)
-		}
 	}
 	return n
 }

@@ -54,7 +54,7 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	err = copied.Read(ctx, catalog.Live, func(v *catalog.View) error { return v.FirstProblem(ctx) })
+	err = copied.Sound(ctx)
 	if err == nil {
 		err = b.copyChunks(ctx, copied, target)
 	}

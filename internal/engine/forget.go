@@ -55,6 +55,10 @@ type forgetting struct {
 }
 
 func (f *forgetting) run(ctx context.Context) error {
+	// With one page out of date, content in use could pass for unused.
+	if err := f.engine.Catalog.Sound(ctx); err != nil {
+		return err
+	}
 	// Determine the free space first, so that nothing freed now is reused before the
 	// next open: file copies and other processes may still read it.
 	if err := f.engine.Heap.Learn(); err != nil {

@@ -67,6 +67,9 @@ func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) 
 		b.progress.Saved += bytes
 		b.step()
 	}
+	if err := to.Write(ctx, func(tx *catalog.Tx) error { return tx.AllowEqualNames(true) }); err != nil {
+		return err
+	}
 	for batch := range slices.Chunk(b.plan.Transactions, rebuildTransactions) {
 		err := to.Write(ctx, func(tx *catalog.Tx) error {
 			for _, t := range batch {
@@ -80,10 +83,12 @@ func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) 
 			return err
 		}
 	}
-	if len(b.plan.Gaps) == 0 {
-		return nil
-	}
-	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.SetGaps(b.plan.Gaps) })
+	return to.Write(ctx, func(tx *catalog.Tx) error {
+		if err := tx.AllowEqualNames(false); err != nil || len(b.plan.Gaps) == 0 {
+			return err
+		}
+		return tx.SetGaps(b.plan.Gaps)
+	})
 }
 
 // payloads copies payloads, then publishes them.

@@ -3,9 +3,11 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/salvage"
@@ -42,6 +44,9 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 		b.progress.Read, b.progress.Size = done, total
 		b.step()
 	})
+	if errors.Is(err, catalog.ErrNewer) {
+		err = &OpenError{from, err}
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,10 +1,12 @@
 package heap_test
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -213,5 +215,35 @@ func TestRecordsOutliveAFailedSyncOfSomethingElse(t *testing.T) {
 		if err := h.Sync(); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
+	}
+}
+
+// The append writes before a sync fails, and returns while the next one is under way.
+func TestASlowAppendIsWrittenAgainAfterAFailedSync(t *testing.T) {
+	wrote, resume := make(chan struct{}), make(chan struct{})
+	var appending sync.WaitGroup
+	writes, syncs := 0, 0
+	h := heap.New(file(t, func(op container.Op, do func() error) error {
+		err := do()
+		switch {
+		case op.Kind == container.OpWrite && bytes.HasPrefix(op.Data[0], []byte("SDs")):
+			if writes++; writes == 1 {
+				close(wrote)
+				<-resume
+			}
+		case op.Why == container.SyncRecords:
+			if syncs++; syncs == 1 {
+				return syscall.EIO
+			} else if syncs == 2 {
+				close(resume)
+				appending.Wait()
+			}
+		}
+		return err
+	}))
+	appending.Go(func() { appendTo(t, h, []byte("x")) })
+	<-wrote
+	if failed, err := h.Sync(), errors.Join(h.Sync(), h.Sync()); failed == nil || err != nil || writes != 2 {
+		t.Errorf("written %d times; %v, then %v", writes, failed, err)
 	}
 }

@@ -70,6 +70,7 @@ type Heap struct {
 	// What was written since the last good sync, by offset. A failed sync moves
 	// it to suspect: the kernel may have dropped it.
 	fresh   map[int64]record
+	syncing map[int64]record // what the sync under way covers
 	suspect map[int64]record
 	failed  uint64 // number of failed syncs
 	bytes   int64  // appended since the last sync began
@@ -195,15 +196,18 @@ func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
 }
 
 // release makes a record's range free. h.mu is held.
-func (h *Heap) release(loc Location) { h.free.add(loc.Offset, h.span(loc)) }
+func (h *Heap) release(loc Location) {
+	delete(h.fresh, loc.Offset)
+	delete(h.syncing, loc.Offset)
+	delete(h.suspect, loc.Offset)
+	h.free.add(loc.Offset, h.span(loc))
+}
 
 // Free gives back the space of a record referenced neither by a catalog nor by a commit
 // that may yet succeed. Its bytes may be overwritten at once.
 func (h *Heap) Free(loc Location) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.fresh, loc.Offset)
-	delete(h.suspect, loc.Offset)
 	h.release(loc)
 }
 

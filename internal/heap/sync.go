@@ -27,33 +27,34 @@ func (h *Heap) Sync() error {
 
 // sync is one sync of the file. One runs at a time.
 func (h *Heap) sync() error {
-	h.mu.Lock() // throughout, or a record could become suspect after the rewrite and be overlooked
 	if err := h.rewrite(); err != nil {
-		h.mu.Unlock()
 		return err
 	}
-	// If the sync fails they stay here. What is appended meanwhile is fresh.
-	h.suspect, h.fresh = h.fresh, make(map[int64]record)
+	h.mu.Lock()
+	h.syncing, h.fresh = h.fresh, make(map[int64]record) // what is appended meanwhile is fresh
 	h.bytes = 0
 	h.mu.Unlock()
 
 	err := h.file.Sync()
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	defer clear(h.syncing)
 	if err == nil {
-		h.suspect = make(map[int64]record)
 		return nil
 	}
 	h.failed++
+	maps.Copy(h.suspect, h.syncing)
 	maps.Copy(h.suspect, h.fresh)
 	h.fresh = make(map[int64]record)
 	return fmt.Errorf("make chunks durable: %w", err)
 }
 
 // rewrite writes the records again that a failed sync may have lost, and moves
-// them back to fresh. h.mu is held, which keeps their ranges from being freed and
-// used again meanwhile; this happens only after a disk failed.
+// them back to fresh. The lock keeps their ranges from being freed and used
+// again meanwhile; this happens only after a disk failed.
 func (h *Heap) rewrite() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for off, r := range maps.Clone(h.suspect) {
 		body := make([]byte, r.location.Stored)
 		head, err := h.loadChunk(r.location, r.digest, body)

@@ -7,8 +7,6 @@ func (h *Heap) Vacate(gone []Location) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, loc := range gone {
-		delete(h.fresh, loc.Offset)
-		delete(h.suspect, loc.Offset)
 		h.release(loc)
 	}
 	for _, loc := range gone {

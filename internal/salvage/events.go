@@ -19,7 +19,7 @@ type events struct {
 	last    int64                    // the largest id that anything has
 	missing int64                    // the largest id of which nothing is known
 	written map[int64]map[int64]bool // revisions by entity that the rows of nodes have
-	said    map[change]bool          // what the rows of nodes and versions say
+	said    map[change]*catalog.Node // what the rows of nodes and versions say
 	unclear map[int64]int64          // by entity, transactions that changed it in an unknown way
 }
 
@@ -30,7 +30,7 @@ type change struct{ transaction, entity int64 }
 func newEvents(f *Found, byID map[int64]digest.Digest) *events {
 	e := &events{
 		found: f, byID: byID,
-		written: make(map[int64]map[int64]bool), said: make(map[change]bool), unclear: make(map[int64]int64),
+		written: make(map[int64]map[int64]bool), said: make(map[change]*catalog.Node), unclear: make(map[int64]int64),
 	}
 	seen := make(map[int64]bool)
 	see := func(ids ...int64) {
@@ -59,6 +59,11 @@ func newEvents(f *Found, byID map[int64]digest.Digest) *events {
 			e.last = max(e.last, rows[i].Revision, rows[i].Until)
 		}
 	}
+	for entity, rows := range f.Attributes {
+		for i := range rows {
+			e.last = max(e.last, entity, rows[i].Revision, rows[i].Until)
+		}
+	}
 	for id := e.last; id > 0 && e.missing == 0; id-- {
 		if !seen[id] {
 			e.missing = id
@@ -67,13 +72,43 @@ func newEvents(f *Found, byID map[int64]digest.Digest) *events {
 	return e
 }
 
-// surely reports whether an entity's state at a revision is its latest: either no
-// later transaction is missing, or the row of the node says so.
-func (e *events) surely(entity, revision int64) bool {
-	if e.found.LogWhole || e.found.LogEnd && revision > e.missing {
-		return true
+// complete corrects a node by the row of its revision, if there is one. A record has only what
+// its transaction changed, and the rest may come from a lost one.
+func (e *events) complete(entity int64, n *node) {
+	row := e.said[change{n.revision, entity}]
+	if row == nil {
+		return
 	}
-	return e.written[entity][revision]
+	d, known := e.byID[row.Payload]
+	if row.File && n.since.content != n.revision && (known || n.since.content <= e.missing) {
+		n.file, n.digest = true, d // if unknown, the file is listed as lost
+	}
+	n.place, n.named = place{row.Parent, row.Name}, true
+	n.since.parent, n.since.name, n.since.content = n.revision, n.revision, n.revision
+}
+
+// surely reports whether a node is in its latest state: either no transaction is missing that
+// could have changed a part of it, or its row says so.
+func (e *events) surely(entity int64, n *node) bool {
+	since := min(n.since.parent, n.since.name)
+	if n.file {
+		since = min(since, n.since.content)
+	}
+	return e.found.LogWhole || e.found.LogEnd && since > e.missing || e.written[entity][n.revision]
+}
+
+// confirm reports whether the rows of the nodes are those that the log leads to.
+func (e *events) confirm(nodes map[int64]*node) bool {
+	for entity, rows := range e.found.Nodes {
+		n := nodes[entity]
+		if n == nil || !slices.ContainsFunc(rows, func(row catalog.Node) bool {
+			p, known := e.found.Payloads[row.Payload]
+			return n.place == place{row.Parent, row.Name} && n.file == row.File && (!known || p.Digest == n.digest)
+		}) {
+			return false
+		}
+	}
+	return len(e.found.Lost) > 0 || len(nodes) == len(e.written)
 }
 
 // transactions returns all that are known, in order.
@@ -123,11 +158,13 @@ func (e *events) fromNodes(byID map[int64]*catalog.Transaction) {
 
 // state adds what a row says of a node from its revision on.
 func (e *events) state(byID map[int64]*catalog.Transaction, n *catalog.Node) {
-	t := e.lacking(byID, n.Revision)
-	if t == nil || e.said[change{n.Revision, n.Entity}] {
+	t, at := e.lacking(byID, n.Revision), change{n.Revision, n.Entity}
+	if e.said[at] != nil {
 		return
 	}
-	e.said[change{n.Revision, n.Entity}] = true
+	if e.said[at] = n; t == nil {
+		return
+	}
 	t.Facts = append(t.Facts, catalog.Int64(n.Entity, catalog.AttributeParent, n.Parent),
 		catalog.String(n.Entity, catalog.AttributeName, n.Name))
 	if n.File {
@@ -144,7 +181,7 @@ func (e *events) fromVersions(byID map[int64]*catalog.Transaction) {
 				if t := e.lacking(byID, v.Until); t != nil {
 					t.Facts = append(t.Facts, gone(entity, v.File)...)
 				}
-			} else if e.found.Log[v.Until] == nil && !e.said[change{v.Until, entity}] {
+			} else if e.found.Log[v.Until] == nil && e.said[change{v.Until, entity}] == nil {
 				e.unclear[entity] = max(e.unclear[entity], v.Until)
 			}
 		}

@@ -3,6 +3,8 @@ package salvage
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/btree"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -28,7 +30,8 @@ type Found struct {
 	Doubt error
 }
 
-// Read reads a damaged file. The error is that of the disk or of ctx.
+// Read reads a damaged file. The error is that of the disk or of ctx, or wraps
+// catalog.ErrNewer.
 func Read(ctx context.Context, w *container.Wreck, step func(done, total int64)) (*Found, error) {
 	f := &Found{Remains: catalog.NewRemains(), Stored: make(map[digest.Digest]heap.Location), Doubt: w.Doubt()}
 	if err := f.readPages(ctx, w); err != nil {
@@ -109,10 +112,19 @@ func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 	p := &pages{w: w}
 	first, firstWhole := p.read(1)
 	var free map[uint32]bool
+	all := w.Pages()
+	last := all // the rows of later pages are out of date
 	if firstWhole {
+		count, version := btree.Header(first)
+		if err := catalog.CheckVersion(version); err != nil {
+			return err
+		}
+		if f.Doubt == nil {
+			last = min(all, count)
+		}
 		free, _ = btree.FreePages(first, container.PageSize-w.ReservedBytes(), p.read)
 	}
-	for n, last := uint32(1), w.Pages(); int64(n) <= last && p.err == nil; n++ {
+	for n := uint32(1); int64(n) <= last && p.err == nil; n++ {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -124,6 +136,9 @@ func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
 		page, ok := btree.Parse(n, data, w.ReservedBytes())
 		if !ok || free[n] {
 			continue
+		}
+		if slices.ContainsFunc(page.Children(), func(child uint32) bool { return int64(child) > last }) {
+			last = all // it is the first page that is out of date
 		}
 		for cell := range page.Cells(p.read) {
 			f.Add(page.Kind, &cell)
@@ -144,6 +159,27 @@ func (f *Found) walkLog(p *pages) {
 	seen := make(map[uint32]bool)
 	f.LogEnd = true
 	f.LogWhole = f.walk(p, root, seen, true)
+	if f.LogWhole && f.rowsOutrunLog() {
+		f.LogWhole, f.LogEnd = false, false
+	}
+}
+
+// rowsOutrunLog reports whether a row is of a transaction that is neither known nor forgotten. A
+// disk that lost a write leaves an older page of the log, which looks whole.
+func (f *Found) rowsOutrunLog() bool {
+	gaps := f.Gaps.Fit(slices.Sorted(maps.Keys(f.Log)))
+	unknown := func(id int64) bool { return f.Log[id] == nil && !gaps.Has(id) }
+	for _, rows := range f.Nodes {
+		if slices.ContainsFunc(rows, func(n catalog.Node) bool { return unknown(n.Revision) }) {
+			return true
+		}
+	}
+	for _, rows := range f.Versions {
+		if slices.ContainsFunc(rows, func(v catalog.Version) bool { return unknown(v.Until) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // logRoot searches the schema, which is a table of its own at page 1.

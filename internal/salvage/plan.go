@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -44,7 +45,7 @@ type Plan struct {
 // one transaction.
 const orphansTogether = 4096
 
-// NewPlan works out what can be kept.
+// NewPlan works out what can be kept. It sets f.Doubt if the findings contradict each other.
 func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 	p := newPayloads(f, reader)
 	e := newEvents(f, p.byID)
@@ -59,15 +60,17 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 		}
 		return found != nil
 	}
-	t := &tree{
-		nodes: make(map[int64]*node), children: make(map[place]int64),
-		whole: whole, exact: f.LogWhole, attic: e.last + 1,
+	ids := make([]int64, len(known))
+	for i, tr := range known {
+		ids[i] = tr.ID
 	}
+	plan.Gaps = f.Gaps.Fit(ids)
+	t := newTree(e, known, whole)
 	for _, tr := range known {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		plan.Transactions = append(plan.Transactions, t.apply(tr))
+		plan.Transactions = append(plan.Transactions, t.apply(tr, plan.Gaps.Has(tr.ID)))
 	}
 	for _, row := range f.Payloads {
 		whole(row.Digest)
@@ -75,11 +78,9 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 	if failed != nil {
 		return nil, failed
 	}
-	ids := make([]int64, len(plan.Transactions))
-	for i, tr := range plan.Transactions {
-		ids[i] = tr.ID
+	if f.LogWhole && !e.confirm(t.nodes) {
+		f.Doubt = errors.New("the log and the table of nodes are from different points in time")
 	}
-	plan.Gaps = f.Gaps.Fit(ids)
 	plan.tidy(t, e, p)
 	plan.count(t, p)
 	plan.number(f)
@@ -121,10 +122,10 @@ func (p *payloads) hints(known []*catalog.Transaction) {
 // tidy moves uncertain nodes to the lost and found directory, and puts nameless
 // payloads there.
 func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
-	t.extra = nil
+	t.settle()
 	plan.Unsure = t.detached()
 	for entity, n := range t.nodes {
-		if entity != t.attic && n.live && (e.unclear[entity] > n.revision || !e.surely(entity, n.revision)) {
+		if entity != t.attic && n.live && (e.unclear[entity] > n.revision || !e.surely(entity, n)) {
 			plan.Unsure = append(plan.Unsure, entity)
 		}
 	}
@@ -133,15 +134,14 @@ func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 	for _, entity := range plan.Unsure {
 		t.toLostAndFound(entity)
 	}
-	if !e.found.LogWhole || len(e.found.Lost) > 0 || len(p.broken) > 0 {
+	if !e.found.LogWhole || e.found.Doubt != nil || len(e.found.Lost) > 0 || len(p.broken) > 0 {
 		plan.Orphans = p.orphans()
 	}
 	next := t.attic + 1
 	add := func() {
-		if len(t.extra) > 0 {
-			plan.Transactions = append(plan.Transactions, &catalog.Transaction{ID: next, Time: plan.lastTime(), Facts: t.extra})
+		if facts := t.said(); len(facts) > 0 {
+			plan.Transactions = append(plan.Transactions, &catalog.Transaction{ID: next, Time: plan.lastTime(), Facts: facts})
 			next++
-			t.extra = nil
 		}
 	}
 	if len(plan.Orphans) > 0 {
@@ -150,8 +150,8 @@ func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 	add()
 	for batch := range slices.Chunk(plan.Orphans, orphansTogether) {
 		for _, d := range batch {
-			t.extra = append(t.extra, catalog.Int64(next, catalog.AttributeParent, t.attic),
-				catalog.String(next, catalog.AttributeName, d.String()),
+			t.say(next, catalog.Int64(next, catalog.AttributeParent, t.attic),
+				catalog.String(next, catalog.AttributeName, t.free(place{t.attic, d.String()}, next).name),
 				catalog.Digest(next, catalog.AttributeDigest, d))
 			next++
 			p.whole[d] = p.single(d)

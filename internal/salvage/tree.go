@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,7 +23,9 @@ type node struct {
 	file     bool
 	digest   digest.Digest
 	revision int64
-	live     bool // it is in the new database, too
+	// since are the latest revisions at which each part of it is known.
+	since struct{ parent, name, content int64 }
+	live  bool // it is in the new database, too
 	// others are its attributes beyond the tree's own, as compact JSON.
 	others map[string][]byte
 }
@@ -30,13 +33,59 @@ type node struct {
 // tree follows the transactions, and enforces the tree's invariants where the recovered
 // data contradicts them.
 type tree struct {
+	events   *events
 	nodes    map[int64]*node
-	children map[place]int64 // of live nodes
-	whole    func(digest.Digest) bool
-	exact    bool  // every transaction is known: they contradict nothing
-	attic    int64 // the lost and found directory, made when it is first needed
-	made     bool
-	extra    []catalog.Fact // what must be written before the transaction's own
+	children map[place]int64 // of live nodes that are settled
+	// unsettled are the nodes that changed since the invariants were last enforced. Within a
+	// transaction, and among forgotten revisions, they need not hold.
+	unsettled []int64
+	whole     func(digest.Digest) bool
+
+	attic     int64 // the lost and found directory, made when it is first needed
+	atticName string
+	made      bool
+
+	// facts are those of the transaction under way, for the entities in order.
+	facts map[int64][]catalog.Fact
+	order []int64
+}
+
+func newTree(e *events, known []*catalog.Transaction, whole func(digest.Digest) bool) *tree {
+	const name = "lost+found"
+	t := &tree{
+		events: e, nodes: make(map[int64]*node), children: make(map[place]int64), whole: whole,
+		attic: e.last + 1, atticName: name, facts: make(map[int64][]catalog.Fact),
+	}
+	taken := make(map[string]bool) // at any time
+	for _, tr := range known {
+		for _, f := range tr.Facts {
+			if f.Attribute == catalog.AttributeName && bytes.HasPrefix(f.Value.Bytes, []byte(name)) {
+				taken[string(f.Value.Bytes)] = true
+			}
+		}
+	}
+	for i := 2; taken[t.atticName]; i++ {
+		t.atticName = name + "-" + strconv.Itoa(i)
+	}
+	return t
+}
+
+// say adds facts about an entity to the transaction under way. Of two, the later counts.
+func (t *tree) say(entity int64, facts ...catalog.Fact) {
+	if _, known := t.facts[entity]; !known {
+		t.order = append(t.order, entity)
+	}
+	t.facts[entity] = append(t.facts[entity], facts...)
+}
+
+// said ends the transaction under way and returns its facts.
+func (t *tree) said() (facts []catalog.Fact) {
+	for _, entity := range t.order {
+		facts = append(facts, t.facts[entity]...)
+		delete(t.facts, entity)
+	}
+	t.order = t.order[:0]
+	return facts
 }
 
 // isAttribute reports whether a fact is not of the tree itself.
@@ -50,18 +99,19 @@ func isAttribute(f *catalog.Fact) bool {
 
 // apply returns the form that a transaction takes in the new database; all or parts of
 // it may not apply there.
-func (t *tree) apply(tr *catalog.Transaction) *catalog.Transaction {
-	t.extra = nil
-	var facts []catalog.Fact
+func (t *tree) apply(tr *catalog.Transaction, forgotten bool) *catalog.Transaction {
 	for rest := tr.Facts; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].Entity == rest[0].Entity {
 			n++
 		}
-		facts = append(facts, t.change(tr.ID, rest[0].Entity, rest[:n])...)
+		t.say(rest[0].Entity, t.change(tr.ID, rest[0].Entity, rest[:n])...)
 		rest = rest[n:]
 	}
-	return &catalog.Transaction{ID: tr.ID, Time: tr.Time, Facts: append(t.extra, facts...)}
+	if !forgotten && !t.events.found.LogWhole {
+		t.settle()
+	}
+	return &catalog.Transaction{ID: tr.ID, Time: tr.Time, Facts: t.said()}
 }
 
 // change applies the facts of one entity and returns those to write.
@@ -87,11 +137,11 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		case f.Value.Kind == catalog.Retracted:
 			removed = true
 		case f.Attribute == catalog.AttributeParent:
-			n.parent = f.Value.Int
+			n.parent, n.since.parent = f.Value.Int, revision
 		case f.Attribute == catalog.AttributeName:
-			n.name, n.named = string(f.Value.Bytes), true
+			n.name, n.named, n.since.name = string(f.Value.Bytes), true, revision
 		default:
-			n.file, n.digest = true, f.Value.Digest
+			n.file, n.digest, n.since.content = true, f.Value.Digest, revision
 		}
 	}
 	n.revision = revision
@@ -103,6 +153,8 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		t.vacate(entity, before.place)
 		return facts
 	}
+	logged := *n
+	t.events.complete(entity, n)
 	if n.file && !t.whole(n.digest) {
 		n.live = false
 		if !before.live {
@@ -115,16 +167,13 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		}
 		return lost
 	}
-	wanted := n.place
-	if !t.exact {
-		t.fit(entity, n)
+	if !n.named {
+		n.parent, n.name, n.named = t.lostAndFound(), "entity-"+strconv.FormatInt(entity, 10), true
 	}
 	n.live = true
-	if before.live {
-		t.vacate(entity, before.place)
-	}
-	t.children[n.place] = entity
-	if before.live && n.place == wanted {
+	t.vacate(entity, before.place)
+	t.unsettled = append(t.unsettled, entity)
+	if before.live && n.place == logged.place && n.digest == logged.digest {
 		return facts // as they are
 	}
 	return n.facts(entity)
@@ -150,127 +199,6 @@ func (n *node) facts(entity int64) []catalog.Fact {
 		facts = append(facts, catalog.Raw(entity, name, n.others[name]))
 	}
 	return facts
-}
-
-// fit finds a valid place for a node whose own place is unknown or impossible.
-func (t *tree) fit(entity int64, n *node) {
-	if !n.named {
-		n.parent, n.name, n.named = t.lostAndFound(), "entity-"+strconv.FormatInt(entity, 10), true
-	}
-	if t.above(entity, n.parent) {
-		n.parent = t.lostAndFound()
-	}
-	if n.parent != catalog.Root {
-		t.directory(n.parent)
-	}
-	if other, taken := t.children[n.place]; taken && other != entity {
-		t.toLostAndFound(other)
-	}
-}
-
-// above reports whether a node is the given directory or one of its ancestors.
-func (t *tree) above(entity, directory int64) bool {
-	for range len(t.nodes) + 1 {
-		if directory == entity {
-			return true
-		}
-		above, ok := t.nodes[directory]
-		if !ok || directory == catalog.Root {
-			return false
-		}
-		directory = above.parent
-	}
-	return true
-}
-
-// directory makes a directory of which nothing else is known.
-func (t *tree) directory(entity int64) {
-	if n := t.nodes[entity]; n != nil && n.live && !n.file {
-		return
-	}
-	if n := t.nodes[entity]; n != nil && n.live {
-		return // a file: the tables contradict each other, and Apply does not mind
-	}
-	attic := t.lostAndFound()
-	if entity == attic {
-		return
-	}
-	n := &node{place: place{attic, "directory-" + strconv.FormatInt(entity, 10)}, named: true, live: true}
-	t.nodes[entity], t.children[n.place] = n, entity
-	t.extra = append(t.extra, n.facts(entity)...)
-}
-
-// lostAndFound returns the directory for nodes without a place, creating it if needed.
-func (t *tree) lostAndFound() int64 {
-	if t.made {
-		return t.attic
-	}
-	t.made = true
-	n := &node{place: place{catalog.Root, "lost+found"}, named: true, live: true}
-	for i := 2; ; i++ {
-		if _, taken := t.children[n.place]; !taken {
-			break
-		}
-		n.name = "lost+found-" + strconv.Itoa(i)
-	}
-	t.nodes[t.attic], t.children[n.place] = n, t.attic
-	t.extra = append(t.extra, n.facts(t.attic)...)
-	return t.attic
-}
-
-// toLostAndFound moves a node there.
-func (t *tree) toLostAndFound(entity int64) {
-	n := t.nodes[entity]
-	if t.made && n.parent == t.attic {
-		return
-	}
-	to := place{t.lostAndFound(), n.name}
-	if _, taken := t.children[to]; taken || len(n.name) > maxName-20 {
-		to.name = shorten(n.name) + "-" + strconv.FormatInt(entity, 10)
-	}
-	t.vacate(entity, n.place)
-	n.place = to
-	t.children[to] = entity
-	t.extra = append(t.extra,
-		catalog.Int64(entity, catalog.AttributeParent, to.parent),
-		catalog.String(entity, catalog.AttributeName, to.name))
-}
-
-// detached returns the topmost nodes that the root does not reach: those whose parent is
-// gone or is a file, and one of each loop.
-func (t *tree) detached() (tops []int64) {
-	climbedFrom := make(map[int64]int64, len(t.nodes))
-	for _, start := range slices.Sorted(maps.Keys(t.nodes)) {
-		for at := start; t.nodes[at].live; at = t.nodes[at].parent {
-			if from, seen := climbedFrom[at]; seen {
-				if from == start {
-					tops = append(tops, at)
-				}
-				break
-			}
-			climbedFrom[at] = start
-			parent := t.nodes[at].parent
-			if parent == catalog.Root {
-				break
-			}
-			if n := t.nodes[parent]; n == nil || n.file {
-				tops = append(tops, at)
-				break
-			}
-		}
-	}
-	return tops
-}
-
-// maxName is how many bytes a name may have.
-const maxName = 4096
-
-func shorten(name string) string {
-	cut := min(len(name), maxName-24)
-	for cut > 0 && cut < len(name) && name[cut]&0xc0 == 0x80 {
-		cut-- // within a character
-	}
-	return name[:cut]
 }
 
 // path returns where a node is.

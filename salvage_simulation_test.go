@@ -1,0 +1,89 @@
+package stardust
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/container"
+)
+
+// TestSimulationOfSalvage reuses a few names over and over, forgets now and then, and loses
+// pages or their last writes. Salvage must always make a sound file, and the same tree
+// whenever it says that nothing was lost.
+func TestSimulationOfSalvage(t *testing.T) {
+	seeds := uint64(6)
+	if LongTests() {
+		seeds = 300
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
+			u.shuffle(random, 60)
+			earlier := u.atRest()
+			u.open(nil)
+			u.shuffle(random, 40)
+			want, extent, file := treeOf(t, u.DB), u.engine.Container.Reserved()[1], u.atRest()
+			pages := min(extent.Size/container.PageSize, int64(binary.BigEndian.Uint32(file[extent.Offset+28:])))
+			for trial := range 20 {
+				damaged, stale := bytes.Clone(file), trial%2 == 1
+				for range (trial + 1) / 2 {
+					at := extent.Offset + container.PageSize*random.Int64N(pages)
+					if damaged[at] = ^file[at]; stale {
+						copy(damaged[at:], earlier[at:][:container.PageSize])
+					}
+				}
+				got, report := u.salvageReport(damaged)
+				if same := maps.Equal(got, want); report.Lossless() && !same || trial == 0 && !report.Lossless() {
+					t.Errorf("trial %d: same tree %v, %d pages damaged, doubt %v", trial, same, report.DamagedPages, report.Doubt)
+				}
+				for path, d := range got {
+					if !stale && !strings.HasPrefix(path, "lost+found") && want[path] != d {
+						t.Errorf("trial %d: %s is wrong", trial, strings.ReplaceAll(path, " ", ""))
+					}
+				}
+			}
+		})
+	}
+}
+
+// shuffle makes random calls, some of which the tree refuses. Long names fill many pages.
+func (u *user) shuffle(random *rand.Rand, calls int) {
+	for range calls {
+		var all []Entry
+		for entry, err := range u.Tree().Walk(0) {
+			u.must(nil, err)
+			all = append(all, entry)
+		}
+		node, in := all[random.IntN(len(all))].Record, all[random.IntN(len(all))]
+		if in.Record.Kind == KindFile {
+			in = all[0]
+		}
+		name := fmt.Sprintf("%300d", random.IntN(4))
+		switch n := random.IntN(40); {
+		case n < 12:
+			_, _ = u.Tree().Put(path.Join(in.Path, name), strings.NewReader(fmt.Sprint(random.Uint64())), nil)
+		case n < 18:
+			_, _, _ = u.Tree().MakeDirectories(path.Join(in.Path, name))
+		case n < 30:
+			_, _ = u.Tree().Move(node.Entity, in.Record.Entity, name, 0, true)
+		case n < 33:
+			_ = u.Tree().Remove(node.Entity, 0)
+		case n < 36:
+			patch, err := Parse(fmt.Appendf(nil, "{size %d}", n), DUST)
+			u.must(nil, err)
+			_, _ = u.Patch(node.Entity, patch, 0)
+		case n < 38:
+			_ = u.SetTag(u.Context(), fmt.Sprint("tag", n), node.Revision)
+		case n < 39:
+			_, _, _ = u.Tree().MakeDirectories("lost+found")
+		default:
+			u.must(u.Forget(u.Context(), &ForgetOptions{KeepLast: 1 + random.IntN(3)}))
+		}
+	}
+}
