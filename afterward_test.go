@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/ncruces/go-sqlite3"
+
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -297,4 +299,15 @@ func TestADamagedPageOfPayloadsLeavesOtherFilesReadableAfterACrash(t *testing.T)
 	u.must(nil, err)
 	defer db.Close()
 	u.must(load(db, digestOf([]byte{99})))
+}
+
+func TestSalvageRefusesNewerTables(t *testing.T) {
+	u := newUser(t, nil)
+	conn, err := sqlite3.Open(u.engine.Container.DSN())
+	u.must(nil, err)
+	u.must(nil, errors.Join(conn.Exec(`PRAGMA user_version = 99`), conn.Close(), u.Close()))
+	_, err = Salvage(t.Context(), u.path, u.path+".saved", nil)
+	if e, ok := errors.AsType[*Error](err); !ok || e.Code != CodeNewerFormat {
+		t.Error(err)
+	}
 }

@@ -25,7 +25,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
 			u.shuffle(random, 60)
-			earlier := u.atRest()
+			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
 			u.open(nil)
 			u.shuffle(random, 40)
 			want, extent, file := treeOf(t, u.DB), u.engine.Container.Reserved()[1], u.atRest()
@@ -39,7 +39,9 @@ func TestSimulationOfSalvage(t *testing.T) {
 					}
 				}
 				got, report := u.salvageReport(damaged)
-				if same := maps.Equal(got, want); report.Lossless() && !same || trial == 0 && !report.Lossless() {
+				// If the log and the nodes both went back, they agree on the earlier tree.
+				same := maps.Equal(got, want) || stale && trial > 1 && maps.Equal(got, wasBefore)
+				if report.Lossless() && !same || trial == 0 && !report.Lossless() {
 					t.Errorf("trial %d: same tree %v, %d pages damaged, doubt %v", trial, same, report.DamagedPages, report.Doubt)
 				}
 				for path, d := range got {

@@ -202,7 +202,7 @@ func (g Gaps) Fit(transactions []int64) Gaps {
 			break
 		}
 		one.last = transactions[i] - 1
-		if n := len(fit); n == 0 || fit[n-1].last < one.first {
+		if n := len(fit); n == 0 || fit[n-1].last+1 < one.first {
 			fit = append(fit, one)
 		} else {
 			fit[n-1].last = max(fit[n-1].last, one.last)
