@@ -161,10 +161,9 @@ func (r *SalvageReport) Lossless() bool {
 // ".partial" added, and renamed when it is whole.
 //
 // It returns StatusInvalidArgument with CodeNotDatabase when nothing of a
-// database is left in the file, or with CodeNewerFormat,
-// StatusConflict when the new path exists, or with
-// CodeInUse when somebody has the file open, StatusIO when the disk fails or is
-// full, and StatusCanceled when ctx ends first.
+// database is left in the file, and with CodeNewerFormat for one of a newer version;
+// StatusConflict when the new path exists, or with CodeInUse when somebody has the file
+// open; StatusIO when the disk fails or is full; and StatusCanceled when ctx ends first.
 func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*SalvageReport, error) {
 	const op = "salvage"
 	o := orZero(options)

@@ -24,8 +24,9 @@ into the local directory DIR, which is created if missing.
 
 Identical files are left alone. Files that differ are reported, or overwritten with
 --replace. Each file is written atomically, and no name or link can cause a write
-outside DIR. --delete makes DIR match PATH exactly. Excluded files are not written,
-and are removed only with --delete-excluded. --dry-run prints what would change.
+outside DIR. --delete makes DIR match PATH exactly, but keeps extra files if
+something could not be exported. Excluded files are not written, and are removed
+only with --delete-excluded. --dry-run prints what would change.
 
 Permissions, times and holes are restored. Because the database may be untrusted,
 other metadata is restored only if listed in --preserve: owner, xattrs (user

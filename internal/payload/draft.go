@@ -163,10 +163,10 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 		return err
 	}
 	d.published.Deduplicated = found
-	put := tx.PutChunk
-	if len(d.order) == 1 {
+	put, hasRow := tx.PutChunk, found
+	if len(d.order) == 1 { // if that chunk is new, both rows are added together
 		put = func(c *catalog.Chunk) error {
-			found = true // from here on
+			hasRow = true
 			return tx.PutSingle(c)
 		}
 	}
@@ -181,7 +181,7 @@ func (d *Draft) Publish(tx *catalog.Tx) error {
 		}
 		rows[i] = row
 	}
-	if found {
+	if hasRow {
 		return nil
 	}
 	payload := catalog.Payload{Digest: d.published.Digest, Size: d.published.Size}
