@@ -71,7 +71,7 @@ func (u *user) atRest() []byte {
 }
 
 // salvageReport returns the files that salvage finds in these bytes, except for orphans.
-func (u *user) salvageReport(file []byte) (map[string]Digest, *SalvageReport) {
+func (u *user) salvageReport(file []byte, clonable bool) (map[string]Digest, *SalvageReport) {
 	u.Helper()
 	saved := user{T: u.T, path: filepath.Join(need.FastDir(u.T), "saved")}
 	u.must(nil, os.WriteFile(u.path, file, 0o600))
@@ -80,6 +80,9 @@ func (u *user) salvageReport(file []byte) (map[string]Digest, *SalvageReport) {
 	saved.open(nil)
 	defer saved.Close()
 	u.must(nil, checkClean(saved.DB))
+	if clonable {
+		u.must(nil, saved.replayLog())
+	}
 	files := treeOf(u.T, saved.DB)
 	maps.DeleteFunc(files, func(path string, d Digest) bool { return strings.HasSuffix(path, d.String()) })
 	return files, report
@@ -87,7 +90,7 @@ func (u *user) salvageReport(file []byte) (map[string]Digest, *SalvageReport) {
 
 func (u *user) salvage(file []byte) map[string]Digest {
 	u.Helper()
-	files, _ := u.salvageReport(file)
+	files, _ := u.salvageReport(file, false)
 	return files
 }
 

@@ -3,6 +3,7 @@ package stardust
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 )
 
@@ -24,10 +26,11 @@ func TestSimulationOfSalvage(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			u, random := newUser(t, nil), rand.New(rand.NewPCG(seed, 3))
-			u.shuffle(random, 60)
+			forgets := seed%3 > 0
+			u.shuffle(random, 60, forgets)
 			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
 			u.open(nil)
-			u.shuffle(random, 40)
+			u.shuffle(random, 40, forgets)
 			want, extent, file := treeOf(t, u.DB), u.engine.Container.Reserved()[1], u.atRest()
 			pages := min(extent.Size/container.PageSize, int64(binary.BigEndian.Uint32(file[extent.Offset+28:])))
 			for trial := range 20 {
@@ -38,7 +41,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 						copy(damaged[at:], earlier[at:][:container.PageSize])
 					}
 				}
-				got, report := u.salvageReport(damaged)
+				got, report := u.salvageReport(damaged, !forgets)
 				// If the log and the nodes both went back, they agree on the earlier tree.
 				same := maps.Equal(got, want) || stale && trial > 1 && maps.Equal(got, wasBefore)
 				if report.Lossless() && !same || trial == 0 && !report.Lossless() {
@@ -55,7 +58,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 }
 
 // shuffle makes random calls, some of which the tree refuses. Long names fill many pages.
-func (u *user) shuffle(random *rand.Rand, calls int) {
+func (u *user) shuffle(random *rand.Rand, calls int, forgets bool) {
 	for range calls {
 		var all []Entry
 		for entry, err := range u.Tree().Walk(0) {
@@ -84,8 +87,28 @@ func (u *user) shuffle(random *rand.Rand, calls int) {
 			_ = u.SetTag(u.Context(), fmt.Sprint("tag", n), node.Revision)
 		case n < 39:
 			_, _, _ = u.Tree().MakeDirectories("lost+found")
-		default:
+		case forgets:
 			u.must(u.Forget(u.Context(), &ForgetOptions{KeepLast: 1 + random.IntN(3)}))
 		}
 	}
+}
+
+// replayLog applies the log to empty tables, as a clone does.
+func (u *user) replayLog() error {
+	to, err := catalog.Open("file::memory:", catalog.Options{})
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	return u.engine.Catalog.Read(u.Context(), catalog.Live, func(v *catalog.View) error {
+		return to.Write(u.Context(), func(tx *catalog.Tx) error {
+			var all []error
+			ok := func(err error) bool { all = append(all, err); return err == nil }
+			ok(v.Payloads(0, func(p *catalog.Payload) bool {
+				return ok(tx.Replay(nil, []catalog.Manifest{{Row: p.ID, Digest: p.Digest}}))
+			}))
+			ok(v.Transactions(0, func(tr *catalog.Transaction) bool { return ok(tx.Apply(tr)) }))
+			return errors.Join(all...)
+		})
+	})
 }

@@ -109,11 +109,11 @@ func (p *payloads) hints(known []*catalog.Transaction) {
 	for _, t := range known {
 		for i := range t.Facts {
 			f := &t.Facts[i]
-			if f.Attribute != catalog.AttributeDigest || f.Value.Kind != catalog.DigestValue {
+			if f.Attribute != catalog.AttributeDigest || f.Value.Digest == (digest.Digest{}) {
 				continue
 			}
 			if id, ok := rows[state{f.Entity, t.ID}]; ok && !slices.Contains(p.ids[f.Value.Digest], id) {
-				p.ids[f.Value.Digest] = append(p.ids[f.Value.Digest], id)
+				p.ids[f.Value.Digest], p.byID[id] = append(p.ids[f.Value.Digest], id), f.Value.Digest
 			}
 		}
 	}

@@ -48,23 +48,28 @@ type tree struct {
 	// facts are those of the transaction under way, for the entities in order.
 	facts map[int64][]catalog.Fact
 	order []int64
+	held  map[place]int64 // where these entities were before it
 }
 
 func newTree(e *events, known []*catalog.Transaction, whole func(digest.Digest) bool) *tree {
 	const name = "lost+found"
 	t := &tree{
 		events: e, nodes: make(map[int64]*node), children: make(map[place]int64), whole: whole,
-		attic: e.last + 1, atticName: name, facts: make(map[int64][]catalog.Fact),
+		attic: e.last + 1, atticName: name, facts: make(map[int64][]catalog.Fact), held: make(map[place]int64),
 	}
-	taken := make(map[string]bool) // at any time
+	// Its name is one that nothing in the root may ever have had.
+	inRoot, named := make(map[int64]bool), make(map[string][]int64)
 	for _, tr := range known {
 		for _, f := range tr.Facts {
-			if f.Attribute == catalog.AttributeName && bytes.HasPrefix(f.Value.Bytes, []byte(name)) {
-				taken[string(f.Value.Bytes)] = true
+			switch text := f.Value.Bytes; {
+			case f.Attribute == catalog.AttributeParent && f.Value.Kind == catalog.Int && f.Value.Int == catalog.Root:
+				inRoot[f.Entity] = true
+			case f.Attribute == catalog.AttributeName && bytes.HasPrefix(text, []byte(name)):
+				named[string(text)] = append(named[string(text)], f.Entity)
 			}
 		}
 	}
-	for i := 2; taken[t.atticName]; i++ {
+	for i := 2; slices.ContainsFunc(named[t.atticName], func(entity int64) bool { return inRoot[entity] }); i++ {
 		t.atticName = name + "-" + strconv.Itoa(i)
 	}
 	return t
@@ -78,13 +83,22 @@ func (t *tree) say(entity int64, facts ...catalog.Fact) {
 	t.facts[entity] = append(t.facts[entity], facts...)
 }
 
-// said ends the transaction under way and returns its facts.
+// said ends the transaction under way and returns its facts. A node leaves its place before
+// another takes it, as a clone needs.
 func (t *tree) said() (facts []catalog.Fact) {
-	for _, entity := range t.order {
-		facts = append(facts, t.facts[entity]...)
+	var add func(entity int64)
+	add = func(entity int64) {
+		own, waiting := t.facts[entity]
 		delete(t.facts, entity)
+		if n := t.nodes[entity]; waiting && n != nil && t.held[n.place] != 0 {
+			add(t.held[n.place])
+		}
+		facts = append(facts, own...)
 	}
-	t.order = t.order[:0]
+	for _, entity := range t.order {
+		add(entity)
+	}
+	t.order, t.held = t.order[:0], make(map[place]int64)
 	return facts
 }
 
@@ -171,7 +185,9 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		n.parent, n.name, n.named = t.lostAndFound(), "entity-"+strconv.FormatInt(entity, 10), true
 	}
 	n.live = true
-	t.vacate(entity, before.place)
+	if before.live {
+		t.vacate(entity, before.place)
+	}
 	t.unsettled = append(t.unsettled, entity)
 	if before.live && n.place == logged.place && n.digest == logged.digest {
 		return facts // as they are
@@ -181,6 +197,9 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 
 // vacate frees a node's place.
 func (t *tree) vacate(entity int64, at place) {
+	if len(t.facts[entity]) == 0 {
+		t.held[at] = entity
+	}
 	if t.children[at] == entity {
 		delete(t.children, at)
 	}

@@ -2,9 +2,11 @@ package file
 
 import (
 	"container/heap"
+	"errors"
 	"io"
 	"io/fs"
 	"slices"
+	"syscall"
 )
 
 // batchSize is how many names of a directory are kept in memory. A larger
@@ -33,7 +35,7 @@ func (s *Store) readBatch(dir string, size int, keep func(key string) bool) (bat
 		listed, err := file.ReadDir(1024)
 		for _, e := range listed {
 			one, ok, err := s.newEntry(dir, e)
-			if err != nil {
+			if err != nil && keep(e.Name()) {
 				return nil, false, err
 			}
 			if !ok || !keep(one.key) {
@@ -78,7 +80,7 @@ func (s *Store) newEntry(dir string, e fs.DirEntry) (entry, bool, error) {
 		// A link to a file within the directory is an object; one to a
 		// directory is not followed, as it may lead in circles.
 		info, err := s.root.Stat(join(dir, name))
-		if err != nil && !s.isMissing(err) {
+		if err != nil && !s.isMissing(err) && !errors.Is(err, syscall.ENAMETOOLONG) {
 			return entry{}, false, err
 		}
 		if err != nil || !info.Mode().IsRegular() {

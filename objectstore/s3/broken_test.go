@@ -80,3 +80,12 @@ func TestASuccessWithoutItsResultIsRetried(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLastPageNeedNotSayThatItIs(t *testing.T) {
+	s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "<ListBucketResult><Name>bucket</Name></ListBucketResult>")
+	})
+	if _, err := s.ListWithDelimiter(t.Context(), nil); err != nil {
+		t.Error(err)
+	}
+}

@@ -83,7 +83,7 @@ func (s *Store) pages(ctx context.Context, options *objectstore.ListOptions, del
 			}
 			page, err := s.client.ListObjectsV2(ctx, input)
 			if err == nil {
-				err = checkPage(page.IsTruncated, page.NextContinuationToken)
+				err = checkPage(page.Name, page.IsTruncated, page.NextContinuationToken)
 			}
 			if err != nil {
 				yield(nil, err)
@@ -97,10 +97,14 @@ func (s *Store) pages(ctx context.Context, options *objectstore.ListOptions, del
 	}
 }
 
-// checkPage refuses a page that says neither that it is the last nor where the next begins.
-func checkPage(truncated *bool, next *string) error {
-	if truncated == nil || *truncated && aws.ToString(next) == "" {
-		return wire.Lacking("end of the list and no continuation")
+// checkPage refuses a response that is no list, or does not say where the list continues. Some
+// servers leave IsTruncated out of the last page, but they still name the bucket.
+func checkPage(bucket *string, truncated *bool, next *string) error {
+	switch {
+	case bucket == nil && truncated == nil:
+		return wire.Lacking("list")
+	case aws.ToBool(truncated) && aws.ToString(next) == "":
+		return wire.Lacking("continuation of the list")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func (s *Store) ListParts(ctx context.Context, path objectstore.Path, id string)
 		for {
 			page, err := s.client.ListParts(ctx, input)
 			if err == nil {
-				err = checkPage(page.IsTruncated, page.NextPartNumberMarker)
+				err = checkPage(page.Bucket, page.IsTruncated, page.NextPartNumberMarker)
 			}
 			if err != nil {
 				fail(err)
@@ -59,7 +59,7 @@ func (s *Store) ListMultiparts(ctx context.Context, prefix string) iter.Seq2[obj
 		for {
 			page, err := s.client.ListMultipartUploads(ctx, input)
 			if err == nil {
-				err = checkPage(page.IsTruncated, page.NextKeyMarker)
+				err = checkPage(page.Bucket, page.IsTruncated, page.NextKeyMarker)
 			}
 			if err != nil {
 				fail(err)
