@@ -61,7 +61,7 @@ func copySlowly(from, to string, random *rand.Rand) error {
 
 // TestCopiesMadeWhileAWriterWorksAreRefusedOrRight copies a database while it is being
 // written: with its log, without it, and in both orders. A copy either fails to open or
-// has everything acknowledged before copying began.
+// has everything acknowledged before copying began, with the exception of errOvertaken.
 func TestCopiesMadeWhileAWriterWorksAreRefusedOrRight(t *testing.T) {
 	trials := 20
 	if stardust.LongTests() {
@@ -189,6 +189,8 @@ func copyWhileWritten(t *testing.T, seed uint64, trials int, outcomes map[string
 			outcomes[kind+": right"]++
 		case n < 0:
 			outcomes[kind+": refused"]++
+		case errors.Is(err, errOvertaken) && n >= before:
+			outcomes[kind+": overtaken"]++
 		default:
 			t.Errorf("%s: it opened, and then, after %d names: %v", kind, n, err)
 		}
@@ -232,10 +234,51 @@ func wholeCopy(t *testing.T, path string) (int64, error) {
 		n++
 	}
 	report, err := db.Check(t.Context(), nil)
-	if err == nil && report.Damaged > 0 {
-		err = report.Problems[0]
+	if err != nil || report.Damaged == 0 {
+		return n, err
 	}
-	return n, err
+	if int64(len(report.DamagedPayloads)) != report.Damaged {
+		return n, report.Problems[0]
+	}
+	source, err := stardust.Open(filepath.Join(filepath.Dir(path), "db"), readOnly())
+	if err != nil {
+		return n, err
+	}
+	defer source.Close()
+	for _, p := range report.DamagedPayloads {
+		if _, err := download(source, p.Digest); !errors.Is(err, stardust.StatusNotFound) {
+			return n, report.Problems[0]
+		}
+	}
+	return n, errOvertaken
+}
+
+// errOvertaken is a known limit (decision 0010): a copy opens, and reports content as damaged
+// that its source forgot while it was made.
+var errOvertaken = errors.New("the copy lacks content that was forgotten meanwhile")
+
+func TestACopyThatAForgetOvertakesSaysWhatItLacks(t *testing.T) {
+	dir, old := need.FastDir(t), noise.Bytes(1, 20_000)
+	var states [2][]byte
+	for i := range 3 { // the third content takes the place of the first
+		db := openAt(t, filepath.Join(dir, "db"), withObjects())
+		_, put := db.Tree().Put("n000000", bytes.NewReader(noise.Bytes(uint64(i+1), len(old))), nil)
+		_, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+		if err := errors.Join(put, err, db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if states[min(i, 1)], err = os.ReadFile(filepath.Join(dir, "db")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at := bytes.Index(states[0], old)
+	copy(states[0][at:], states[1][at:])
+	if err := os.WriteFile(filepath.Join(dir, "copy"), states[0], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := wholeCopy(t, filepath.Join(dir, "copy")); !errors.Is(err, errOvertaken) {
+		t.Error(err)
+	}
 }
 
 // TestACopyOverWholeSessionsIsRefusedOrRight splices the file's states before and after

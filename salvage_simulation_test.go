@@ -41,9 +41,10 @@ func TestSimulationOfSalvage(t *testing.T) {
 						copy(damaged[at:], earlier[at:][:container.PageSize])
 					}
 				}
-				got, report := u.salvageReport(damaged, !forgets)
+				several := stale && trial > 1 // docs/salvage.md has the two limits of this case
+				got, report := u.salvageReport(damaged, !forgets && !several)
 				// If the log and the nodes both went back, they agree on the earlier tree.
-				same := maps.Equal(got, want) || stale && trial > 1 && maps.Equal(got, wasBefore)
+				same := maps.Equal(got, want) || several && maps.Equal(got, wasBefore)
 				if report.Lossless() && !same || trial == 0 && !report.Lossless() {
 					t.Errorf("trial %d: same tree %v, %d pages damaged, doubt %v", trial, same, report.DamagedPages, report.Doubt)
 				}

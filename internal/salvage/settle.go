@@ -64,9 +64,9 @@ func (t *tree) makeDirectory(entity int64, at place) {
 	t.say(entity, n.facts(entity)...)
 }
 
-// free returns a place, with a number after its name if it is taken.
+// free returns a place, with a number after its name if it is taken or just was.
 func (t *tree) free(at place, number int64) place {
-	for stem := shorten(at.name); t.children[at] != 0; number++ {
+	for stem := shorten(at.name); t.children[at] != 0 || t.held[at] != 0; number++ {
 		at.name = stem + "-" + strconv.FormatInt(number, 10)
 	}
 	return at
