@@ -2,7 +2,6 @@ package stardust
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/stardustdb/stardust/internal/btree"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -94,6 +94,14 @@ func (u *user) salvage(file []byte) map[string]Digest {
 	return files
 }
 
+// pagesEnd returns where the pages in use end, in a file that has them in one extent.
+func pagesEnd(file []byte) int64 {
+	pages, _ := btree.Header(file[firstPage:])
+	return firstPage + pages*container.PageSize
+}
+
+const firstPage int64 = 3 * container.PageSize
+
 // Before they think of salvage, people go on using a damaged file. Whichever page is hit,
 // and whether their work fails or not, it must not cost them any content.
 func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
@@ -107,7 +115,7 @@ func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
 		},
 	}
 	path := filepath.Join(need.FastDir(t), "db")
-	for page := a.pages[1][0]; a.file[page] != 0; page += 4096 { // up to the first unused one
+	for page := firstPage; page < pagesEnd(a.file); page += container.PageSize {
 		for name, do := range work {
 			damaged := bytes.Clone(a.file)
 			damaged[page+2000] ^= 1
@@ -175,7 +183,7 @@ func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
 	u.must(u.Compact(t.Context(), nil))
 	extent, compacted := u.engine.Container.Reserved()[1], u.atRest()
 	earlier := bytes.Clone(compacted) // as earlier versions left it
-	end := extent.Offset + container.PageSize*int64(binary.BigEndian.Uint32(earlier[extent.Offset+28:]))
+	end := pagesEnd(earlier)
 	copy(earlier[end:extent.End()], unforgotten[end:])
 	forgotten[extent.Offset] ^= 1 // the first page says which are in use
 	compacted[extent.Offset] ^= 1
@@ -275,7 +283,7 @@ func TestNoLostPageWriteCostsAFile(t *testing.T) {
 		u.put(fmt.Sprintf("%400d", i), []byte{byte(i)})
 	}
 	want, file := treeOf(t, u.DB), u.atRest()
-	for page := 3 * container.PageSize; file[page] != 0; page += container.PageSize {
+	for page := firstPage; page < pagesEnd(file); page += container.PageSize {
 		stale := bytes.Clone(file)
 		copy(stale[page:], before[page:][:container.PageSize])
 		first := u.salvage(stale)

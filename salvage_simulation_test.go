@@ -2,7 +2,6 @@ package stardust
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -32,7 +31,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 			u.open(nil)
 			u.shuffle(random, 40, forgets)
 			want, extent, file := treeOf(t, u.DB), u.engine.Container.Reserved()[1], u.atRest()
-			pages := min(extent.Size/container.PageSize, int64(binary.BigEndian.Uint32(file[extent.Offset+28:])))
+			pages := min(extent.Size, pagesEnd(file)-firstPage) / container.PageSize
 			for trial := range 20 {
 				damaged, stale := bytes.Clone(file), trial%2 == 1
 				for range (trial + 1) / 2 {

@@ -65,7 +65,8 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 
 // dropRows removes the forgotten payloads and chunks.
 func (t *Tx) dropRows(f *Forgetting) error {
-	// The largest id first: it is noted, and the others need no note then.
+	// The largest id first: it is noted, and the others need no note then. Chunks go before
+	// payloads, or they would be handed the digests that they borrow.
 	for _, c := range slices.Backward(f.Chunks) {
 		if err := t.DropChunk(c.ID); err != nil {
 			return err

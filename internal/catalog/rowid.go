@@ -67,8 +67,8 @@ func (t *Tx) removeRow(kind rowKind, id int64) error {
 		int64(kind), id, removedSum(kind, id).sum())
 }
 
-// DropChunk removes a chunk's row. No manifest may reference it. Its id is not used
-// again.
+// DropChunk removes a chunk's row. No manifest may reference it when the Tx ends. Its id is
+// not used again.
 func (t *Tx) DropChunk(id int64) error {
 	if err := t.removeRow(kindChunk, id); err != nil {
 		return err

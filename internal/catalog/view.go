@@ -201,14 +201,7 @@ func (v *View) ChunkByDigest(digest digest.Digest) (c Chunk, found bool, err err
 // Chunks calls fn with every stored chunk of a row id greater than after,
 // ascending, until fn returns false.
 func (v *View) Chunks(after int64, fn func(*Chunk) bool) error {
-	var c Chunk
-	return v.conn.query(selectChunks+`WHERE id > ? ORDER BY id`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			if err := scanChunk(s, &c); err != nil {
-				return false, err
-			}
-			return fn(&c), nil
-		}, after)
+	return v.someChunks(selectChunks+`WHERE id > ? ORDER BY id`, after, fn)
 }
 
 // NewestChunks calls fn with the stored chunks, the last one first, until fn

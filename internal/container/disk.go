@@ -34,6 +34,17 @@ func (d *disk) readAt(p []byte, off int64) (int, error) {
 	return d.file.ReadAt(p, off)
 }
 
+// readEach fills the pieces from consecutive bytes, with one read for each.
+func readEach(file io.ReaderAt, off int64, pieces [][]byte) error {
+	for _, p := range pieces {
+		if _, err := file.ReadAt(p, off); err != nil {
+			return err
+		}
+		off += int64(len(p))
+	}
+	return nil
+}
+
 // readAround is ReadAt, with zeros for the pages that the medium cannot read.
 func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
 	if n, err = file.ReadAt(p, off); !errors.Is(err, syscall.EIO) {

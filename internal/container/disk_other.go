@@ -15,11 +15,5 @@ func writePieces(f *os.File, off int64, pieces [][]byte) error {
 }
 
 func readPieces(f *os.File, off int64, pieces [][]byte) error {
-	for _, p := range pieces {
-		if _, err := f.ReadAt(p, off); err != nil {
-			return err
-		}
-		off += int64(len(p))
-	}
-	return nil
+	return readEach(f, off, pieces)
 }

@@ -188,13 +188,7 @@ func (w *Wreck) ReadAt(p []byte, off int64) (int, error) { return w.c.disk.readA
 
 // ReadPieces fills the pieces with the bytes at off, one after the other.
 func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error {
-	for _, p := range pieces {
-		if _, err := w.ReadAt(p, off); err != nil {
-			return err
-		}
-		off += int64(len(p))
-	}
-	return nil
+	return readEach(w, off, pieces)
 }
 
 // Take returns ErrReadOnly, as everything does that would change the file.

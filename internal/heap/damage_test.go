@@ -160,16 +160,34 @@ func locationsThatCannotBeAreDamage(t *testing.T, file func(testing.TB, containe
 	}
 }
 
+func failSyncsWhile(broken *bool) container.Hook {
+	return func(op container.Op, do func() error) error {
+		if op.Kind == container.OpSync && *broken {
+			return syscall.EIO
+		}
+		return do()
+	}
+}
+
+func TestAListOfRecordsThatBreaksOffFreesNothing(t *testing.T) {
+	h := heap.New(file(t, nil))
+	first, second := appendTo(t, h, []byte("first")), appendTo(t, h, []byte("second"))
+	err := h.SetLive(func(yield func(heap.Location, error) bool) {
+		if yield(first, nil) {
+			yield(heap.Location{}, syscall.EIO)
+		}
+	})
+	if !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v", err)
+	}
+	readBack(t, h, second, []byte("second"))
+}
+
 func TestALostRecordIsReported(t *testing.T) { inAllForms(t, aLostRecordIsReported) }
 
 func aLostRecordIsReported(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	broken := false
-	c := file(t, func(op container.Op, do func() error) error {
-		if op.Kind == container.OpSync && broken {
-			return syscall.EIO
-		}
-		return do()
-	})
+	c := file(t, failSyncsWhile(&broken))
 	h := heap.New(c)
 	loc := appendTo(t, h, noise.Bytes(1, 1000))
 	broken = true
@@ -192,12 +210,7 @@ func aLostRecordIsReported(t *testing.T, file func(testing.TB, container.Hook) *
 // The kernel reports lost writes to one sync of a file, which may be another part's.
 func TestRecordsOutliveAFailedSyncOfSomethingElse(t *testing.T) {
 	broken := false
-	c := file(t, func(op container.Op, do func() error) error {
-		if op.Kind == container.OpSync && broken {
-			return syscall.EIO
-		}
-		return do()
-	})
+	c := file(t, failSyncsWhile(&broken))
 	h := heap.New(c)
 	for _, want := range []error{nil, heap.ErrLost} {
 		loc := appendTo(t, h, noise.Bytes(1, 2000))

@@ -101,6 +101,9 @@ func (h *Heap) walkPacked(loc Location, check func(*header) error, into func(i i
 
 // hash returns the digest of the chunk in a record's body.
 func (u *unpacker) hash(h *header, body []byte) (digest.Digest, error) {
+	if h.chunk != nil { // reading a short record has computed it
+		return h.digest, nil
+	}
 	if h.ends == nil {
 		for i := range h.sums {
 			begin, end := h.place(i)

@@ -2,7 +2,6 @@ package salvage
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -236,9 +235,4 @@ func (f *Found) walk(p *pages, number uint32, seen map[uint32]bool, last bool) b
 		return false
 	}
 	return true
-}
-
-// Summary says in one line what is lost of the file itself.
-func (f *Found) Summary() string {
-	return fmt.Sprintf("%d of the catalog's pages and %d chunks are damaged", len(f.Lost), f.Damaged)
 }

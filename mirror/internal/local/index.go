@@ -69,7 +69,8 @@ func (e *Entry) Version() string {
 
 // Meta returns what the entry says about the object at path.
 func (e *Entry) Meta(path objectstore.Path) objectstore.ObjectMeta {
-	meta := objectstore.ObjectMeta{Path: path, Size: e.Size, ETag: e.ETag(), Version: e.Version()}
+	meta := objectstore.ObjectMeta{Path: path, Size: e.Size}
+	meta.ETag, meta.Version = e.splitLabels()
 	if e.modified != noTime {
 		meta.LastModified = time.Unix(0, e.modified).UTC()
 	}
