@@ -212,18 +212,7 @@ func (d *directory) unlinking(record *stardust.Record) (undo func()) {
 // whether there were any.
 func (v *view) discard(entity int64) bool {
 	f := v.openFile(entity)
-	if f == nil {
-		return false
-	}
-	v.mu.Lock()
-	open := f.opens > 0
-	v.mu.Unlock()
-	if open {
-		return false
-	}
-	f.giveUp()
-	f.end()
-	return true
+	return f != nil && f.giveUp()
 }
 
 // forget notes that a file, which may be open, no longer has a name.

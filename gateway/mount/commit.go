@@ -136,22 +136,34 @@ func (f *file) release() {
 	switch {
 	case err == nil, errors.Is(err, errConflict):
 	case errnoOf(err) == syscall.ENOSPC:
-		f.giveUp()
-		f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.what(), "error", err)
+		if f.giveUp() {
+			f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.what(), "error", err)
+		}
+		return
 	default:
 		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.what(), "error", err)
 	}
 	f.end()
 }
 
-// giveUp resets a file to its committed state, if any.
-func (f *file) giveUp() {
+// giveUp discards what is not committed, and frees the file. It reports false if a program has
+// the file open: that one may have seen the draft, and its release decides.
+func (f *file) giveUp() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.view.mu.Lock()
+	defer f.view.mu.Unlock()
+	if f.opens > 0 {
+		return false
+	}
 	f.failed, f.written, f.pending = nil, false, change{}
 	if f.who.entity.Load() == 0 {
-		f.bury()
+		f.meta.removed = true
+		f.view.unborn.drop(f)
 	}
+	f.view.unlist(f)
+	f.close()
+	return true
 }
 
 // end frees a file that nobody has open, unless it waits to be committed.

@@ -3,11 +3,14 @@
 package mount
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/need"
@@ -47,6 +50,20 @@ func mountedOn(t *testing.T, disk string, options *Options) (*fixture, *stardust
 	return f, db
 }
 
+// released returns once the mount has no file open. The kernel reports a last close in the
+// background, so the next program can otherwise still find a draft that is about to be discarded.
+func (f *fixture) released() {
+	f.t.Helper()
+	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
+	defer cancel()
+	for len(f.mount.shared.allFiles()) > 0 {
+		if ctx.Err() != nil {
+			f.t.Fatal("a closed file keeps its draft")
+		}
+		runtime.Gosched()
+	}
+}
+
 // When the database's disk is full, writers get an error from close or fsync. Existing data
 // is intact, other files keep working, and the mount stays up.
 func TestACommitThatFillsTheDiskBlocksNobody(t *testing.T) {
@@ -58,8 +75,9 @@ func TestACommitThatFillsTheDiskBlocksNobody(t *testing.T) {
 		if got := f.sh("(" + script + ") 2>&1 || true"); !strings.Contains(got, "No space left") {
 			t.Errorf("%s: %q", script, got)
 		}
+		f.released()
 		if got, want := f.sh("cat old kept; ls; echo more >more; cat more; rm more; mkdir d; mv kept d/kept; mv d/kept kept; rmdir d"), "old\nkept\nkept\nold\nmore\n"; got != want {
-			t.Errorf("after %s: %q, want %q", script, got, want)
+			t.Errorf("after %s: %.100q, want %q", script, got, want)
 		}
 	}
 	// A file that is still open can be retried.
@@ -84,6 +102,7 @@ func TestAFullDiskLosesNothing(t *testing.T) {
 	if got := f.sh("(head -c 40000000 /dev/urandom >big) 2>&1 || true"); !strings.Contains(got, "No space left") {
 		t.Errorf("got %q", got)
 	}
+	f.released()
 	f.sh("rm -f big; cat kept; echo again >again; cat again")
 	if got := f.content("kept") + f.content("again"); got != "kept\nagain\n" {
 		t.Errorf("got %q", got)

@@ -20,7 +20,7 @@ import (
 var errConflict = fmt.Errorf("another writer changed the file, so this version is kept under another name: %w", syscall.ESTALE)
 
 // current returns the state of an entity that is open, or nil. If another writer has replaced
-// its content, the state is detached first, unless it has writes of its own.
+// its content or removed it, the state is detached first, unless it has writes of its own.
 func (v *view) current(entity int64) *file {
 	f := v.openFile(entity)
 	if f == nil {
@@ -31,7 +31,10 @@ func (v *view) current(entity int64) *file {
 	if f.unsaved() {
 		return f
 	}
-	if record, err := v.tree.Get(entity); err != nil || record.Digest == f.meta.digest {
+	record, err := v.tree.Get(entity)
+	replaced := err == nil && record.Digest != f.meta.digest
+	removed := errors.Is(err, stardust.StatusNotFound) && !f.who.unlinked.Load()
+	if !replaced && !removed {
 		return f
 	}
 	f.detach()

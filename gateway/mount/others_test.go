@@ -72,6 +72,17 @@ func TestAnOpenSeesTheLatestCommitWhileEarlierOnesKeepTheirVersion(t *testing.T)
 	}
 }
 
+func TestAnOpenFileThatAnotherWriterRemovedDoesNotHideItsSuccessor(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("log", "one")
+	reader := f.hold("sh", "exec 3<log; echo; read line; cat <&3")
+	f.remove("log")
+	f.put("log", "another")
+	if got, want := []string{f.sh("cat log"), reader()}, []string{"another", "one"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestWhatTheKernelRemembersOfAFileCutsNoNewVersion(t *testing.T) {
 	need.Ask(t, need.Python)
 	f := mounted(t, nil)
