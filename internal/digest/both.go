@@ -6,8 +6,8 @@ import (
 )
 
 // WriteBoth writes x to a and y to b, two different hashes made by sha256.New. Each round
-// of one hash waits for the round before it, which leaves the processor's SHA unit half
-// idle; where [Interleaves] says so, the other hash runs in those gaps (decision 0073).
+// of one hash waits for the round before it, which leaves much of the processor idle;
+// where [Interleaves] says so, the other hash runs in those gaps (decision 0073).
 func WriteBoth(a hash.Hash, x []byte, b hash.Hash, y []byte) {
 	x, y = interleave(a, x, b, y)
 	a.Write(x)

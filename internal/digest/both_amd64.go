@@ -13,9 +13,10 @@ import (
 )
 
 // Interleaves reports whether [WriteBoth] is faster than two Writes on this machine.
-func Interleaves() bool {
-	return cpuid.CPU.Has(cpuid.SHA) && cpuid.CPU.Has(cpuid.AVX) && !fips140.Enabled()
-}
+func Interleaves() bool { return (hasSHA() || hasLanes()) && !fips140.Enabled() }
+
+func hasSHA() bool   { return cpuid.CPU.Has(cpuid.SHA) && cpuid.CPU.Has(cpuid.AVX) }
+func hasLanes() bool { return cpuid.CPU.Has(cpuid.AVX512F) && cpuid.CPU.Has(cpuid.AVX512VL) }
 
 // Assembly cannot be preempted, so it gets at most mostBlocks at a time. With fewer than
 // leastBlocks, moving the states costs more than interleaving saves.
@@ -48,7 +49,7 @@ type state struct {
 const (
 	wordsAt  = 4
 	lengthAt = wordsAt + sha256.Size + sha256.BlockSize
-	// registerOrder is how the processor wants the words a to h.
+	// registerOrder is how the SHA extensions want the words a to h.
 	registerOrder = "febahgdc"
 )
 
@@ -84,9 +85,19 @@ func (s *state) giveBack(h hash.Hash) []byte {
 }
 
 // compressBoth hashes as many blocks of x as of y, at least one.
-//
+func compressBoth(a, b *[8]uint32, x, y *byte, blocks int) {
+	if hasSHA() {
+		compressBySHA(a, b, x, y, blocks)
+	} else {
+		compressInLanes(a, b, x, y, blocks)
+	}
+}
+
 //go:noescape
-func compressBoth(a, b *[8]uint32, x, y *byte, blocks int)
+func compressBySHA(a, b *[8]uint32, x, y *byte, blocks int)
+
+//go:noescape
+func compressInLanes(a, b *[8]uint32, x, y *byte, blocks int)
 
 // roundConstants are the first 32 bits of the fractions of the cube roots of the first 64
 // primes (FIPS 180-4, section 4.2.2).

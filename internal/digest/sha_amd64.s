@@ -53,15 +53,15 @@
 	VPADDD  place, half, half; \
 	VMOVDQU half, place
 
-// func compressBoth(a, b *[8]uint32, x, y *byte, blocks int)
-TEXT ·compressBoth(SB), NOSPLIT, $0-40
+// func compressBySHA(a, b *[8]uint32, x, y *byte, blocks int)
+TEXT ·compressBySHA(SB), NOSPLIT, $0-40
 	MOVQ    a+0(FP), AX
 	MOVQ    b+8(FP), BX
 	MOVQ    x+16(FP), SI
 	MOVQ    y+24(FP), DI
 	MOVQ    blocks+32(FP), CX
 	LEAQ    ·roundConstants(SB), DX
-	VMOVDQU bigEndian<>(SB), X14
+	VMOVDQU ·bigEndian(SB), X14
 	VMOVDQU 0(AX), X1
 	VMOVDQU 16(AX), X2
 	VMOVDQU 0(BX), X7
@@ -85,6 +85,6 @@ block:
 	JNZ  block
 	RET
 
-DATA bigEndian<>+0(SB)/8, $0x0405060700010203
-DATA bigEndian<>+8(SB)/8, $0x0c0d0e0f08090a0b
-GLOBL bigEndian<>(SB), RODATA|NOPTR, $16
+DATA ·bigEndian+0(SB)/8, $0x0405060700010203
+DATA ·bigEndian+8(SB)/8, $0x0c0d0e0f08090a0b
+GLOBL ·bigEndian(SB), RODATA|NOPTR, $16
