@@ -172,7 +172,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 // that next to nothing is written. Parts may be uploaded in any order, or at the same time.
 // They stay published; see [ForgetOptions.Unnamed].
 //
-// It takes 4 MiB of the memory budget. It also returns StatusNotFound when a part is not
+// It takes 4.25 MiB of the memory budget. It also returns StatusNotFound when a part is not
 // published, and StatusEvaluationFailed when one is damaged.
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)

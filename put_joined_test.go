@@ -3,6 +3,7 @@ package stardust
 import (
 	"bytes"
 	"errors"
+	"path/filepath"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
@@ -57,6 +58,26 @@ func TestJoinedChunksHaveTheSizesOfTheSpecification(t *testing.T) {
 }
 
 // Equal bytes store nothing new and heal, also when they are cut in other places.
+func TestJoiningTakesAllItsBuffersFromTheBudget(t *testing.T) {
+	for budget, want := range map[int64]error{chunk.Max + chunk.Min/2: StatusOutOfMemory, chunk.Max + 2*chunk.Min: nil} {
+		db, err := Open(filepath.Join(t.TempDir(), "db"), &Options{Plugins: Plugins{Objects: &ObjectsPlugin{}}, MemoryBudget: budget})
+		if err != nil {
+			t.Fatal(err)
+		}
+		part := []byte("part")
+		if _, err := store(db, part); err != nil {
+			t.Fatal(err)
+		}
+		_, err = db.Tree().PutJoined("joined", []Digest{digestOf(part), digestOf(part)}, nil)
+		if held := db.engine.Payloads.Held(); !errors.Is(err, want) || held != 0 {
+			t.Errorf("a budget of %d bytes: %v, want %v; %d bytes are still in use", budget, err, want, held)
+		}
+		if err := db.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestAJoinedPayloadIsHealedByItsBytes(t *testing.T) {
 	s := openSession(t)
 	data := noise.Bytes(1, 3<<20)

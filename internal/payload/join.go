@@ -19,7 +19,12 @@ func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, erro
 		return nil, err
 	}
 	defer s.memory.put(b)
-	j := joiner{draft: newDraft(s), whole: sha256.New()}
+	short, err := s.memory.get(ctx, chunk.Min, "joining payloads")
+	if err != nil {
+		return nil, err
+	}
+	defer s.memory.put(short)
+	j := joiner{draft: newDraft(s), whole: sha256.New(), short: short.data[:0]}
 	if err = j.join(ctx, parts, b.data[:chunk.Max]); err != nil {
 		j.draft.Abandon()
 		return nil, err
