@@ -32,7 +32,8 @@ func (s *packReads) Get(ctx context.Context, path objectstore.Path, options *obj
 	if s.away.Load() {
 		return nil, &objectstore.Error{Op: objectstore.OpGet, Path: string(path), Err: errors.New("the network is away")}
 	}
-	if strings.HasPrefix(string(path), packPrefix) {
+	// Eviction asks for a pack's size whenever it likes, which reads nothing.
+	if strings.HasPrefix(string(path), packPrefix) && (options == nil || !options.Head) {
 		s.packs.Add(1)
 	}
 	return s.Store.Get(ctx, path, options)
