@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/btree"
+	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -321,4 +323,75 @@ func TestSalvageRefusesNewerTables(t *testing.T) {
 	if e, ok := errors.AsType[*Error](err); !ok || e.Code != CodeNewerFormat {
 		t.Error(err)
 	}
+}
+
+// zeroed returns a file without the root pages of some of its tables.
+func zeroed(file []byte, tables ...string) []byte {
+	file = bytes.Clone(file)
+	for _, table := range tables {
+		clear(rootPage(file, table))
+	}
+	return file
+}
+
+// rootPage returns the page of a small table, which is where the schema made it.
+func rootPage(file []byte, table string) []byte {
+	number := map[string]int64{"chunk": 2, "node": 5, "log": 12}[table]
+	return file[firstPage+(number-1)*container.PageSize:][:container.PageSize]
+}
+
+// twoChunks returns bytes whose second and last chunk has 500.
+func twoChunks(seed uint64) []byte {
+	data := noise.Bytes(seed, chunk.Max+500)
+	return data[:chunk.Cut(data, true)+500]
+}
+
+func TestAnOlderPageWithAsManyChunksCostsNoContent(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("file", twoChunks(1))
+	before := u.atRest()
+	u.open(nil)
+	u.put("file", twoChunks(2))
+	u.must(u.Forget(t.Context(), &ForgetOptions{KeepLast: 1}))
+	want, file := treeOf(t, u.DB), u.atRest()
+	copy(rootPage(file, "chunk"), rootPage(before, "chunk"))
+	u.must(nil, os.WriteFile(u.path, file, 0o600))
+	u.open(nil)
+	if _, err := u.Compact(t.Context(), nil); !errors.Is(err, StatusEvaluationFailed) {
+		t.Errorf("compact: %v", err)
+	}
+	if got := u.salvage(u.atRest()); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestSalvageShowsWholePayloadsWhoseNamesAreLost(t *testing.T) {
+	u, small, large := newUser(t, nil), []byte("small"), twoChunks(1)
+	u.put("small", small)
+	u.put("large", large)
+	_, report := u.salvageReport(zeroed(u.atRest(), "node", "log"), false)
+	if len(report.Orphans) != 2 || !slices.Contains(report.Orphans, digestOf(small)) || !slices.Contains(report.Orphans, digestOf(large)) {
+		t.Errorf("%+v", report)
+	}
+}
+
+func TestSalvageFindsALastChunkThatIsASmallFileToo(t *testing.T) {
+	u, large := newUser(t, nil), twoChunks(1)
+	u.put("so that chunks and payloads have different ids", twoChunks(2))
+	u.put("tail", large[len(large)-500:])
+	u.put("large", large)
+	want := treeOf(t, u.DB)
+	if got := u.salvage(zeroed(u.atRest(), "chunk")); !maps.Equal(got, want) {
+		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestARefusalBesideLeftOverSharedMemoryNamesTheDamageAndKeepsThat(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("file", nil)
+	u.must(nil, errors.Join(os.WriteFile(u.path, zeroed(u.atRest(), "log"), 0o600), os.WriteFile(u.path+"-shm", nil, 0o600)))
+	if _, err := Open(u.path, nil); !errors.Is(err, StatusEvaluationFailed) || errors.Is(err, os.ErrNotExist) {
+		t.Error(err)
+	}
+	u.read(u.path + "-shm")
 }

@@ -77,6 +77,13 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 		t.Errorf("there is a file: %v", err)
 	}
 
+	late := filepath.Join(dir, "late") // the copy is complete when this one fails
+	err = db.Backup(t.Context(), late, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) { _ = os.Mkdir(late, 0o777) }})
+	if !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("to a name that is taken meanwhile: %v", err)
+	}
+	none(late)
+
 	// A second backup to the path of one that is under way, and one after a
 	// backup that was killed.
 	twice := filepath.Join(dir, "twice")

@@ -91,14 +91,15 @@ func (e *env) options(readOnly bool) *stardust.Options {
 // openFailure says what to do about a database that cannot be opened.
 func openFailure(file string, err error) error {
 	var e *stardust.Error
-	if isMissing(err) {
+	info, failed := os.Stat(file)
+	if isMissing(err) && failed != nil {
 		dir := filepath.Dir(file)
 		if _, none := os.Stat(dir); isMissing(none) {
 			return fmt.Errorf("%s: there is no directory %s", quote(file), quote(dir))
 		}
 		return fmt.Errorf("%s: no such database; stardust import, put and mkdir make one", file)
 	}
-	if info, failed := os.Stat(file); failed == nil && info.IsDir() {
+	if failed == nil && info.IsDir() {
 		return fmt.Errorf("%s: is a directory; the database file comes first on the command line", quote(file))
 	}
 	if errors.As(err, &e) && e.Code == stardust.CodeReadOnly && e.Message == "" {

@@ -35,8 +35,12 @@ func (v *View) CheckTree(ctx context.Context, problem func(error)) error {
 // would pass for free space. The error wraps ErrCorrupt.
 func (v *View) CheckNoChunkIsMissing() error {
 	const (
-		rows    = `SELECT count(*) FROM chunk NOT INDEXED`
-		entries = `SELECT count(*) FROM chunk INDEXED BY chunk_digest`
+		// The count and the sum of the ids in one number: an older page may have as many rows,
+		// but then with smaller ids.
+		tally   = `SELECT coalesce(sum(id + (1 << 32)), 0) FROM `
+		rows    = tally + `chunk NOT INDEXED`
+		entries = tally + `chunk INDEXED BY chunk_digest`
+		singles = tally + `(SELECT chunk AS id FROM payload)`
 		own     = ` WHERE ` + ownDigest
 	)
 	version, err := v.conn.version()
@@ -45,7 +49,7 @@ func (v *View) CheckNoChunkIsMissing() error {
 	}
 	query := `SELECT (` + rows + `) = (` + entries + `)`
 	if version >= denseVersion { // the first case is quick, and holds where every chunk borrows that can
-		query = `SELECT CASE WHEN (` + rows + `) = (` + entries + own + `) + (SELECT count(chunk) FROM payload) THEN 1
+		query = `SELECT CASE WHEN (` + rows + `) = (` + entries + own + `) + (` + singles + `) THEN 1
 			ELSE (` + rows + own + `) = (` + entries + own + `)
 			AND (SELECT count(p.chunk) = count(c.id) FROM payload p LEFT JOIN chunk c ON c.id = p.chunk) END`
 	}

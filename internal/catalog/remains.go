@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -151,6 +152,11 @@ func (r *Remains) Complete(records map[int64]digest.Digest) {
 		}
 	}
 	r.borrowers = nil
+	for _, p := range r.Payloads { // a lost borrower has no index entry; its payload's row stands in
+		if _, known := r.Chunks[p.Chunk]; p.Chunks == 1 && !known {
+			r.Digests[p.Chunk] = slices.Insert(r.Digests[p.Chunk], 0, p.Digest)
+		}
+	}
 }
 
 func (r *Remains) addPayload(id int64, v row) {

@@ -24,7 +24,12 @@ func (c *Container) Finish() error {
 // RemoveDraft removes a draft left by a killed process, and its side files. A missing
 // draft is not an error. The error is a *LockedError when somebody is still filling it,
 // and wraps ErrNotDraft, or says what the file is, when it is not a draft.
-func RemoveDraft(path string) error {
+func RemoveDraft(path string) error { return removeDraft(path, false) }
+
+// RemoveOwnDraft is RemoveDraft for the caller who made the draft, and may have finished it.
+func RemoveOwnDraft(path string) error { return removeDraft(path, true) }
+
+func removeDraft(path string, own bool) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -54,7 +59,7 @@ func RemoveDraft(path string) error {
 	switch {
 	case err != nil:
 		return err
-	case kind != noteWhole || !n.draft:
+	case kind != noteWhole || !n.draft && !own:
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
 	c.side.names = n.names

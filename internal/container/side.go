@@ -240,7 +240,7 @@ func (c *Container) restore() error {
 		}
 		return err
 	}
-	f, err := os.OpenFile(c.memoryPath(), os.O_WRONLY|os.O_TRUNC, 0)
+	f, err := os.OpenFile(c.memoryPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, c.mode) // SQLite may have removed it
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func checkNew(path, what string) error {
 func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
 	partial := path + ".partial"
 	if err := container.RemoveDraft(partial); errors.Is(err, container.ErrNotDraft) {
-		return &ExistsError{partial + " is needed for the copy and is not left over from an interrupted backup; move it away"}
+		return &ExistsError{partial + " is needed for the copy, and holds a complete database: somebody's, or that of a run that was killed at its very end; move it away"}
 	} else if err != nil {
 		return &OpenError{partial, err}
 	}
@@ -48,7 +48,7 @@ func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill 
 		}
 	}
 	if err != nil {
-		err = errors.Join(err, container.RemoveDraft(partial))
+		err = errors.Join(err, container.RemoveOwnDraft(partial))
 	}
 	return err
 }

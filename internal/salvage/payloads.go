@@ -255,7 +255,7 @@ func (p *payloads) verify(ctx context.Context, found *Payload) (bool, error) {
 func (p *payloads) orphans() []digest.Digest {
 	var list []digest.Digest
 	for d := range p.Stored {
-		if !p.used[d] {
+		if !p.used[d] && p.whole[d] == nil { // a joined payload may also exist as one chunk
 			list = append(list, d)
 		}
 	}

@@ -72,14 +72,21 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 		}
 		plan.Transactions = append(plan.Transactions, t.apply(tr, plan.Gaps.Has(tr.ID)))
 	}
+	var nameless []digest.Digest
 	for _, row := range f.Payloads {
-		whole(row.Digest)
+		if named := p.whole[row.Digest] != nil; !named && whole(row.Digest) && row.Size > 0 {
+			nameless = append(nameless, row.Digest)
+		}
 	}
 	if failed != nil {
 		return nil, failed
 	}
 	if f.LogWhole && !e.confirm(t.nodes) {
 		f.Doubt = errors.New("the log and the table of nodes are from different points in time")
+	}
+	if !f.LogWhole || f.Doubt != nil { // otherwise they never had a name
+		slices.SortFunc(nameless, compareDigests)
+		plan.Orphans = nameless
 	}
 	plan.tidy(t, e, p)
 	plan.count(t, p)
@@ -135,7 +142,9 @@ func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 		t.toLostAndFound(entity)
 	}
 	if !e.found.LogWhole || e.found.Doubt != nil || len(e.found.Lost) > 0 || len(p.broken) > 0 {
-		plan.Orphans = p.orphans()
+		for _, d := range p.orphans() {
+			plan.Orphans, p.whole[d] = append(plan.Orphans, d), p.single(d)
+		}
 	}
 	next := t.attic + 1
 	add := func() {
@@ -154,7 +163,6 @@ func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 				catalog.String(next, catalog.AttributeName, t.free(place{t.attic, d.String()}, next).name),
 				catalog.Digest(next, catalog.AttributeDigest, d))
 			next++
-			p.whole[d] = p.single(d)
 		}
 		add()
 	}
