@@ -56,7 +56,7 @@ type ExportOptions struct {
 // all; temporary files of an export that was killed are removed. If run again, it
 // resumes where it stopped: files that have the content already are left alone; files
 // with other content are reported, or overwritten if ExportOptions.Replace is set, and
-// then keep their permissions. Symbolic links become links again; with Replace, a link
+// then keep their permissions. So do directories that exist. Symbolic links become links again; with Replace, a link
 // in the way of a file or directory is removed.
 //
 // Nothing is ever written outside the directory, whatever names and symbolic links

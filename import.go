@@ -62,7 +62,7 @@ type ImportOptions struct {
 	ReadAll bool
 
 	// Preserve selects additional file metadata to store. Metadata that is not selected
-	// stays unchanged in the tree.
+	// stays unchanged in the tree, with the exceptions in docs/attributes.md.
 	Preserve Preserve
 
 	// Message, if not empty, describes the import's last revision: a commit of its

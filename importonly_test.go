@@ -1,6 +1,7 @@
 package stardust_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -68,5 +69,22 @@ func TestOnlySomePathsAreImported(t *testing.T) {
 		if step.what == "a file that moved" && report.Moved != 1 {
 			t.Errorf("%s: %+v", step.what, report)
 		}
+	}
+}
+
+func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testing.T) {
+	dir, tree := t.TempDir(), open(t).Tree()
+	writeFiles(t, dir, map[string]string{"gone/a": "a", "cache/b": "b", "cache/CACHEDIR.TAG": "Signature: 8a477f597d28d172789f06886806bc55"})
+	options := &stardust.ImportOptions{Delete: true, SkipCaches: true, Exclude: []string{"gone", "!gone/"}}
+	_, err := tree.Import(t.Context(), os.DirFS(dir), 0, options)
+	options.Only = []string{"gone", "cache/CACHEDIR.TAG"}
+	for _, path := range options.Only {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, path)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if report, err := tree.Import(t.Context(), os.DirFS(dir), 0, options); err != nil || report.Created != 1 || report.Removed != 3 {
+		t.Errorf("%+v, %v", report, err)
 	}
 }

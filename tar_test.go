@@ -83,3 +83,11 @@ func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
 		t.Errorf("the archive has the content %d times", n)
 	}
 }
+
+func TestAnIncrementalArchiveKeepsItsDirectories(t *testing.T) {
+	tree := open(t).Tree()
+	report, err := tree.ImportTar(t.Context(), archiveOf(t, tar.Header{Name: "empty/", Typeflag: 'D', Mode: 0o700, Format: tar.FormatGNU}), 0, nil)
+	if err != nil || report.Directories != 1 || report.Skipped != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+}

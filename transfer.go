@@ -93,12 +93,12 @@ type Preserve struct {
 	// are supported on Linux.
 	Xattrs bool
 	// HardLinks records which files are hard links to each other. An export links those
-	// that an import noted as such and that still have the same content.
+	// that an import noted as such and that still have the same content and attributes.
 	HardLinks bool
-	// Privileges are extended attributes of other kinds, such as capabilities and
-	// access lists, and the setuid, setgid and sticky bits, which imports always
-	// keep. An export restores setuid and setgid only on a file whose owner it
-	// restored, too.
+	// Privileges are the setuid, setgid and sticky bits, which imports always keep, and
+	// with Xattrs also extended attributes of other kinds, such as capabilities and
+	// access lists. Exports and archives have setuid and setgid only on a file whose
+	// owner they have, too.
 	Privileges bool
 }
 

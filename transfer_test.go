@@ -3,10 +3,12 @@ package stardust_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -249,5 +251,51 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 	report, err = db.Tree().Import(t.Context(), os.DirFS(dir), 0, nil)
 	if err != nil || report.Updated != 1 || report.Unchanged != 1 {
 		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestADryRunOfSeveralCommitsPredictsTheImport(t *testing.T) {
+	files := func(directory string) fstest.MapFS {
+		all := fstest.MapFS{"stays": {}}
+		for i := range 1100 {
+			all[directory+"/"+strconv.Itoa(i)] = &fstest.MapFile{Data: []byte(strconv.Itoa(i))}
+		}
+		return all
+	}
+	tree := open(t).Tree()
+	for _, from := range []fstest.MapFS{files("first"), files("renamed"), {"stays": {}}} {
+		var counts [2][4]int64
+		for i, dry := range []bool{true, false} {
+			r, err := tree.Import(t.Context(), from, 0, &stardust.ImportOptions{Delete: true, DryRun: dry})
+			if err != nil {
+				t.Fatal(err)
+			}
+			counts[i] = [4]int64{r.Created, r.Moved, r.Removed, r.Failed}
+		}
+		if counts[0] != counts[1] {
+			t.Errorf("created, moved, removed and failed: predicted %v, and then %v", counts[0], counts[1])
+		}
+	}
+}
+
+func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
+	dir, tree := t.TempDir(), open(t).Tree()
+	build := filepath.Join(dir, "build")
+	options := &stardust.ImportOptions{Delete: true, Exclude: []string{"build/"}, IndexDir: t.TempDir(), Source: dir}
+	for _, change := range []func() error{
+		func() error { return os.WriteFile(build, nil, 0o600) },
+		func() error { return errors.Join(os.Remove(build), os.Mkdir(build, 0o700)) },
+		func() error { return os.Remove(build) },
+	} {
+		err := change()
+		if err == nil {
+			_, err = tree.Import(t.Context(), os.DirFS(dir), 0, options)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := tree.Resolve("build"); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("the file is still there: %v", err)
 	}
 }

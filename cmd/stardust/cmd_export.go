@@ -30,8 +30,9 @@ only with --delete-excluded. --dry-run prints what would change.
 
 Permissions, times and holes are restored. Because the database may be untrusted,
 other metadata is restored only if listed in --preserve: owner, xattrs (user
-extended attributes), hardlinks, and privileges (setuid, setgid and sticky bits, and
-other extended attributes). Metadata that cannot be applied is reported.`,
+extended attributes), hardlinks, and privileges (setuid, setgid and sticky bits; with
+xattrs, also the other extended attributes). Metadata that cannot be applied is
+reported.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace`,
 		Args:    arguments(2, 3),

@@ -47,8 +47,8 @@ moved, and the old state stays in the history. Patterns use gitignore syntax. Th
 last match wins, so --include can override an earlier exclusion.
 
 Permissions, times and holes are always kept. --preserve can add owner, xattrs (user
-extended attributes), hardlinks, and privileges (other extended attributes, such as
-capabilities).`,
+extended attributes), hardlinks, and privileges (with xattrs, also the other
+extended attributes, such as capabilities).`,
 		Example: `  stardust import photos.stardust ~/Pictures
   stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run`,
 		Args:    arguments(2, 3),
@@ -95,13 +95,33 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 		return im.plan(ctx, e, file, from, root, into)
 	}
 	err = e.write(ctx, file, true, func(s *session) error {
-		entity, err := s.makeDirectories(into)
+		entity, err := s.makeTarget(into, root)
 		if err != nil {
 			return err
 		}
 		return im.transfer(ctx, e, s, from, root, entity, into)
 	})
 	return stopped(ctx, err, "run the same command again to continue")
+}
+
+// makeTarget returns the directory to import into. If it has to be made and the local one is not
+// open to all, it gets the same permissions: they may be what keeps the files private.
+func (s *session) makeTarget(path string, local *os.Root) (int64, error) {
+	const openToAll = 0o055
+	info, err := local.Stat(".")
+	if _, missing := s.tree.Resolve(path); err != nil || !isMissing(missing) || info.Mode()&openToAll == openToAll {
+		return s.makeDirectories(path)
+	}
+	directory, name := splitPath(path)
+	parent, err := s.makeDirectories(directory)
+	if err != nil {
+		return 0, err
+	}
+	made, err := s.tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: info.Mode().Perm()}})
+	if err != nil {
+		return s.makeDirectories(path) // another machine was first, or this says what is wrong
+	}
+	return made[0].Entity, nil
 }
 
 // plan is a dry run. If the database or the directory in it would have to be

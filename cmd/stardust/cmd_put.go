@@ -163,11 +163,11 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 	if err != nil {
 		return err
 	}
-	known, err := p.knownOf(local)
-	if err != nil { // an error about the additional metadata
-		b.printf("%s: %s", quote(local), explain(err))
+	known, lost := p.knownOf(local)
+	if err := p.name(e, s, d, name, published, known); err != nil || lost == nil {
+		return err
 	}
-	return p.name(e, s, d, name, published, known)
+	return about(quote(local), fmt.Errorf("was stored, but %w", lost))
 }
 
 // name gives a file its content and prints the outcome.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,7 +52,7 @@ FILE:/PATH is also accepted.
 With --delete, removals and renames in DIR are applied to PATH. Without it, nothing
 is ever removed from PATH. A file that changes while being read is retried in a
 later batch. If events are lost, because too much happens at once or a directory
-moves, everything is rescanned.
+moves, or if a file with hard links changes, everything is rescanned.
 
 When interrupted, watch finishes the batch, stores pending changes, and exits with
 0.`,
@@ -118,7 +119,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
 	}
 	if ctx.Err() != nil && interrupted(err) {
-		e.notice("interrupted during a full scan; what was read is stored, and the next watch continues from there")
+		e.notice("interrupted during the first scan; what was read is stored, and the next watch continues from there")
 		return nil
 	}
 	return err
@@ -132,22 +133,43 @@ func interrupted(err error) bool {
 // exports are writing, and the database itself, which changes with every batch.
 func (w *watching) skipper(rules *transfer.Rules) func(string, bool) bool {
 	own := make(map[string]bool)
-	if file, err := filepath.Abs(w.file); err == nil {
-		for _, suffix := range append(container.AllSideSuffixes(), "") {
-			own[file+suffix] = true
-		}
+	file, dir := resolved(w.file), resolved(w.from)
+	for _, suffix := range append(container.AllSideSuffixes(), "") {
+		own[file+suffix] = true
 	}
-	dir, err := filepath.Abs(w.from)
 	return func(path string, directory bool) bool {
 		if path == "." {
 			return false
 		}
 		name := path[strings.LastIndexByte(path, '/')+1:]
-		if err == nil && own[filepath.Join(dir, filepath.FromSlash(path))] || !directory && transfer.IsTemporary(name) {
+		if own[filepath.Join(dir, filepath.FromSlash(path))] || !directory && transfer.IsTemporary(name) {
 			return true
 		}
-		return rules.MatchAny(path) || directory && rules.Match(path, true)
+		return rules.MatchAny(path, directory)
 	}
+}
+
+// resolved returns the absolute path without symbolic links, as far as it exists.
+func resolved(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+		return filepath.Join(dir, filepath.Base(path))
+	}
+	return path
+}
+
+// hasLinked reports whether a file at one of the paths has other names, which change with it
+// and get no event.
+func hasLinked(root *os.Root, paths []string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool {
+		info, err := root.Lstat(filepath.FromSlash(path))
+		return err == nil && transfer.HasOtherNames(info)
+	})
 }
 
 // batch stores what changed.
@@ -170,7 +192,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		}
 	}
 	err = e.write(ctx, w.file, w.last == nil, func(s *session) error {
-		entity, err := s.makeDirectories(w.into)
+		entity, err := s.makeTarget(w.into, root)
 		if err != nil {
 			return err
 		}
@@ -187,7 +209,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		if err != nil {
 			return err
 		}
-		b.All = b.All || another
+		b.All = b.All || another || hasLinked(root, b.Paths)
 		options := w.options(e, b)
 		show := w.problem(e.newBar("watch", 0))
 		options.Problem = func(p stardust.Problem) {

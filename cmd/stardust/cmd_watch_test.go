@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -191,4 +192,30 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T) {
+	dir, link, rules := t.TempDir(), filepath.Join(t.TempDir(), "link"), new(transfer.Rules)
+	if err := errors.Join(os.Symlink(dir, link), rules.Add("*.d"), rules.Add("!*/")); err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range []watching{{file: filepath.Join(dir, "db"), from: link}, {file: filepath.Join(link, "db"), from: dir}} {
+		if skip := w.skipper(rules); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
+			t.Errorf("%s in %s: skips the database %v, the file %v, the directory %v", w.file, w.from, skip("db", false), skip("a.d", false), skip("a.d", true))
+		}
+	}
+}
+
+func TestWatchStoresEveryNameOfAChangedFile(t *testing.T) {
+	dir := t.TempDir()
+	a, b := filepath.Join(dir, "src/a"), filepath.Join(dir, "src/b")
+	if err := errors.Join(os.Mkdir(filepath.Dir(a), 0o777), os.WriteFile(a, nil, 0o644), os.Link(a, b)); err != nil {
+		t.Fatal(err)
+	}
+	w := startWatch(t, dir, "db", "src")
+	w.say(t, "2 new")
+	if err := os.Truncate(a, 1); err != nil {
+		t.Fatal(err)
+	}
+	w.say(t, "2 changed")
 }

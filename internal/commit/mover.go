@@ -37,7 +37,7 @@ func (m *mover) move(item *Item, parent int64) (bool, error) {
 		return false, err
 	}
 	for _, entity := range files {
-		if m.touched[entity] {
+		if m.touched[entity] || m.plan.left[entity] {
 			continue
 		}
 		path, inside, err := m.path(entity)

@@ -21,6 +21,8 @@ type Plan struct {
 	facts []catalog.Fact
 	// replayed is the last transaction that was made elsewhere, or zero.
 	replayed int64
+	// left are the nodes that earlier previews took from the place where the tables have them.
+	left map[int64]bool
 }
 
 // Tx returns the tables, to read them and to write data outside the tree: rows of

@@ -2,15 +2,29 @@ package commit
 
 import "github.com/stardustdb/stardust/internal/catalog"
 
-// Preview runs a plan that only reads and collects facts, and drops them: it
-// refuses and decides as a write would now. Its new entities begin after those
-// of the tree and of earlier previews, whose number it takes and returns.
-func Preview(v *catalog.View, planned int64, plan func(*Plan) error) (int64, error) {
+// Previews are the plans of a dry run, one after the other. The zero value is ready.
+type Previews struct {
+	made int64          // entities that earlier ones made up
+	left map[int64]bool // nodes that they removed or moved
+}
+
+// Run runs a plan that only reads and collects facts, and drops them: it refuses and decides as
+// a write would after the earlier ones.
+func (s *Previews) Run(v *catalog.View, plan func(*Plan) error) error {
 	last, err := v.LastRevision()
 	if err != nil {
-		return planned, err
+		return err
 	}
-	p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1 + planned}
+	if s.left == nil {
+		s.left = make(map[int64]bool)
+	}
+	p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1 + s.made, left: s.left}
 	err = plan(p)
-	return p.next - last - 1, err
+	s.made = p.next - last - 1
+	for _, f := range p.facts {
+		if f.Entity <= last && (f.Attribute == catalog.AttributeParent || f.Attribute == catalog.AttributeName) {
+			s.left[f.Entity] = true
+		}
+	}
+	return err
 }

@@ -33,7 +33,7 @@ func (p *Plan) removeNodes(nodes []Removal, going, held map[int64]bool) error {
 		if err != nil {
 			return err
 		}
-		if !found || n.Parent != r.Parent || n.Name != r.Name || going[r.Entity] {
+		if !found || n.Parent != r.Parent || n.Name != r.Name || going[r.Entity] || p.left[r.Entity] {
 			continue
 		}
 		if held[r.Entity] {
@@ -60,7 +60,7 @@ func (p *Plan) removeAmong(n *catalog.Node, going map[int64]bool) error {
 	if !n.File {
 		var stays string
 		err := p.tx.Children(n.Entity, "", func(child *catalog.Node) bool {
-			if !going[child.Entity] {
+			if !going[child.Entity] && !p.left[child.Entity] {
 				stays = child.Name
 			}
 			return stays == ""

@@ -27,8 +27,7 @@ type ImportTarget struct {
 	// revisions since. Only one goroutine commits.
 	started     bool
 	began, made int64
-	// planned are the nodes that a dry run has made up.
-	planned int64
+	previews    commit.Previews // of a dry run
 }
 
 var _ transfer.Target = (*ImportTarget)(nil)
@@ -249,12 +248,7 @@ func (t *ImportTarget) Say(ctx context.Context, message string) error {
 // write commits, or, in a dry run, plans what it would commit.
 func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int64, err error) {
 	if t.dry {
-		err := t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-			var err error
-			t.planned, err = commit.Preview(v, t.planned, w.Plan)
-			return err
-		})
-		return 0, err
+		return 0, t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { return t.previews.Run(v, w.Plan) })
 	}
 	revision, err = t.engine.Queue.Commit(ctx, w)
 	if err == nil && revision != 0 {

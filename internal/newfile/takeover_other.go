@@ -8,4 +8,6 @@ import (
 )
 
 // TakeOver returns the permissions of the file that a new one will replace.
-func TakeOver(_ *os.File, old fs.FileInfo) (fs.FileMode, error) { return old.Mode().Perm(), nil }
+func TakeOver(_ *os.File, _ *os.Root, _ string, old fs.FileInfo) (fs.FileMode, error) {
+	return old.Mode().Perm(), nil
+}

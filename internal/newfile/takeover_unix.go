@@ -8,26 +8,27 @@ import (
 	"syscall"
 )
 
-// TakeOver gives a new file the owner of the one that it will replace, and returns
-// the permissions that it is to have. Where the owner may not be set, nobody gains
-// access by it: the group keeps its permissions only when it is the same group.
-func TakeOver(file *os.File, old fs.FileInfo) (fs.FileMode, error) {
-	mode := old.Mode().Perm()
-	if st, ok := old.Sys().(*syscall.Stat_t); ok {
-		now, err := file.Stat()
-		if err != nil {
-			return 0, err
-		}
-		mine, ok := now.Sys().(*syscall.Stat_t)
-		if !ok || mine.Uid != st.Uid || mine.Gid != st.Gid {
-			err := file.Chown(int(st.Uid), int(st.Gid))
-			if err != nil {
-				err = file.Chown(-1, int(st.Gid))
-			}
-			if err != nil && ok && mine.Gid != st.Gid {
-				mode &^= 0o070
-			}
-		}
+// TakeOver gives a new, private file the owner and, on Linux, the access list of the one that it
+// will replace, which has a name in root and is described by old. It returns the permissions that
+// the new file is to have. Nobody gains access where one of the two cannot be set: the group
+// then loses its permissions, and with it everybody on the list.
+func TakeOver(file *os.File, root *os.Root, name string, old fs.FileInfo) (fs.FileMode, error) {
+	now, err := file.Stat()
+	if err != nil {
+		return 0, err
 	}
-	return mode, nil
+	if !takeOwner(file, now, old) || takeACL(file, root, name) != nil {
+		return old.Mode().Perm() &^ 0o070, nil
+	}
+	return old.Mode().Perm(), nil
+}
+
+// takeOwner sets as much of the owner as is allowed, and reports whether the group is the old one.
+func takeOwner(file *os.File, now, old fs.FileInfo) bool {
+	mine, known := now.Sys().(*syscall.Stat_t)
+	st, ok := old.Sys().(*syscall.Stat_t)
+	if !known || !ok || mine.Uid == st.Uid && mine.Gid == st.Gid {
+		return true
+	}
+	return file.Chown(int(st.Uid), int(st.Gid)) == nil || mine.Gid == st.Gid || file.Chown(-1, int(st.Gid)) == nil
 }

@@ -1,16 +1,14 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -77,7 +75,8 @@ type exporter struct {
 	// directories are those that were made or found, with Delete.
 	directories []Node
 	files       chan exportFile
-	made        []Node // directories to describe once everything is in them
+	unfinished  []unfinished
+	madeTop     bool
 }
 
 // exportFile is a file to write into an open directory.
@@ -114,19 +113,15 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 	if err == nil && ex.delete {
 		err = ex.prune(caller, to)
 	}
-	if err != nil || ex.options.DryRun {
-		return err
-	}
-	return ex.describe(to)
+	return cmp.Or(err, ex.finishDirectories(to)) // after an error, too: some were read-only
 }
 
 // top opens the directory to export into, and makes it when it is missing; a dry
 // run returns nil then.
 func (ex *exporter) top(to string) (*openDir, error) {
-	made := false
 	if !ex.options.DryRun {
 		var err error
-		if made, err = makeAll(to); err != nil {
+		if ex.madeTop, err = makeAll(to); err != nil {
 			return nil, err
 		}
 	}
@@ -138,51 +133,10 @@ func (ex *exporter) top(to string) (*openDir, error) {
 		return nil, err
 	}
 	top := newOpenDir(root)
-	if !made && !ex.options.DryRun {
+	if !ex.madeTop && !ex.options.DryRun {
 		ex.clean(top, "")
 	}
 	return top, nil
-}
-
-// describe gives the directories that were made their permissions and times, innermost
-// first: until then they had to be writable, and writing changed their times.
-func (ex *exporter) describe(to string) error {
-	root, err := os.OpenRoot(to)
-	if err != nil {
-		return err
-	}
-	path := newChain(newOpenDir(root))
-	defer path.close()
-	for i := range slices.Backward(ex.made) {
-		node := &ex.made[i]
-		dir, err := path.parent(node.Path)
-		if err == nil {
-			err = ex.describeOne(dir.root, node)
-		}
-		if err != nil {
-			ex.failed(node.Path, err)
-		}
-	}
-	return nil
-}
-
-// describeOne gives a directory the attributes that are kept for it.
-func (ex *exporter) describeOne(in *os.Root, node *Node) error {
-	kept := &node.Attributes
-	child, err := openChild(in, node.Name)
-	if err != nil {
-		return err
-	}
-	open, err := child.Open(".")
-	if err == nil {
-		err = lostAttributes(ex.restore(open, kept.HasMode, kept.FileMode().Perm(), kept))
-		err = errors.Join(err, open.Close())
-	}
-	err = errors.Join(err, child.Close())
-	if !kept.MTime.IsZero() {
-		err = errors.Join(err, in.Chtimes(node.Name, kept.MTime, kept.MTime))
-	}
-	return err
 }
 
 // makeAll makes a directory and its parents, and reports whether it was missing.
@@ -220,13 +174,13 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if err != nil {
 			return err
 		}
+		ex.preserve.Filter(&node.Attributes)
 		if node.Path == "" {
-			if ex.delete {
-				ex.directories = append(ex.directories, node)
+			if err := ex.enterTop(top, &node); err != nil {
+				return err
 			}
 			continue
 		}
-		ex.preserve.Filter(&node.Attributes)
 		var group *linkedNames
 		if node.File {
 			var later bool
@@ -284,69 +238,6 @@ func (ex *exporter) parent(path *chain, name string) (*openDir, error) {
 		return nil, nil
 	}
 	return path.parent(name)
-}
-
-// directory makes a directory of the tree. The error ends the export.
-func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) error {
-	info, err := in.there(node.Name)
-	if err == nil && info != nil && ex.delete && info.Mode().IsRegular() {
-		if _, err := ex.clearPlace(ctx, in, node); err != nil {
-			return err
-		}
-	}
-	if ex.options.DryRun {
-		ex.planDirectory(node, info)
-		return nil
-	}
-	made, err := in.makeDirectory(node.Name, &node.Attributes, ex.replace)
-	if (made || ex.replace) && ex.preserve != (Preserve{}) || made && (node.Attributes.HasMode || !node.Attributes.MTime.IsZero()) {
-		describe := *node
-		if !made { // an existing directory keeps its attributes
-			describe.Attributes.HasMode, describe.Attributes.MTime = false, time.Time{}
-		}
-		ex.made = append(ex.made, describe)
-	}
-	if err == nil && !made {
-		err = cleanChild(in.root, node.Name)
-	}
-	if err != nil {
-		ex.lost(node, err)
-		return nil
-	}
-	if made {
-		ex.changed(Change{Action: ActionCreated, Path: node.Path, Directory: true})
-	}
-	if ex.delete {
-		ex.directories = append(ex.directories, *node)
-	}
-	ex.update(func(r *Report) { r.Directories++ })
-	return nil
-}
-
-// planDirectory says what would happen to a directory.
-func (ex *exporter) planDirectory(node *Node, info fs.FileInfo) {
-	switch {
-	case info != nil && info.IsDir():
-		if ex.delete {
-			ex.directories = append(ex.directories, *node)
-		}
-	case info == nil, ex.delete && info.Mode().IsRegular(), ex.replace && info.Mode().Type() == fs.ModeSymlink:
-		ex.absent = node.Path + "/"
-		ex.changed(Change{Action: ActionCreated, Path: node.Path, Directory: true})
-	default:
-		ex.barred = node.Path + "/"
-		ex.lost(node, fmt.Errorf("a %s of that name is in the way of the directory", kindOf(info.Mode())))
-		return
-	}
-	ex.update(func(r *Report) { r.Directories++ })
-}
-
-func cleanChild(root *os.Root, name string) error {
-	child, err := openChild(root, name)
-	if err != nil {
-		return nil // writing into it will report the error
-	}
-	return errors.Join(RemoveTemporaries(child), child.Close())
 }
 
 // lost reports a node that could not be made.

@@ -7,14 +7,22 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // linkGroup is what the names of one file have in common. A database may claim that any
-// files are linked, but files with different content never are.
-type linkGroup struct {
-	link   string
-	digest digest.Digest
+// files are linked, and a claim may be out of date, but files with different content or
+// attributes never are.
+type linkGroup struct{ attributes, content digest.Digest }
+
+// linkGroupOf returns the group of a regular file, and whether it claims to have other names.
+func linkGroupOf(node *Node) (linkGroup, bool) {
+	if node.Attributes.Link == "" || node.Attributes.Type == attributes.Symlink {
+		return linkGroup{}, false
+	}
+	text, err := node.Attributes.Encode()
+	return linkGroup{digest.Of(text), node.Digest}, err == nil
 }
 
 // linkedNames are the names of one file: the first is written like any file, and the
@@ -28,10 +36,10 @@ type linkedNames struct {
 // laterLink returns the group of a file with several names, and reports whether
 // this name is kept for later.
 func (ex *exporter) laterLink(node *Node) (group *linkedNames, later bool) {
-	if node.Attributes.Link == "" || ex.options.DryRun {
+	key, linked := linkGroupOf(node)
+	if !linked || ex.options.DryRun {
 		return nil, false
 	}
-	key := linkGroup{node.Attributes.Link, node.Digest}
 	group = ex.links[key]
 	if group == nil {
 		group = &linkedNames{first: *node}
@@ -107,6 +115,8 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, dir *openDir, gr
 	switch {
 	case err == nil && os.SameFile(first, info):
 		return Unchanged, nil
+	case err == nil && info.Mode().IsRegular() && first.Mode().Perm()&^info.Mode()&^ownerAll != 0:
+		return Failed, errors.New("that would give more people access to it")
 	case err == nil:
 		if err := ex.makeWay(ctx, dir, node, info); err != nil {
 			return Failed, err

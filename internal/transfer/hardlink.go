@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/digest"
@@ -10,6 +11,12 @@ import (
 
 // linked reports whether a file has several names.
 func (s *stat) linked() bool { return s.exact && s.mode.IsRegular() && s.links > 1 }
+
+// HasOtherNames reports whether a regular file is known to have hard links.
+func HasOtherNames(info fs.FileInfo) bool {
+	s := statOf(info)
+	return s.linked()
+}
 
 // inodeText names a file by what all its names have in common.
 func (s *stat) inodeText() string { return fmt.Sprintf("%d:%d", s.device, s.inode) }

@@ -210,6 +210,9 @@ func (im *importer) walk(ctx context.Context) error {
 func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *listed) (*pending, error) {
 	item := &Item{path: join(in.path, e.name), Name: e.name, Parent: in.dir, Replace: im.o.Delete, stat: e.stat}
 	if im.o.Exclude.Match(item.path, e.stat.mode.IsDir()) {
+		if k.inTree(e.name) { // of the other kind, it may not be excluded
+			im.leftOut(item.path)
+		}
 		return nil, nil
 	}
 	if bad := im.to.CheckName(item.Name); bad != nil {

@@ -64,6 +64,12 @@ func (k *knowledge) see(name string) {
 	}
 }
 
+// inTree reports whether the tree is known to have a name that was seen.
+func (k *knowledge) inTree(name string) bool {
+	_, read := k.now[name]
+	return read || k.find(name) >= 0
+}
+
 // keep notes that a name is left as it is in the tree.
 func (k *knowledge) keep(name string) {
 	if i := k.find(name); i >= 0 {

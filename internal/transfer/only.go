@@ -13,7 +13,14 @@ import (
 func (im *importer) only(ctx context.Context, top pending) ([]pending, error) {
 	o := onlyPaths{importer: im, directories: map[string]*pending{".": &top}}
 	var below []pending
-	for _, path := range outermost(im.o.Only) {
+	paths := slices.Clone(im.o.Only)
+	for i := range paths {
+		paths[i] = path.Clean(paths[i])
+		if im.o.SkipCaches && baseOf(paths[i]) == cacheTag { // it decides about its whole directory
+			paths[i] = parentOf(paths[i])
+		}
+	}
+	for _, path := range outermost(paths) {
 		if path == "." {
 			return []pending{top}, nil
 		}
@@ -28,12 +35,8 @@ func (im *importer) only(ctx context.Context, top pending) ([]pending, error) {
 	return below, nil
 }
 
-// outermost returns paths without those that lie beneath another.
+// outermost removes from clean paths those that lie beneath another.
 func outermost(paths []string) []string {
-	paths = slices.Clone(paths)
-	for i := range paths {
-		paths[i] = path.Clean(paths[i])
-	}
 	slices.SortFunc(paths, comparePaths)
 	kept := paths[:0]
 	for _, p := range paths {
@@ -90,9 +93,9 @@ func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error
 	return d, err
 }
 
-// missed notes that the file system has nothing at a path.
+// missed notes that the file system has nothing at a path. The removal spares what is excluded.
 func (o *onlyPaths) missed(ctx context.Context, in *pending, path string) error {
-	if !o.o.Delete || !in.there || o.o.Exclude.MatchAny(path) && !o.o.DeleteExcluded {
+	if !o.o.Delete || !in.there {
 		return nil
 	}
 	child, found, err := o.to.Child(ctx, in.entity, baseOf(path))

@@ -55,7 +55,7 @@ func (d *openDir) there(name string) (fs.FileInfo, error) {
 func (d *openDir) makeDirectory(name string, kept *attributes.File, replace bool) (made bool, err error) {
 	mode := fs.FileMode(0o777)
 	if kept.HasMode {
-		mode = kept.FileMode().Perm() | 0o700
+		mode = kept.FileMode().Perm() | ownerAll
 	}
 	err = d.root.Mkdir(name, mode)
 	if !errors.Is(err, fs.ErrExist) {

@@ -110,6 +110,8 @@ type pruneStep struct {
 	entered   bool
 	stays     bool // something in it stays
 	parent    int  // on the stack, or -1
+	// locked are the permissions of a read-only directory that was opened up, or zero.
+	locked fs.FileMode
 }
 
 // clear removes a file, or a directory with everything in it, and reports whether all
@@ -142,6 +144,9 @@ func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) 
 				p.failed(join(p.base, s.path), err)
 				s.stays = true
 			}
+		}
+		if s.stays && s.locked != 0 {
+			p.lockAgain(&s)
 		}
 		if s.stays && s.parent >= 0 {
 			stack[s.parent].stays = true
@@ -182,7 +187,21 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	if !s.directory {
 		return nil, nil
 	}
+	if info.Mode()&ownerAll != ownerAll && !p.options.DryRun && in.root.Chmod(baseOf(s.path), info.Mode()|ownerAll) == nil {
+		s.locked = info.Mode()
+	}
 	return p.names(s.path)
+}
+
+// lockAgain gives a directory that could not be emptied the permissions that it had.
+func (p *pruner) lockAgain(s *pruneStep) {
+	in, err := p.chain.parent(s.path)
+	if err == nil {
+		err = in.root.Chmod(baseOf(s.path), s.locked)
+	}
+	if err != nil {
+		p.failed(join(p.base, s.path), err)
+	}
 }
 
 // besideDatabase reports whether a name is that of one of the database's side files.

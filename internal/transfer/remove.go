@@ -177,5 +177,5 @@ func (r *remover) report(gone []Gone) {
 // isGone reports whether a path that was imported before is no longer in the
 // file system, so that a file may have moved away from it.
 func (im *importer) isGone(path string) bool {
-	return im.missing(path) && !im.o.Exclude.MatchAny(path)
+	return im.missing(path) && !im.o.Exclude.MatchAny(path, false)
 }

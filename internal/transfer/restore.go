@@ -1,10 +1,13 @@
 package transfer
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 )
@@ -15,13 +18,16 @@ type restorer struct{ owners }
 // restore sets an open file's owner and extended attributes and then, if chmod is set,
 // its permissions to mode plus the stored special bits. The error lists what could not
 // be set; the rest is still applied. A program runs with its owner's rights only if it
-// has the stored owner.
+// has the stored owner, and only for those whom the stored permissions allow.
 func (r *restorer) restore(file *os.File, chmod bool, mode fs.FileMode, kept *attributes.File) error {
 	owned, lost := r.chown(file.Chown, kept.Owner)
 	if special := kept.FileMode() & (fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky); special != 0 {
 		if !owned && special != fs.ModeSticky {
 			lost = errors.Join(lost, errors.New("its setuid and setgid bits were dropped because its owner was not restored"))
 			special &= fs.ModeSticky
+		}
+		if special&^fs.ModeSticky != 0 {
+			mode &= kept.FileMode()
 		}
 		mode |= special
 	}
@@ -76,20 +82,48 @@ func lostAttributes(err error) error {
 	return &LostAttributesError{err}
 }
 
-// refresh gives a file whose content is right the owner and the extended
-// attributes that are kept, when files may be replaced. Its permissions stay.
-func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) error {
-	if !ex.replace || ex.options.DryRun || kept.Owner == nil && kept.Xattrs == nil {
+// setTime sets the modification time of a file or directory, unless it is not known.
+func setTime(root *os.Root, name string, when time.Time) error {
+	switch {
+	case when.IsZero():
 		return nil
+	case when.Equal(time.Unix(0, when.UnixNano())):
+		return root.Chtimes(name, when, when)
+	}
+	return setLinkTime(root, name, when) // Chtimes wraps around outside 1678 to 2262
+}
+
+// hasOwner reports whether a local file may keep its owner.
+func (ex *exporter) hasOwner(info fs.FileInfo, kept *attributes.File) bool {
+	return !ex.replace || kept.Owner == nil || ex.owns(info, kept.Owner)
+}
+
+// refresh gives a file whose content is right the owner and the extended attributes that are
+// kept, when files may be replaced. Its permissions stay. It returns errOtherNames instead of
+// changing a file that has several names: the others may lie outside the export.
+func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (Outcome, error) {
+	owned := ex.hasOwner(info, kept)
+	if owned && (!ex.replace || kept.Xattrs == nil) {
+		return Unchanged, nil
 	}
 	file, err := openRegular(root, name, info)
 	if err != nil {
-		return err
+		return Failed, err
 	}
 	defer func() { _ = file.Close() }() // nothing was written through it
-	only := attributes.File{Xattrs: kept.Xattrs}
-	if kept.Owner != nil && !ex.owns(info, kept.Owner) {
-		only.Owner = kept.Owner
+	has, _ := readXattrs(file, func(name string) bool { _, stored := kept.Xattrs[name]; return stored })
+	switch {
+	case owned && maps.EqualFunc(has, kept.Xattrs, bytes.Equal):
+		return Unchanged, nil
+	case HasOtherNames(info):
+		return Failed, errOtherNames
+	case ex.options.DryRun:
+		return Updated, nil
+	case owned:
+		return Updated, lostAttributes(setXattrs(file, kept.Xattrs))
 	}
-	return lostAttributes(ex.restore(file, false, 0, &only))
+	// A change of owner clears the setuid and setgid bits.
+	return Updated, lostAttributes(ex.restore(file, kept.RunsAsOwner(), info.Mode().Perm(), kept))
 }
+
+var errOtherNames = errors.New("has other names")

@@ -142,8 +142,8 @@ func (r *Rules) Match(path string, directory bool) bool {
 	return false
 }
 
-// MatchAny reports whether a file or any of its parent directories is excluded.
-func (r *Rules) MatchAny(path string) bool {
+// MatchAny reports whether a path or any of its parent directories is excluded.
+func (r *Rules) MatchAny(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
@@ -152,7 +152,7 @@ func (r *Rules) MatchAny(path string) bool {
 			return true
 		}
 	}
-	return r.Match(path, false)
+	return r.Match(path, directory)
 }
 
 // String returns the patterns, so that rules can be compared.

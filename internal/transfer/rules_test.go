@@ -114,7 +114,7 @@ func TestRulesAgreeWithGit(t *testing.T) {
 			verdict, _, _ := strings.Cut(said[i], "\t")
 			parts := strings.SplitN(verdict, ":", 3)
 			want := verdict != "::" && !strings.HasPrefix(parts[2], "!")
-			if got := rules.MatchAny(path); got != want {
+			if got := rules.MatchAny(path, false); got != want {
 				t.Errorf("%q: %s is %v, git says %v (%s)", lines, path, got, want, fmt.Sprint(said[i]))
 			}
 		}

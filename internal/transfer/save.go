@@ -26,7 +26,7 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	mode := fs.FileMode(0o666)
 	switch {
 	case old != nil:
-		mode = old.Mode().Perm()
+		mode = 0o600 // until it has the old one's owner and access list
 	case kept.HasMode:
 		mode = kept.FileMode().Perm()
 	}
@@ -51,13 +51,13 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 		err = write(file)
 	}
 	if err == nil && old != nil {
-		mode, err = newfile.TakeOver(file, old)
+		mode, err = newfile.TakeOver(file, root, name, old)
 	}
 	if err == nil {
 		lost = r.restore(file, old != nil || kept.HasMode, mode, kept)
 	}
-	if err == nil && !kept.MTime.IsZero() {
-		err = root.Chtimes(temporary, kept.MTime, kept.MTime)
+	if err == nil {
+		err = setTime(root, temporary, kept.MTime)
 	}
 	if err == nil && old != nil {
 		err = file.Sync() // or a late write error or a power cut leaves neither version

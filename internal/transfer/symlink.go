@@ -59,7 +59,7 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 			if err != nil {
 				return Failed, err
 			}
-			if old == string(target.text) {
+			if old == string(target.text) && ex.hasOwner(info, &node.Attributes) {
 				return Unchanged, nil
 			}
 		}

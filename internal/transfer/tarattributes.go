@@ -37,6 +37,9 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 	}
 	// A later entry may be a link to this one.
 	item.Attributes, item.Speaks = text, p.members()&^attributes.MemberLink
+	if f.RunsAsOwner() && !h.FileInfo().IsDir() {
+		item.Speaks |= attributes.MemberOwner
+	}
 }
 
 // tarSparse reports whether an entry is sparse, in the GNU format or one of the PAX formats.
@@ -69,6 +72,9 @@ func tarXattrs(h *tar.Header, want func(string) bool) (map[string][]byte, error)
 func tarDescribe(h *tar.Header, kept *attributes.File) {
 	if kept.HasMode {
 		h.Mode = int64(kept.Mode)
+	}
+	if kept.Owner == nil { // the header then names root
+		h.Mode &^= int64(attributes.ModeBits(fs.ModeSetuid | fs.ModeSetgid))
 	}
 	if o := kept.Owner; o != nil {
 		h.Uid, h.Gid, h.Uname, h.Gname = int(o.UID), int(o.GID), ownersName(o.User), ownersName(o.Group)

@@ -14,6 +14,9 @@ import (
 
 var errOutside = errors.New("its name leads out of the archive; not imported")
 
+// typeDumpDir is a directory in GNU tar's incremental archives. Its content lists its names.
+const typeDumpDir = 'D'
+
 // TarOptions are the options of the import of an archive.
 type TarOptions struct {
 	Options
@@ -111,6 +114,9 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		if err := t.flush(ctx); err != nil {
 			return err
 		}
+	}
+	if h.Typeflag == typeDumpDir {
+		h.Typeflag = tar.TypeDir
 	}
 	item := &Item{path: name, Name: path.Base(name), Replace: true}
 	if h.Typeflag != tar.TypeLink {

@@ -76,8 +76,7 @@ func (w *tarWriter) header(node *Node) (*tar.Header, error) {
 		h.Typeflag, h.Mode, h.Size = tar.TypeReg, 0o644, node.Size
 	}
 	tarDescribe(h, kept)
-	if h.Typeflag == tar.TypeReg && kept.Link != "" {
-		group := linkGroup{kept.Link, node.Digest}
+	if group, linked := linkGroupOf(node); linked && node.File {
 		if first, there := w.links[group]; there {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		} else {

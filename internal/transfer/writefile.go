@@ -34,8 +34,10 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 			return Failed, err
 		}
 		if same {
-			ex.update(func(r *Report) { r.Bytes += node.Size })
-			return Unchanged, ex.refresh(root, node.Name, info, &node.Attributes)
+			if outcome, err := ex.refresh(root, node.Name, info, &node.Attributes); !errors.Is(err, errOtherNames) {
+				ex.update(func(r *Report) { r.Bytes += node.Size })
+				return outcome, err
+			}
 		}
 		if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
 			return Failed, err

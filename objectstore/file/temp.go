@@ -55,7 +55,7 @@ func (s *Store) writeTemp(path objectstore.Path, detailed bool, write func(*os.F
 		return nil, err
 	}
 	if old != nil {
-		if mode, err = newfile.TakeOver(file, old); err != nil {
+		if mode, err = newfile.TakeOver(file, s.root, fileName(path), old); err != nil {
 			return nil, err
 		}
 		_ = file.Chmod(mode) // some file systems refuse; the file then stays private

@@ -215,3 +215,24 @@ func TestTheEndBringsEverythingWhenThatIsDue(t *testing.T) {
 		}
 	}, func(ctx context.Context, _ *paths, _ Batch) ([]string, error) { return nil, ctx.Err() })
 }
+
+func TestTheEndCancelsOnlyTheFirstScan(t *testing.T) {
+	for _, rescans := range []bool{false, true} {
+		quick := rescans
+		looped(t, func(p *paths, _ <-chan handled, end func() error) {
+			if rescans {
+				p.out <- change{path: "moved"}
+				<-time.After(time.Minute)
+			}
+			if err := end(); errors.Is(err, context.Canceled) == rescans {
+				t.Errorf("during a rescan, %v: %v", rescans, err)
+			}
+		}, func(ctx context.Context, _ *paths, _ Batch) ([]string, error) {
+			if !quick {
+				<-time.After(time.Hour)
+			}
+			quick = false
+			return nil, ctx.Err()
+		})
+	}
+}

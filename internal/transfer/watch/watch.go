@@ -31,8 +31,8 @@ type Func func(ctx context.Context, b Batch) (again []string, err error)
 // Run watches a directory until ctx ends, and calls handle for batches, one call at a
 // time: at first for everything, once it is watched. When ctx ends, the batch under way
 // is finished, the changes up to then form one last batch, and Run returns nil. The
-// context passed to handle is never canceled, except for batches of everything that
-// are under way, which may take long.
+// context passed to handle is never canceled, except for that first batch, which may
+// take long.
 //
 // It returns a [*LimitError] when the system can watch no more directories, the first
 // error of handle (ErrLater only if it occurs as ctx ends), and an error when the
@@ -89,6 +89,7 @@ type loop struct {
 	next  pending
 	stale bool // not everything is watched: renew first
 	begun bool // a batch was handed over
+	ready bool // and one was stored
 	busy  bool // handle runs
 	wait  time.Time
 	done  chan outcome
@@ -171,7 +172,7 @@ func (l *loop) begin(ctx context.Context) error {
 	}
 	b := l.next.take()
 	l.begun, l.busy, l.wait = true, true, time.Time{}
-	if !b.All {
+	if l.ready {
 		ctx = context.WithoutCancel(ctx)
 	}
 	go func() { // ended waits for it
@@ -195,6 +196,7 @@ func (l *loop) ended(o outcome) error {
 		l.wait = now.Add(l.options.Retry)
 		return nil
 	}
+	l.ready = true
 	for _, path := range o.again {
 		l.next.add(path, now)
 	}
