@@ -256,9 +256,6 @@ func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members,
 	if a.HasMode {
 		f.SetMode(a.Mode)
 	}
-	if f.RunsAsOwner() {
-		speaks |= attributes.MemberOwner
-	}
 	if a.Symlink {
 		f.Type = attributes.Symlink
 	}

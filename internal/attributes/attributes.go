@@ -167,8 +167,7 @@ func FileMode(bits uint32) fs.FileMode {
 // setID are the setuid and setgid bits.
 const setID = 0o6000
 
-// RunsAsOwner reports whether the setuid or the setgid bit is set. These mean something only
-// together with the owner that the file had when they were seen.
+// RunsAsOwner reports whether the setuid or the setgid bit is set.
 func (f *File) RunsAsOwner() bool { return f.HasMode && f.Mode&setID != 0 }
 
 // SetMode sets the permissions from a file mode.

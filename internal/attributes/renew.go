@@ -8,10 +8,18 @@ import (
 // Renew returns value with the members of old that it does not set, except those that
 // its writer is responsible for: those are removed. An old value of another form is
 // dropped. The result is old itself when nothing changes.
-func Renew(old, value []byte, speaks Members) []byte {
+//
+// A setuid or setgid bit that comes with a new mode or new content does not inherit the owner:
+// whoever wrote the file would get that owner's rights.
+func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 	var kept, news map[string]json.RawMessage
 	if json.Unmarshal(old, &kept) != nil || json.Unmarshal(value, &news) != nil {
 		return value
+	}
+	if kept["owner"] != nil && (newContent || !bytes.Equal(kept["mode"], news["mode"])) {
+		if f, _ := Decode(value); f.RunsAsOwner() {
+			speaks |= MemberOwner
+		}
 	}
 	same := true
 	for _, name := range speaks.names() {

@@ -20,7 +20,7 @@ func TestRenewKeepsWhatIsNotSpokenOf(t *testing.T) {
 		{"another form", `"text"`, `{"mode":"0600"}`, `{"mode":"0600"}`},
 		{"null", `null`, `{"mode":"0600"}`, `{"mode":"0600"}`},
 	} {
-		if got := attributes.Renew([]byte(c.old), []byte(c.value), attributes.Basic); string(got) != c.want {
+		if got := attributes.Renew([]byte(c.old), []byte(c.value), attributes.Basic, false); string(got) != c.want {
 			t.Errorf("%s: %s", c.name, got)
 		}
 	}
@@ -30,7 +30,25 @@ func TestRenewKeepsWhatIsNotSpokenOf(t *testing.T) {
 func TestRenewDropsWhatItsWriterSpeaksFor(t *testing.T) {
 	const old = `{"owner":{"uid":1,"gid":2},"sparse":true,"link":"1:2"}`
 	speaks := attributes.Basic | attributes.MemberOwner | attributes.MemberLink
-	if got := attributes.Renew([]byte(old), []byte(`{"mode":"0600"}`), speaks); string(got) != `{"mode":"0600","sparse":true}` {
+	if got := attributes.Renew([]byte(old), []byte(`{"mode":"0600"}`), speaks, false); string(got) != `{"mode":"0600","sparse":true}` {
 		t.Errorf("%s", got)
+	}
+}
+
+func TestASetuidBitKeepsItsOwnerOnlyWhileNothingChanges(t *testing.T) {
+	const old = `{"mode":"4755","owner":{"uid":0,"gid":0}}`
+	for _, c := range []struct {
+		value             string
+		newContent, keeps bool
+	}{
+		{`{"mode":"4755"}`, false, true},
+		{`{"mode":"4755"}`, true, false},
+		{`{"mode":"6755"}`, false, false},
+		{`{"mode":"0755"}`, true, true},
+	} {
+		f, err := attributes.Decode(attributes.Renew([]byte(old), []byte(c.value), attributes.Basic, c.newContent))
+		if err != nil || (f.Owner != nil) != c.keeps {
+			t.Errorf("%+v: the owner is %v, %v", c, f.Owner, err)
+		}
 	}
 }

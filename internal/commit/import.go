@@ -193,7 +193,7 @@ func (p *Plan) giveWay(item *Item, old *catalog.Node) error {
 
 // describe plans the attributes of an item whose node is there already.
 func (p *Plan) describe(item *Item) error {
-	changed, err := p.describeNode(item.Entity, item.Attributes, item.Speaks)
+	changed, err := p.describeNode(item.Entity, item.Attributes, item.Speaks, item.Outcome == Updated)
 	if changed && item.Outcome == Unchanged {
 		item.Outcome = Updated
 	}
@@ -202,7 +202,7 @@ func (p *Plan) describe(item *Item) error {
 
 // describeNode plans the attributes of an existing node, and reports whether
 // that changes anything.
-func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Members) (changed bool, err error) {
+func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Members, newContent bool) (changed bool, err error) {
 	if value == nil {
 		return false, nil
 	}
@@ -211,7 +211,7 @@ func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Member
 		return false, err
 	}
 	if old != nil {
-		if value = attributes.Renew(old, value, speaks); bytes.Equal(old, value) {
+		if value = attributes.Renew(old, value, speaks, newContent); bytes.Equal(old, value) {
 			return false, nil
 		}
 	}

@@ -79,7 +79,7 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 				return n, err
 			}
 		}
-		if _, err := p.describeNode(n.Entity, f.Attributes, f.Speaks); err != nil {
+		if _, err := p.describeNode(n.Entity, f.Attributes, f.Speaks, at.Node.Digest != f.Digest); err != nil {
 			return n, err
 		}
 		old, err := p.written(n.Entity, f)
@@ -109,7 +109,7 @@ func (p *Plan) undescribe(entity int64, f *File) error {
 	if old, err := p.tx.Attribute(entity, attributes.NameFile); err != nil || old == nil {
 		return err
 	}
-	_, err := p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink)
+	_, err := p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
 	return err
 }
 

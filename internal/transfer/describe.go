@@ -24,9 +24,6 @@ func (im *importer) describe(item *Item, open fs.File) {
 	default:
 		f.SetMode(s.mode)
 	}
-	if f.RunsAsOwner() && !s.mode.IsDir() {
-		item.Speaks |= attributes.MemberOwner
-	}
 	if im.o.Preserve.Owner && s.exact {
 		f.Owner = im.owners.owner(s.uid, s.gid)
 	}

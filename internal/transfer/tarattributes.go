@@ -37,9 +37,6 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 	}
 	// A later entry may be a link to this one.
 	item.Attributes, item.Speaks = text, p.members()&^attributes.MemberLink
-	if f.RunsAsOwner() && !h.FileInfo().IsDir() {
-		item.Speaks |= attributes.MemberOwner
-	}
 }
 
 // tarSparse reports whether an entry is sparse, in the GNU format or one of the PAX formats.
