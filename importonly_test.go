@@ -3,9 +3,11 @@ package stardust_test
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
 )
@@ -86,5 +88,27 @@ func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testin
 	}
 	if report, err := tree.Import(t.Context(), os.DirFS(dir), 0, options); err != nil || report.Created != 1 || report.Removed != 3 {
 		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestWhatBecameASpecialFileIsRemoved(t *testing.T) {
+	for _, only := range [][]string{nil, {"file", "directory/inside", "excluded"}} {
+		tree := open(t).Tree()
+		before := fstest.MapFS{"file": {}, "directory/inside": {}, "excluded": {}, "stays": {}}
+		if _, err := tree.Import(t.Context(), before, 0, nil); err != nil {
+			t.Fatal(err)
+		}
+		after := fstest.MapFS{"file": {Mode: fs.ModeNamedPipe}, "directory": {Mode: fs.ModeSocket}, "excluded": {Mode: fs.ModeDevice}, "stays": {}}
+		options := &stardust.ImportOptions{Only: only, Exclude: []string{"excluded"}}
+		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 0 || report.Skipped != 2 {
+			t.Errorf("only %q, without Delete: %+v, %v", only, report, err)
+		}
+		options.Delete = true
+		if report, err := tree.Import(t.Context(), after, 0, options); err != nil || report.Removed != 3 || report.Skipped != 2 {
+			t.Errorf("only %q: %+v, %v", only, report, err)
+		}
+		if left, err := fs.Glob(tree.FS(), "*"); err != nil || fmt.Sprint(left) != "[excluded stays]" {
+			t.Errorf("only %q: %q are left, %v", only, left, err)
+		}
 	}
 }

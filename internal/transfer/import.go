@@ -186,7 +186,9 @@ func (im *importer) walk(ctx context.Context) error {
 			if im.o.DeleteExcluded && im.o.Exclude.Match(join(top.path, e.name), e.stat.mode.IsDir()) {
 				return nil // as if it were not there
 			}
-			k.see(e.name)
+			if !e.special() { // or the tree would keep what had the name before
+				k.see(e.name)
+			}
 			if cache && e.name != cacheTag {
 				k.keep(e.name)
 				return nil

@@ -21,6 +21,11 @@ type listed struct {
 	err  error // why nothing is known
 }
 
+// special reports whether the entry is of a kind that no tree has.
+func (e *listed) special() bool {
+	return e.err == nil && e.stat.mode&(fs.ModeNamedPipe|fs.ModeSocket|fs.ModeDevice) != 0
+}
+
 // list calls fn with a directory's entries, a few at a time so that a directory
 // of any size takes bounded memory. It reports whether it could read all of it;
 // the error ends the import.

@@ -77,6 +77,11 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	if o.o.DeleteExcluded && o.o.Exclude.Match(path, e.stat.mode.IsDir()) {
 		return nil, o.missed(ctx, in, path)
 	}
+	if e.special() {
+		if err := o.missed(ctx, in, path); err != nil {
+			return nil, err
+		}
+	}
 	return o.found(ctx, in, &knowledge{im: o.importer, place: in}, &e)
 }
 
