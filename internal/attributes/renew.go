@@ -10,7 +10,7 @@ import (
 // dropped. The result is old itself when nothing changes.
 //
 // A setuid or setgid bit that comes with a new mode or new content does not inherit the owner:
-// whoever wrote the file would get that owner's rights.
+// whoever wrote the file would get that owner's rights. Nor does new content inherit capabilities.
 func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 	var kept, news map[string]json.RawMessage
 	if json.Unmarshal(old, &kept) != nil || json.Unmarshal(value, &news) != nil {
@@ -21,7 +21,7 @@ func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 			speaks |= MemberOwner
 		}
 	}
-	same := true
+	same := !newContent || !dropCapabilities(kept)
 	for _, name := range speaks.names() {
 		if _, there := kept[name]; there && news[name] == nil {
 			delete(kept, name)
@@ -50,4 +50,20 @@ func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 		return value
 	}
 	return merged
+}
+
+// dropCapabilities removes a program's capabilities from its members, as Linux does when the file
+// is written, and reports whether it had any.
+func dropCapabilities(members map[string]json.RawMessage) bool {
+	const name = "security.capability"
+	var xattrs map[string]json.RawMessage
+	if json.Unmarshal(members["xattrs"], &xattrs) != nil || xattrs[name] == nil {
+		return false
+	}
+	delete(xattrs, name)
+	delete(members, "xattrs")
+	if rest, err := json.Marshal(xattrs); err == nil && len(xattrs) > 0 {
+		members["xattrs"] = rest
+	}
+	return true
 }

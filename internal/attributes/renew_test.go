@@ -52,3 +52,20 @@ func TestASetuidBitKeepsItsOwnerOnlyWhileNothingChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestNewContentInheritsNoCapabilities(t *testing.T) {
+	const capable, both = `{"xattrs":{"security.capability":"AQ=="}}`, `{"xattrs":{"security.capability":"AQ==","user.a":"Ag=="}}`
+	for _, c := range []struct {
+		old, value, want string
+		newContent       bool
+	}{
+		{both, `{}`, both, false},
+		{both, `{}`, `{"xattrs":{"user.a":"Ag=="}}`, true},
+		{capable, `{}`, `{}`, true},
+		{capable, capable, capable, true},
+	} {
+		if got := attributes.Renew([]byte(c.old), []byte(c.value), attributes.Basic, c.newContent); string(got) != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
