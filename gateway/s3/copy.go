@@ -209,6 +209,13 @@ func (x copies) run(c copying) (version string, err error) {
 	if err != nil {
 		return "", err
 	}
+	// Before the body is open: a Store may allow only one read at a time.
+	if !c.replaceTags && c.get.Version == "" {
+		// A Store without tags has none to copy, and those of older versions are not known.
+		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {
+			return "", err
+		}
+	}
 	result, err := c.from.store.Get(ctx, c.path, c.get)
 	if err != nil {
 		return "", sourceFailure(err, c.get)
@@ -218,12 +225,6 @@ func (x copies) run(c copying) (version string, err error) {
 		result.Attributes = result.Attributes.WithMetadata(map[string]string{reservedChecksum: sum.text()})
 	}
 	c.put.Attributes = c.attributes(result.Attributes)
-	if !c.replaceTags && c.get.Version == "" {
-		// A Store without tags has none to copy, and those of older versions are not known.
-		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {
-			return "", err
-		}
-	}
 	written, err := x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), c.put)
 	if err != nil || !x.options.Versioned {
 		return "", err
@@ -292,7 +293,7 @@ func (x copies) part() error {
 	}
 	defer result.Body.Close()
 	if header != "" && objectstore.Bounded(result.Start, result.End).String() != header {
-		return x.beyond(from, path, o, nil)
+		return copyRangeBeyond(nil, result.Meta.Size)
 	}
 	body, sum := bodyOf(result.Body, result.End-result.Start), hash.Hash(nil)
 	upload := completedUpload{x.bucket, x.path, id}
@@ -326,7 +327,11 @@ func (x copies) beyond(from *bucket, path objectstore.Path, o *objectstore.GetOp
 	if headErr != nil {
 		return headErr
 	}
-	return s3err.CopyRangeBeyond.Wrap(err, result.Meta.Size).With("ArgumentName", "x-amz-copy-source-range")
+	return copyRangeBeyond(err, result.Meta.Size)
+}
+
+func copyRangeBeyond(err error, size int64) *Failure {
+	return s3err.CopyRangeBeyond.Wrap(err, size).With("ArgumentName", "x-amz-copy-source-range")
 }
 
 func copyRangeFailure(row s3err.Row) *Failure {

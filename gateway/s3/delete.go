@@ -18,6 +18,9 @@ import (
 // maxDeletes is how many keys a DeleteObjects may name.
 const maxDeletes = 1000
 
+// answerGrowth bounds the memory that a DeleteObjects takes, in sizes of its body.
+const answerGrowth = 8
+
 // deletes remove objects.
 type deletes struct{ *exchange }
 
@@ -168,6 +171,14 @@ func (x deletes) many() error {
 	}
 	if count == 0 {
 		return malformedXML(errors.New("no keys"))
+	}
+	if size := x.payload.Size(); size > freeDocument {
+		// The keys are kept until the client has read the answer, which repeats them escaped.
+		release, err := x.takeMemory(min(answerGrowth*size, x.options.MaxBufferedBytes))
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
 	var d document.DeleteResult
 	for key, failure := range refused {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/uploads"
 )
 
@@ -29,6 +30,9 @@ func asFailure(err error) *Failure {
 		err error
 		row s3err.Row
 	}{
+		// The write may have been refused because of its own first attempt, so it must not be
+		// reported as one that did not happen.
+		{retry.ErrAmbiguous, s3err.InternalError},
 		{objectstore.ErrNotFound, s3err.NoSuchKey},
 		{objectstore.ErrNoBucket, s3err.NoBucketBehind},
 		{objectstore.ErrAlreadyExists, s3err.PreconditionFailed},

@@ -441,3 +441,32 @@ func TestMemoryForXMLBodiesIsBounded(t *testing.T) {
 		}
 	}
 }
+
+// slowClient does something else before it reads an answer.
+type slowClient struct {
+	http.ResponseWriter
+	meanwhile func()
+}
+
+func (c slowClient) Write(p []byte) (int, error) {
+	c.meanwhile()
+	return c.ResponseWriter.Write(p)
+}
+
+func TestTheAnswerToALargeDeleteCountsAsMemoryUntilItIsRead(t *testing.T) {
+	handler := newHandler(t, memory.New(nil), s3.Options{Anonymous: true, MaxBufferedBytes: 1 << 20})
+	body := "<Delete>" + strings.Repeat("<Object><Key>"+strings.Repeat(`"`, 1000)+"</Key></Object>", 200) + "</Delete>"
+	digest := md5.Sum([]byte(body))
+	status := func(meanwhile func()) int {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/"+testBucket+"?delete", strings.NewReader(body))
+		r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(digest[:]))
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(slowClient{w, meanwhile}, r)
+		return w.Code
+	}
+	var during int
+	first := status(func() { during = status(func() {}) })
+	if after := status(func() {}); first != http.StatusOK || during != http.StatusServiceUnavailable || after != http.StatusOK {
+		t.Errorf("%d, %d while that was not read, %d afterward", first, during, after)
+	}
+}

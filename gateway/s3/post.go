@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"errors"
 	"io"
 	"mime"
@@ -9,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
@@ -251,22 +253,34 @@ func (x forms) write(file *formFile, p *auth.Payload, attributes objectstore.Att
 	if err != nil {
 		return nil, err
 	}
-	for number := 1; ; number++ {
+	for number := 1; err == nil; number++ {
 		if n > 0 {
 			err = upload.PutPart(ctx, number, objectstore.Bytes(buffer[:n]))
 		}
-		if err == nil && last {
+		if last {
 			break
 		}
 		if err == nil {
 			n, last, err = read()
 		}
-		if err != nil {
-			return nil, errors.Join(err, upload.Abort(ctx))
+	}
+	if err == nil {
+		var result *objectstore.PutResult
+		if result, err = upload.Complete(ctx); err == nil {
+			return result, nil
 		}
 	}
-	return upload.Complete(ctx)
+	// No client knows the upload, and this one may be gone.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	if failed := upload.Abort(ctx); failed != nil {
+		x.options.Logger.Warn("cannot abort the upload of a form", "key", x.key, "error", failed)
+	}
+	return nil, err
 }
+
+// abortTimeout bounds the removal of a form's unfinished upload.
+const abortTimeout = 30 * time.Second
 
 // asBodyFailure is the failure of a body that breaks off.
 func asBodyFailure(err error) error {

@@ -2,6 +2,7 @@ package s3_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"mime/multipart"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -151,5 +153,30 @@ func TestFormsThatAreNotAllowedStoreNothing(t *testing.T) {
 	}
 	for upload, err := range objectstore.MultipartStore(store).ListMultiparts(t.Context(), "") {
 		t.Errorf("an upload is left: %+v, %v", upload, err)
+	}
+}
+
+// leaving is the body of a client that goes away.
+type leaving struct{ cancel context.CancelFunc }
+
+func (l leaving) Read([]byte) (int, error) {
+	l.cancel()
+	return 0, io.ErrUnexpectedEOF
+}
+
+func TestAFormWhoseClientLeavesLeavesNoUpload(t *testing.T) {
+	store := memory.New(nil)
+	handler := newHandler(t, store, s3.Options{Anonymous: true, MaxBufferedBytes: 100_000})
+	contentType, body := formBody(t, map[string]string{"key": "k"}, "photo.jpg", make([]byte, 300_000))
+	ctx, cancel := context.WithCancel(t.Context())
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/"+testBucket, io.MultiReader(bytes.NewReader(body[:200_000]), leaving{cancel}))
+	r.Header.Set("Content-Type", contentType)
+	r.ContentLength = int64(len(body))
+	handler.ServeHTTP(httptest.NewRecorder(), r)
+	if ctx.Err() == nil {
+		t.Fatal("the form was not read")
+	}
+	for upload, err := range store.ListMultiparts(t.Context(), "") {
+		t.Errorf("%+v is left, %v", upload, err)
 	}
 }

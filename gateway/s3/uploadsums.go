@@ -3,6 +3,7 @@ package s3
 import (
 	"encoding/base64"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -54,6 +55,7 @@ func (u *uploadSums) begin(id completedUpload, c checksum.Algorithm, kind string
 	if u.byID == nil {
 		u.byID = make(map[completedUpload]*uploadSum)
 	}
+	id.path = objectstore.Path(strings.Clone(string(id.path))) // or it keeps its whole request line
 	u.byID[id] = &uploadSum{checksum: c, kind: kind, parts: make(map[int]partSum)}
 	u.order = append(u.order, id)
 	u.trim()
@@ -68,6 +70,9 @@ func (u *uploadSums) trim() {
 			u.parts -= len(known.parts)
 			delete(u.byID, oldest)
 		}
+	}
+	if len(u.order) > 2*len(u.byID) { // most have ended, behind one that was abandoned
+		u.order = slices.DeleteFunc(u.order, func(id completedUpload) bool { return u.byID[id] == nil })
 	}
 }
 
