@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/stardustdb/stardust/internal/crc"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -21,12 +23,17 @@ const (
 	// before it stops using ranges; maxChanges, before it fails.
 	maxRanged  = 3
 	maxChanges = 10
+	// maxSameDamage is how often in a row the same wrong bytes may arrive. Then it is not
+	// the network that damages them.
+	maxSameDamage = 3
 )
 
 // startOverError says that a download must begin again from the first byte.
 type startOverError struct {
 	cause   error
 	changed bool // the object changed, so there is nothing to wait for
+	// wrong are the block checksums of an object that arrived whole, but not as it was stored.
+	wrong []uint32
 }
 
 func (s *startOverError) Error() string { return "download must start over: " + s.cause.Error() }
@@ -35,7 +42,7 @@ func (s *startOverError) Unwrap() error { return s.cause }
 // download downloads a flight's object into a temporary file and installs it. It
 // retries after transient errors, resumes after interruptions, and starts over when the
 // object changes meanwhile: the copy never mixes versions. A copy that does not have
-// the length that the remote promised is never installed.
+// the length or the checksum that the remote promised is never installed.
 func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, err error) {
 	defer func() { d.local.Room.Note(f.path, err) }()
 	s, err := d.local.Stage(ctx, f.path)
@@ -44,6 +51,7 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 	}
 	defer s.Discard()
 	changes, retries := 0, 0
+	var damage repeatedDamage
 	for {
 		md, err := d.attempt(ctx, f, s, changes < maxRanged, &retries)
 		if err == nil {
@@ -61,6 +69,8 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 			if changes++; changes > maxChanges {
 				return nil, fmt.Errorf("the object changed %d times during its download; mirrored paths must be written once: %w", changes, again.cause)
 			}
+		case damage.count(again.wrong) == maxSameDamage:
+			return nil, objectstore.NonRetryable(fmt.Errorf("the remote's object is damaged, and must be written again: %w", again.cause))
 		default:
 			if err := d.pause(ctx, f, &retries, again.cause); err != nil {
 				return nil, err
@@ -71,6 +81,21 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 			return nil, local.Fail("empty the temporary file", f.path, err)
 		}
 	}
+}
+
+// repeatedDamage tells damage in the remote from damage on the way, which differs each time.
+type repeatedDamage struct {
+	last  []uint32
+	times int
+}
+
+// count returns how often in a row the bytes with these block checksums have arrived.
+func (r *repeatedDamage) count(blocks []uint32) int {
+	if blocks == nil || !slices.Equal(blocks, r.last) {
+		r.last, r.times = blocks, 0
+	}
+	r.times++
+	return r.times
 }
 
 // pause waits before the retry of a remote call that failed with err.
@@ -100,7 +125,10 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 	t := &transfer{
 		d: d, f: f, s: s, size: size, etag: result.Meta.ETag,
 		ranged: ranged && result.Meta.ETag != "" && !strings.HasPrefix(result.Meta.ETag, "W/"),
-		last:   segmentCount(size), sums: map[int64][]uint32{},
+		last:   segmentCount(size), sums: map[int64]segmentSums{},
+	}
+	if result.CRC != nil {
+		t.crc = crc.Kind(result.CRC.Algorithm)
 	}
 	if size < 0 || result.Start != 0 || result.End != size || result.Body == nil {
 		src.close()
@@ -112,6 +140,11 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 	}
 	if err := t.run(ctx, &src); err != nil {
 		return local.Metadata{}, err
+	}
+	// A driver can check only an answer that has the whole object and is read to its end.
+	if got := t.wholeCRC(); t.crc.Known() && got != result.CRC.Sum {
+		err := fmt.Errorf("the bytes have the %s %x, and the object %x", t.crc, got, result.CRC.Sum)
+		return local.Metadata{}, &startOverError{cause: objectstore.Transient(err, 0), wrong: t.blocks()}
 	}
 	return local.Metadata{
 		Size: size, Modified: result.Meta.LastModified, ETag: result.Meta.ETag, Version: result.Meta.Version,
@@ -130,12 +163,19 @@ type transfer struct {
 	s      *local.Staged
 	size   int64
 	etag   string
-	ranged bool // ranges under If-Match may be asked for
+	ranged bool     // ranges under If-Match may be asked for
+	crc    crc.Kind // of the remote's checksum, if it has one
 
 	mu          sync.Mutex
-	first, last int64              // segments [first, last) are not taken
-	sums        map[int64][]uint32 // block checksums by segment
-	err         error              // of a helper
+	first, last int64 // segments [first, last) are not taken
+	sums        map[int64]segmentSums
+	err         error // of a helper
+}
+
+// segmentSums are the checksums of a segment: ours, by block, and the remote's kind.
+type segmentSums struct {
+	blocks []uint32
+	crc    uint64
 }
 
 // run copies all segments.
@@ -231,6 +271,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 	begin := segment * segmentSize
 	at, end := begin, min(begin+segmentSize, t.size)
 	var sums local.BlockSummer
+	var sum uint64
 	retries, disownments := 0, 0
 	for {
 		err := t.reach(ctx, src, at, end)
@@ -242,6 +283,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 			n, err = src.read(buffer[:min(int64(len(buffer)), end-at)])
 			if n > 0 {
 				sums.Write(buffer[:n]) // first, while the bytes are in the core's cache
+				sum = t.crc.Update(sum, buffer[:n])
 				if err := t.s.Write(buffer[:n], at); err != nil {
 					return err
 				}
@@ -254,20 +296,24 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 		if err == nil {
 			err = src.finish()
 		}
-		if err == nil {
+		if at == end {
 			t.mu.Lock()
-			t.sums[segment] = sums.Sum()
+			t.sums[segment] = segmentSums{sums.Sum(), sum}
 			t.mu.Unlock()
+		}
+		if err == nil {
 			return nil
 		}
 		src.close()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		disowned := at == end
-		if disowned && src.from >= begin {
-			// The source says that its bytes were wrong: discard the entire segment.
-			disowned, at, sums = false, begin, local.BlockSummer{}
+		if at == end { // the source says that its bytes were wrong
+			if src.from == 0 && at == t.size {
+				// Ranges would bring the same bytes, without a checksum.
+				return &startOverError{cause: err, wrong: t.blocks()}
+			}
+			at, sums, sum = begin, local.BlockSummer{}, 0
 			// So they don't count as progress.
 			retries, disownments = disownments, disownments+1
 		}
@@ -276,9 +322,9 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 		case errors.As(err, &again):
 			return err
 		case isChanged(err):
-			return &startOverError{err, true}
-		case !t.ranged || disowned:
-			return &startOverError{err, false}
+			return &startOverError{cause: err, changed: true}
+		case !t.ranged:
+			return &startOverError{cause: err}
 		}
 		if err := t.d.pause(ctx, t.f, &retries, err); err != nil {
 			return err
@@ -300,17 +346,27 @@ func (t *transfer) reach(ctx context.Context, src *source, at, end int64) error 
 	}
 	if result.Body == nil || result.Start != at || result.End != end || result.Meta.Size != t.size || result.Meta.ETag != t.etag {
 		src.close()
-		return &startOverError{fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
-			result.Start, result.End, result.Meta.Size, result.Meta.ETag, at, end, t.size, t.etag), true}
+		return &startOverError{changed: true, cause: fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
+			result.Start, result.End, result.Meta.Size, result.Meta.ETag, at, end, t.size, t.etag)}
 	}
 	return nil
 }
 
 // blocks returns the block checksums of the whole object.
 func (t *transfer) blocks() []uint32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	blocks := make([]uint32, 0, local.BlockCount(t.size))
 	for segment := range segmentCount(t.size) {
-		blocks = append(blocks, t.sums[segment]...)
+		blocks = append(blocks, t.sums[segment].blocks...)
 	}
 	return blocks
+}
+
+// wholeCRC returns the remote's kind of checksum of all that arrived.
+func (t *transfer) wholeCRC() (sum uint64) {
+	for segment := range segmentCount(t.size) {
+		sum = t.crc.Combine(sum, t.sums[segment].crc, min(segmentSize, t.size-segment*segmentSize))
+	}
+	return sum
 }

@@ -70,6 +70,16 @@ type GetResult struct {
 	// io.EOF. Nil when only the metadata was asked for. It may be a
 	// [FileBody].
 	Body io.ReadCloser
+	// CRC is the checksum that the store keeps of the whole object, for a caller who
+	// puts the object together from several answers. It may be nil, and is with a range.
+	CRC *CRC
+}
+
+// CRC is a checksum of all the bytes of an object.
+type CRC struct {
+	// Algorithm is "CRC32", "CRC32C" or "CRC64NVME".
+	Algorithm string
+	Sum       uint64
 }
 
 // A FileBody is a Body that comes from a local file, so that a server can have

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/stardustdb/stardust/internal/crc"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
@@ -109,6 +110,9 @@ func (s *Store) result(path objectstore.Path, answer *http.Response, options *ob
 	}
 	if result.End-result.Start == result.Meta.Size && found.CRC32C != "" {
 		result.Body = &verified{ReadCloser: result.Body, crc: newCRC32C(), want: found.CRC32C}
+	}
+	if options.Range == nil {
+		result.CRC = wire.CRC(crc.CRC32C, found.CRC32C)
 	}
 	result.Attributes = found.attributes()
 	return result, nil

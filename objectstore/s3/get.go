@@ -3,6 +3,7 @@ package s3
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -21,6 +22,9 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		options = &objectstore.GetOptions{}
 	}
 	err := check(ctx, path)
+	if err == nil && leadsAway(options.Version) {
+		err = fmt.Errorf("%w: version %q", objectstore.ErrNotFound, options.Version)
+	}
 	if err == nil && options.Range != nil {
 		// A range that is malformed whatever the object's size never reaches S3,
 		// which would ignore it and send the whole object.
@@ -109,6 +113,9 @@ func (s *Store) result(path objectstore.Path, output *s3.GetObjectOutput, wanted
 	}, wanted)
 	if err != nil {
 		return nil, err
+	}
+	if wanted.Range == nil {
+		result.CRC = wholeCRC(output)
 	}
 	result.Attributes = attributesOf(headers{
 		output.ContentType, output.ContentEncoding, output.ContentDisposition,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -81,10 +82,16 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 // checkID refuses what cannot be an upload's id and would turn the request into
 // another.
 func checkID(id string) error {
-	if id == "" {
+	if strings.Trim(id, `/\`) == "" || leadsAway(id) {
 		return fmt.Errorf("%w: %q", objectstore.ErrUploadNotFound, id)
 	}
 	return nil
+}
+
+// leadsAway reports whether the id of an upload or a version would name something else on a server
+// that makes a file name of it. There, aborting the upload "../../.." can remove a whole bucket.
+func leadsAway(id string) bool {
+	return objectstore.CheckDots(objectstore.Path(strings.ReplaceAll(id, `\`, "/"))) != nil
 }
 
 // CompleteMultipart implements objectstore.MultipartStore.

@@ -37,6 +37,7 @@ func testEscapes(e *env) {
 			e.tryEscape(path)
 		}
 	}
+	e.tryIDs()
 	for _, path := range spelled {
 		e.holds(path, "at "+string(path))
 		if err := e.store.Delete(e.ctx(), path); err != nil {
@@ -52,6 +53,29 @@ func testEscapes(e *env) {
 	}
 	if after := e.everything(outside); !slices.Equal(after, before) {
 		e.Errorf("outside of the store there is\n%q, was\n%q", after, before)
+	}
+}
+
+// tryIDs tries paths as the id of an upload, beside one that exists.
+func (e *env) tryIDs() {
+	store, ok := e.store.(objectstore.MultipartStore)
+	if !ok {
+		return
+	}
+	id, err := store.CreateMultipart(e.ctx(), "own", nil)
+	if errors.Is(err, objectstore.ErrUnsupported) {
+		return
+	} else if err != nil {
+		e.Fatal(err)
+	}
+	for _, escape := range []string{"../../../stranger", "../../../own", id + "/..", "./" + id, "/"} {
+		_, err := store.UploadPart(e.ctx(), "own", escape, 1, objectstore.Bytes([]byte("escaped")))
+		e.wantError(err, objectstore.ErrUploadNotFound)
+		_ = store.AbortMultipart(e.ctx(), "own", escape) // what counts is that everything stays
+	}
+	_, err = store.UploadPart(e.ctx(), "own", id, 1, objectstore.Bytes([]byte("part")))
+	if err := errors.Join(err, store.AbortMultipart(e.ctx(), "own", id)); err != nil {
+		e.Errorf("the real upload: %v", err)
 	}
 }
 

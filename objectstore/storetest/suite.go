@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/crc"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -162,6 +163,9 @@ func (e *env) holds(path objectstore.Path, want string) {
 	}
 	if result.Meta.Size != int64(len(want)) {
 		e.Fatalf("%q has size %d, want %d", path, result.Meta.Size, len(want))
+	}
+	if c := result.CRC; c != nil && crc.Kind(c.Algorithm).Update(0, []byte(want)) != c.Sum {
+		e.Fatalf("%q has the wrong checksum %+v", path, c)
 	}
 }
 
