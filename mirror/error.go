@@ -34,6 +34,8 @@ type Local = local.Error
 type WriteCommitted struct {
 	Path   objectstore.Path
 	Source error
+	// Result is what the remote answered to the write.
+	Result objectstore.PutResult
 }
 
 // Error implements error.

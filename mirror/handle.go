@@ -37,7 +37,16 @@ func (h Handle) Remote() objectstore.Store { return h.m.remote }
 // GetRemote reads a whole object from the remote into memory, and retries
 // transient errors. It skips the policy and makes no local copy.
 func (h Handle) GetRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
-	return h.m.getRemote(ctx, path)
+	return h.m.getRemote(ctx, path, &objectstore.GetOptions{})
+}
+
+// ListRemote lists the remote like its List. It continues after transient errors and
+// stalled connections, as downloads do. options may be nil.
+func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	if options == nil {
+		options = &objectstore.ListOptions{}
+	}
+	return h.m.list(ctx, h.m.retry, *options)
 }
 
 // Stats returns what the mirror has done and is doing.

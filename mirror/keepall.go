@@ -1,14 +1,18 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// warmBatch is how many paths KeepAll asks for at a time.
-const warmBatch = 256
+// warmWindow is how many paths Warm waits for at a time.
+const warmWindow = 256
 
 // KeepAll is a Policy that keeps every object under a prefix. In the background
 // it downloads those that the remote already has, and skips those that it can't
@@ -57,60 +61,40 @@ func (k *KeepAll) Run(ctx context.Context, mirror Handle) error {
 // Warm downloads every object under a plain string prefix that isn't local, and returns
 // when all are. It skips objects that can't be downloaded and returns a [WarmError]
 // about them at the end. A failure of the local disk, an ended ctx and a list that
-// fails end it at once. An object that is deleted meanwhile is not an error.
+// fails end it at once. An object that is deleted meanwhile is not an error. While one
+// is retried, the others go on.
 func Warm(ctx context.Context, mirror Handle, prefix string) error {
-	w := warming{ctx: ctx, mirror: mirror}
-	for object, err := range mirror.m.list(ctx, objectstore.ListOptions{Prefix: prefix}) {
-		if err != nil {
-			return w.end(err)
+	var mu sync.Mutex
+	var failed WarmError
+	waiters, ctx := errgroup.WithContext(ctx)
+	waiters.SetLimit(1 + warmWindow)
+	wait := func(fetch *Fetch) error {
+		switch err := fetch.Wait(ctx); {
+		case isGone(err), isNotLocal(err): // the policy may not want it
+		case ctx.Err() != nil, isLocalFailure(err), errors.Is(err, objectstore.ErrClosed):
+			return err
+		default:
+			mu.Lock()
+			defer mu.Unlock()
+			failed.add(err)
 		}
-		if mirror.Contains(object.Path) {
-			continue
-		}
-		if w.batch = append(w.batch, object.Path); len(w.batch) == warmBatch {
-			if err := w.flush(); err != nil {
-				return w.end(err)
+		return nil
+	}
+	waiters.Go(func() error {
+		for object, err := range mirror.ListRemote(ctx, &objectstore.ListOptions{Prefix: prefix}) {
+			if err := cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			if !mirror.Contains(object.Path) {
+				fetch := mirror.Fetch(object.Path)
+				waiters.Go(func() error { return wait(fetch) })
 			}
 		}
-	}
-	return w.end(w.flush())
-}
-
-// warming is the state of one Warm.
-type warming struct {
-	ctx    context.Context //nolint:containedctx // no longer than Warm
-	mirror Handle
-	batch  []objectstore.Path
-	failed WarmError
-}
-
-// flush downloads the batch. Its error ends the warming.
-func (w *warming) flush() (fatal error) {
-	fetches := make([]*Fetch, len(w.batch))
-	for i, path := range w.batch {
-		fetches[i] = w.mirror.Fetch(path)
-	}
-	w.batch = w.batch[:0]
-	for _, fetch := range fetches {
-		if fatal != nil {
-			fetch.Cancel()
-			continue
-		}
-		switch err := fetch.Wait(w.ctx); {
-		case isGone(err), isNotLocal(err): // the policy may not want it
-		case w.ctx.Err() != nil, isLocalFailure(err), errors.Is(err, objectstore.ErrClosed):
-			fatal = err
-		default:
-			w.failed.add(err)
-		}
-	}
-	return fatal
-}
-
-// end joins what ended the warming, which may be nil, with what failed before.
-func (w *warming) end(err error) error {
-	if w.failed.Failed == 0 {
+		return nil
+	})
+	err := waiters.Wait()
+	if failed.Failed == 0 {
 		return err
 	}
-	return errors.Join(err, &w.failed)
+	return errors.Join(err, &failed)
 }

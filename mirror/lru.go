@@ -48,7 +48,9 @@ func (l *LRU) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (ReadR
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if element := l.items[path]; element != nil {
-		l.order.MoveToFront(element)
+		if element.Value.(*lruItem).size <= l.limit { // or all others would be evicted before it
+			l.order.MoveToFront(element)
+		}
 	} else if _, large := l.large[path]; large {
 		return ReadRemote, nil
 	}

@@ -85,7 +85,7 @@ func (u *mirroredUpload) PutPart(ctx context.Context, number int, body objectsto
 }
 
 func (u *mirroredUpload) Complete(ctx context.Context) (*objectstore.PutResult, error) {
-	result, err := u.m.completeParts(ctx, u.path, u.parts, u.parts.all(), u.remote.Complete, u.remote.Abort)
+	result, err := u.m.completeParts(ctx, u.path, u.parts, u.parts.all(), false, u.remote.Complete, u.remote.Abort)
 	u.m.settle(uploadKey{upload: u}, u.parts, err, err == nil)
 	return result, err
 }
@@ -123,7 +123,7 @@ func (m *Mirror) abortAfter(ctx context.Context, path objectstore.Path, p *parts
 // completeParts completes an upload at the remote and installs the local copy. p is nil
 // when no part is local: then the object is downloaded.
 func (m *Mirror) completeParts(
-	ctx context.Context, path objectstore.Path, p *parts, chosen []objectstore.Part,
+	ctx context.Context, path objectstore.Path, p *parts, chosen []objectstore.Part, addsMetadata bool,
 	complete func(context.Context) (*objectstore.PutResult, error), abort func(context.Context) error,
 ) (*objectstore.PutResult, error) {
 	const op = objectstore.OpCompleteMultipart
@@ -160,12 +160,17 @@ func (m *Mirror) completeParts(
 		defer p.discard()
 	}
 	if s == nil {
-		if err := m.downloadWritten(ctx, op, path); err != nil {
+		if err := m.downloadWritten(ctx, op, path, result); err != nil {
 			return nil, err
 		}
 		return result, nil
 	}
 	md.Modified, md.ETag, md.Version = m.options.Clock.Now(), result.ETag, result.Version
+	if addsMetadata { // which only some remotes keep
+		if now, err := m.headOnce(ctx, path); err == nil && now.Meta.ETag == result.ETag {
+			md.Attributes = now.Attributes
+		}
+	}
 	if err := m.finishWrite(ctx, op, path, s, md, nil); err != nil {
 		return nil, err
 	}
@@ -174,14 +179,14 @@ func (m *Mirror) completeParts(
 
 // downloadWritten downloads an object that was just written and whose bytes
 // are not here. The path's turn is held.
-func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstore.Path) error {
+func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstore.Path, result *objectstore.PutResult) error {
 	err := m.local.Room.Check(path)
 	if err == nil {
 		_, err = m.downloads.download(ctx, &flight{path: path})
 	}
 	if err != nil {
 		m.dropStale(path)
-		return m.committed(op, path, err)
+		return m.committed(op, path, result, err)
 	}
 	bump(&m.counters.MirrorWrites, 1)
 	return nil

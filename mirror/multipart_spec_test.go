@@ -455,3 +455,24 @@ func TestPendingEvictionIsCanceledByComplete(t *testing.T) {
 		e.wantLocal("a/x", strings.Repeat("\x00", 10))
 	})
 }
+
+func TestTheCopyOfAnUploadHasTheMetadataOfItsCompletion(t *testing.T) {
+	with(t, &mirror.KeepAll{}, newHookStore(), func(t *testing.T, m *mirror.Mirror) {
+		id, err := m.CreateMultipart(t.Context(), "a/x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		part, err := m.UploadPart(t.Context(), "a/x", id, 1, objectstore.Bytes([]byte("bytes")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		late := &objectstore.CompleteOptions{Metadata: map[string]string{"known": "late"}}
+		if _, err := m.CompleteMultipart(t.Context(), "a/x", id, []objectstore.Part{part}, late); err != nil {
+			t.Fatal(err)
+		}
+		result, err := m.Get(t.Context(), "a/x", &objectstore.GetOptions{Head: true})
+		if err != nil || result.Attributes.Metadata["known"] != "late" || m.Handle().Stats().Hits != 1 {
+			t.Errorf("%+v, %v", result, err)
+		}
+	})
+}

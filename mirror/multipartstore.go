@@ -112,7 +112,7 @@ func (m *Mirror) CompleteMultipart(ctx context.Context, path objectstore.Path, i
 			return result, err
 		}
 	}
-	result, err := m.completeParts(ctx, path, p, parts,
+	result, err := m.completeParts(ctx, path, p, parts, len(options.Metadata) > 0,
 		func(ctx context.Context) (*objectstore.PutResult, error) {
 			return store.CompleteMultipart(ctx, path, id, parts, options)
 		},

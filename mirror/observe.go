@@ -17,9 +17,9 @@ func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options
 	}
 	whole := *options
 	whole.Range = nil
-	// Only the caller's context bounds it, since the caller also retries it.
+	// The caller retries it, also after a stall.
 	var src source
-	result, err := src.open(ctx, m.remote, path, &whole, 0)
+	result, err := src.open(ctx, m.remote, path, &whole, m.options.StallTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +53,11 @@ type memoryBody struct{ *bytes.Reader }
 
 func (memoryBody) Close() error { return nil }
 
-// getRemote implements Handle.GetRemote.
-func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
+// getRemote reads from the remote into memory, and retries transient errors.
+func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) ([]byte, error) {
 	for retries := 0; ; {
 		var src source
-		_, err := src.open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
+		_, err := src.open(ctx, m.remote, path, options, m.options.StallTimeout)
 		if err == nil {
 			var data []byte
 			if data, err = src.readAll(); err == nil {

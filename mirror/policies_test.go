@@ -269,3 +269,22 @@ func TestAFailedRunOfThePolicyLeavesTheMirrorWorking(t *testing.T) {
 		e.close()
 	})
 }
+
+func TestLRUEvictsNothingForALargeWriteThatIsReadBeforeItGoes(t *testing.T) {
+	lru, err := mirror.NewLRU(10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bubble(t, func(e *env) { // the test tells the LRU what a mirror would, in an unlucky order
+		for _, path := range []objectstore.Path{"a/old", "a/new"} {
+			e.store(path, "x")
+			e.fetch(path)
+		}
+		lru.Installed("a/old", 1, e.h)
+		lru.Installed("a/large", 11, e.h)
+		_, _ = lru.ReadRoute("a/large", &objectstore.GetOptions{})
+		lru.Installed("a/new", 1, e.h)
+		synctest.Wait()
+		e.wantLocal("a/old", "x")
+	})
+}

@@ -169,6 +169,8 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 			switch {
 			case isNotLocal(err):
 				return m.remote.Get(ctx, path, options) // not admitted
+			case options.Version != "" && errors.Is(err, objectstore.ErrNotFound):
+				return m.remote.Get(ctx, path, options) // a deleted object may keep its versions
 			case isLocalFailure(err):
 				return m.getAround(ctx, path, options, err)
 			}

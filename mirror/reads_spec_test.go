@@ -299,3 +299,13 @@ func TestGetRemoteSkipsPolicyAndCopyAndRetries(t *testing.T) {
 		}
 	})
 }
+
+func TestReadThroughAsksTheRemoteForAVersionOfADeletedObject(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.policy.routeReads(mirror.ReadThrough)
+		_, _ = e.read("a/x", &objectstore.GetOptions{Version: "old"}) // this remote keeps none
+		if calls := e.remote.calls; calls[len(calls)-1].options.Version != "old" {
+			t.Errorf("the remote was asked %+v", calls)
+		}
+	})
+}

@@ -8,14 +8,15 @@ import (
 )
 
 // list lists the remote, and resumes where it left off after a transient error.
-func (m *Mirror) list(ctx context.Context, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		options := options // the list may be ranged over again
 		for retries := 0; ; {
 			more, err := m.listOnce(ctx, &options, &retries, yield)
 			if !more || err == nil {
 				return
 			}
-			if err := m.retry.wait(ctx, &retries, err); err != nil {
+			if err := retry.wait(ctx, &retries, err); err != nil {
 				yield(objectstore.ObjectMeta{}, err)
 				return
 			}
@@ -44,17 +45,22 @@ func (m *Mirror) listOnce(ctx context.Context, options *objectstore.ListOptions,
 }
 
 // head asks the remote for an object's metadata, and retries transient errors.
-func (m *Mirror) head(ctx context.Context, path objectstore.Path) (objectstore.ObjectMeta, error) {
+func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path) (objectstore.ObjectMeta, error) {
 	for retries := 0; ; {
-		w := watch(ctx, m.options.StallTimeout)
-		meta, err := objectstore.Head(w.ctx, m.remote, path)
-		err = w.error(err)
-		w.stop()
+		result, err := m.headOnce(ctx, path)
 		if err == nil {
-			return meta, nil
+			return result.Meta, nil
 		}
-		if err := m.retry.wait(ctx, &retries, err); err != nil {
+		if err := retry.wait(ctx, &retries, err); err != nil {
 			return objectstore.ObjectMeta{}, err
 		}
 	}
+}
+
+// headOnce is one attempt to get an object's metadata and attributes.
+func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
+	w := watch(ctx, m.options.StallTimeout)
+	defer w.stop()
+	result, err := m.remote.Get(w.ctx, path, &objectstore.GetOptions{Head: true})
+	return result, w.error(err)
 }

@@ -156,3 +156,46 @@ func TestAPrefetchThatFailedDoesNotSpoilALaterFetch(t *testing.T) {
 		e.wantLocal("a/x", "bytes")
 	})
 }
+
+// alwaysFails makes the remote answer every call of op on path with a transient error.
+func (e *env) alwaysFails(op string, path objectstore.Path) {
+	e.remote.setHook(func(_ context.Context, c call) error {
+		if c.op == op && c.path == path {
+			return objectstore.Transient(errors.New("internal error"), 0)
+		}
+		return nil
+	})
+}
+
+func TestWarmingGoesOnWhileOneObjectIsRetried(t *testing.T) {
+	bubble(t, func(e *env) {
+		for i := range 300 {
+			e.store(objectstore.Path(fmt.Sprintf("a/%03d", i)), "bytes")
+		}
+		e.alwaysFails("get", "a/000")
+		done := background(func() error { return mirror.Warm(e.Context(), e.h, "") })
+		if !pending(done) || e.h.Stats().Objects != 299 {
+			t.Errorf("%d objects are local", e.h.Stats().Objects)
+		}
+		e.remote.setHook(nil)
+		if err := <-done; err != nil || e.h.Stats().Objects != 300 {
+			t.Errorf("%d objects are local in the end, %v", e.h.Stats().Objects, err)
+		}
+	})
+}
+
+func TestPeriodicScansGoOnPastAPrefixThatAlwaysFails(t *testing.T) {
+	bubbleWith(t, func(o *mirror.Options) { o.WithoutRemoteScan = false }, func(e *env) {
+		synctest.Wait() // for the first scan
+		e.store("a/x", "bytes")
+		e.store("z/y", "bytes")
+		e.fetch("a/x", "z/y")
+		e.unstore("z/y")
+		e.alwaysFails("list", "a/")
+		time.Sleep(2 * mirror.DefaultRemoteScanInterval)
+		e.wantAbsent("z/y")
+		if stats := e.h.Stats(); stats.ScanFailures == 0 || !e.h.Contains("a/x") {
+			t.Errorf("%+v", stats)
+		}
+	})
+}

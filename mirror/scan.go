@@ -18,17 +18,26 @@ import (
 // scanner finds local copies of objects that others have deleted remotely (RFC
 // 0034, Remote Scan) or that were overwritten there.
 type scanner struct {
-	m  *Mirror
-	mu sync.Mutex // one scan at a time
+	m     *Mirror
+	mu    sync.Mutex // one scan at a time
+	retry *retrier   // of that scan
 
 	resultMu sync.Mutex
 	result   ScanResult
 }
 
+// scanRetries bounds the retries of a call in a periodic scan. The next scan tries again, and
+// meanwhile a prefix that keeps failing must not hold up the others.
+const scanRetries = 10
+
 // loop scans at once and then every interval, until ctx ends.
 func (s *scanner) loop(ctx context.Context, interval time.Duration) {
+	retry := *s.m.retry
+	if retry.max.Allow(scanRetries) {
+		retry.max = scanRetries
+	}
 	for {
-		if result, err := s.scan(ctx); err != nil && ctx.Err() == nil {
+		if result, err := s.scan(ctx, &retry); err != nil && ctx.Err() == nil {
 			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
 		if s.m.options.Clock.Sleep(ctx, interval) != nil {
@@ -47,7 +56,7 @@ func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
 		return ScanResult{}, err
 	}
 	defer leave()
-	return m.scanner.scan(ctx)
+	return m.scanner.scan(ctx, m.retry)
 }
 
 func (s *scanner) lastResult() ScanResult {
@@ -62,9 +71,10 @@ type suspect struct {
 	entry *local.Entry // nil: the map has lost track of it
 }
 
-func (s *scanner) scan(ctx context.Context) (ScanResult, error) {
+func (s *scanner) scan(ctx context.Context, retry *retrier) (ScanResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.retry = retry
 	m := s.m
 	result := ScanResult{Started: m.options.Clock.Now()}
 	groups, count, err := s.snapshot(ctx)
@@ -194,7 +204,7 @@ func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspec
 	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[next].path)}
 	var last objectstore.Path
 	others := 0
-	for object, err := range s.m.list(ctx, options) {
+	for object, err := range s.m.list(ctx, s.retry, options) {
 		if err != nil {
 			return 0, err
 		}
@@ -257,7 +267,7 @@ func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
 func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) error {
 	m := s.m
 	// Some stores spell an ETag differently in lists.
-	object, err := m.head(ctx, x.path)
+	object, err := m.head(ctx, s.retry, x.path)
 	switch {
 	case errors.Is(err, objectstore.ErrNotFound):
 	case err != nil:
@@ -286,7 +296,7 @@ func (s *scanner) isGone(ctx context.Context, x suspect) (bool, error) {
 		return true, nil
 	}
 	// Stores differ in how they list such paths: ask for it by name.
-	_, err := s.m.head(ctx, x.path)
+	_, err := s.m.head(ctx, s.retry, x.path)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return true, nil
 	}

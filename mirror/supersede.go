@@ -30,13 +30,11 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 		return ""
 	}
 	// One attempt: if the remote doesn't answer, the copy is dropped.
-	w := watch(ctx, m.options.StallTimeout)
-	defer w.stop()
-	meta, err := objectstore.Head(w.ctx, m.remote, path)
+	now, err := m.headOnce(ctx, path)
 	if err != nil {
 		return ""
 	}
-	return meta.ETag
+	return now.Meta.ETag
 }
 
 // dropDoubtful drops the local copy of path after a remote write of it that

@@ -51,15 +51,15 @@ func (m *Mirror) putObserved(ctx context.Context, path objectstore.Path, body ob
 		return nil, err
 	}
 	if err := m.observe(ctx, path, data); err != nil {
-		return nil, m.committed(objectstore.OpPut, path, err)
+		return nil, m.committed(objectstore.OpPut, path, result, err)
 	}
 	return result, nil
 }
 
 // committed counts a write that the remote has and returns its error.
-func (m *Mirror) committed(op string, path objectstore.Path, cause error) error {
+func (m *Mirror) committed(op string, path objectstore.Path, result *objectstore.PutResult, cause error) error {
 	bump(&m.counters.WriteCommitted, 1)
-	return m.fail(op, path, &WriteCommitted{path, cause})
+	return m.fail(op, path, &WriteCommitted{path, cause, *result})
 }
 
 // putMirrored writes to the remote and a temporary file at the same time, and
@@ -111,7 +111,7 @@ func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Pa
 	m.local.Room.Note(path, failed)
 	if failed != nil {
 		m.dropStale(path)
-		return m.committed(op, path, failed)
+		return m.committed(op, path, &objectstore.PutResult{ETag: md.ETag, Version: md.Version}, failed)
 	}
 	bump(&m.counters.MirrorWrites, 1)
 	return nil

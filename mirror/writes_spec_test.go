@@ -144,6 +144,9 @@ func TestLocalFailureOfAPutIsWriteCommitted(t *testing.T) {
 				if !errors.As(err, &committed) || committed.Path != "a/x" || !errors.Is(err, boom) || !objectstore.IsNonRetryable(err) {
 					t.Fatalf("put: %v", err)
 				}
+				if meta, err := objectstore.Head(e.Context(), e.remote.Store, "a/x"); err != nil || committed.Result.ETag != meta.ETag {
+					t.Errorf("the result is %+v, the object %+v, %v", committed.Result, meta, err)
+				}
 				e.onDisk(nil)
 				if got := e.remoteData("a/x"); got != "bytes" {
 					t.Errorf("the remote has %q", got)

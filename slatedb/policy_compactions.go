@@ -108,7 +108,7 @@ func (c *compactionsPoll) read(ctx context.Context, handle mirror.Handle) error 
 		from.Number = c.latest.ID
 	}
 	var last Stored
-	for stored, err := range listNumbered(ctx, handle.Remote(), from, c.latest != nil) {
+	for stored, err := range listNumbered(ctx, handle.ListRemote, from, c.latest != nil) {
 		if err != nil {
 			return err
 		}

@@ -21,24 +21,27 @@ type Stored struct {
 // ListManifests yields the manifests of the database at root, ascending. A
 // yielded error ends the list.
 func ListManifests(ctx context.Context, store objectstore.Store, root objectstore.Path) iter.Seq2[Stored, error] {
-	return listNumbered(ctx, store, Name{Root: root, Kind: KindManifest}, false)
+	return listNumbered(ctx, store.List, Name{Root: root, Kind: KindManifest}, false)
 }
 
 // ListCompactions yields the compactions objects of the database at root,
 // ascending. A yielded error ends the list.
 func ListCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path) iter.Seq2[Stored, error] {
-	return listNumbered(ctx, store, Name{Root: root, Kind: KindCompactions}, false)
+	return listNumbered(ctx, store.List, Name{Root: root, Kind: KindCompactions}, false)
 }
+
+// lister is a Store's List.
+type lister func(context.Context, *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error]
 
 // listNumbered lists the objects of one kind, all or those with a number
 // greater than from's.
-func listNumbered(ctx context.Context, store objectstore.Store, from Name, after bool) iter.Seq2[Stored, error] {
+func listNumbered(ctx context.Context, list lister, from Name, after bool) iter.Seq2[Stored, error] {
 	options := &objectstore.ListOptions{Prefix: string(inRoot(from.Root, from.Kind.folder()+"/"))}
 	if after {
 		options.Offset = string(from.Path())
 	}
 	return func(yield func(Stored, error) bool) {
-		for meta, err := range store.List(ctx, options) {
+		for meta, err := range list(ctx, options) {
 			if err != nil {
 				yield(Stored{}, err)
 				return

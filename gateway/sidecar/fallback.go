@@ -45,26 +45,22 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 // Put implements objectstore.Store.
 func (c *fallback) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.Put(ctx, path, body, options)
-	return c.settle(ctx, path, result, err)
+	return c.settle(path, result, err)
 }
 
 // CompleteMultipart implements objectstore.MultipartStore.
 func (c *fallback) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.CompleteMultipart(ctx, path, id, parts, options)
-	return c.settle(ctx, path, result, err)
+	return c.settle(path, result, err)
 }
 
-// settle asks the upstream for the ETag of a write whose local part failed.
-func (c *fallback) settle(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
+// settle makes a success of a write whose local part failed.
+func (c *fallback) settle(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
 	if !errors.As(err, &local) {
 		return result, err
 	}
 	c.writes.Inc()
 	c.logger.Warn("write is durable upstream but not local; the first read will fetch it", "path", path.String(), "error", local.Source)
-	meta, head := objectstore.Head(ctx, c.upstream, path)
-	if head != nil {
-		return nil, errors.Join(err, head)
-	}
-	return &objectstore.PutResult{ETag: meta.ETag, Version: meta.Version}, nil
+	return &local.Result, nil
 }

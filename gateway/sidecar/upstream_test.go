@@ -31,6 +31,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -328,4 +329,66 @@ func TestTheUpstreamIsCalledWithinTheBounds(t *testing.T) {
 			t.Errorf("4 MiB at 1 MiB a second took %v", took)
 		}
 	})
+}
+
+func TestAConditionalWriteThatWasStoredIsNotCalledRefused(t *testing.T) {
+	var lost atomic.Bool
+	store := storetest.Faulty(memory.New(nil), storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) (fault storetest.Fault) {
+		if op == objectstore.OpPut && !lost.Swap(true) {
+			fault.After = objectstore.Transient(storetest.ErrInjected, 0)
+		}
+		return fault
+	}})
+	_, client, _ := serve(t, mirroring(t, retry.New(store, &retry.Options{Backoff: objectstore.Backoff{Init: 1, Max: 1}}), &mirror.KeepAll{}))
+	for _, want := range []string{"InternalError", "PreconditionFailed"} {
+		if err, ok := errors.AsType[smithy.APIError](put(t, client, "lock", []byte("mine"))); !ok || err.ErrorCode() != want {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
+
+func TestACopyOfAnObjectThatIsNotLocalNeedsOneCallAtATime(t *testing.T) {
+	_, client, _ := serve(t, mirroring(t, memory.New(nil), &mirror.KeepAll{Prefix: "kept/"}))
+	if err := put(t, client, "source", []byte("bytes")); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	bucket, key, source := aws.String("mirror"), aws.String("copy"), aws.String("mirror/source")
+	if _, err := client.CopyObject(ctx, &awss3.CopyObjectInput{Bucket: bucket, Key: key, CopySource: source}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := client.UploadPartCopy(ctx, &awss3.UploadPartCopyInput{
+		Bucket: bucket, Key: key, CopySource: source, CopySourceRange: aws.String("bytes=0-99"), UploadId: aws.String("any"), PartNumber: aws.Int32(1),
+	})
+	if failure, ok := errors.AsType[smithy.APIError](err); !ok || failure.ErrorCode() != "InvalidArgument" {
+		t.Errorf("a range beyond the source: %v", err)
+	}
+}
+
+func TestWarmingSurvivesAStallOfAnyCall(t *testing.T) {
+	u := newUpstream(t)
+	u.load(t, "a-small/db", "db")
+	for stalled := range int64(3) { // the first list, that of the manifests, and the manifest's GET
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			o := options(t, nil)
+			o.Mirror.WithoutRemoteScan = true
+			o.Upstream = storetest.Faulty(u, storetest.FaultyOptions{Script: func(string, objectstore.Path) (fault storetest.Fault) {
+				if calls.Add(1) == stalled+1 {
+					fault.Delay = 24 * time.Hour
+				}
+				return fault
+			}})
+			s, err := New(t.Context(), o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			begin := time.Now()
+			<-s.Ready()
+			if took, err := time.Since(begin), s.Close(t.Context()); took < time.Second || took > time.Minute || err != nil {
+				t.Errorf("call %d stalls: ready after %v, %v", stalled, took, err)
+			}
+		})
+	}
 }

@@ -1,11 +1,14 @@
 package sidecar
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"time"
 
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
@@ -54,11 +57,8 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 
 func (s *Sidecar) warmOnce(ctx context.Context) (warmState, error) {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
-	for _, err := range s.options.Upstream.List(ctx, nil) {
-		if err != nil {
-			return warming, err
-		}
-		break
+	if err := s.reach(ctx); err != nil {
+		return warming, err
 	}
 	switch {
 	case s.database != nil:
@@ -67,7 +67,7 @@ func (s *Sidecar) warmOnce(ctx context.Context) (warmState, error) {
 			return idle, nil
 		}
 		// Reading the manifest through the mirror makes its SSTs local.
-		_, err := slatedb.LatestManifest(ctx, s.mirror, *root)
+		_, err := slatedb.LatestManifest(ctx, persistentLists{s.mirror}, *root)
 		if errors.Is(err, slatedb.ErrNoDatabase) {
 			return idle, nil
 		}
@@ -80,6 +80,27 @@ func (s *Sidecar) warmOnce(ctx context.Context) (warmState, error) {
 		}
 	}
 	return warmed, nil
+}
+
+// reach lists one object of the upstream. It is not retried here, so that the pages can show its error.
+func (s *Sidecar) reach(ctx context.Context) error {
+	if o := s.options.Mirror; !o.WithoutStallTimeout {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, cmp.Or(o.StallTimeout, mirror.DefaultStallTimeout))
+		defer cancel()
+	}
+	for _, err := range s.options.Upstream.List(ctx, nil) {
+		return err
+	}
+	return nil
+}
+
+// persistentLists is a mirror whose lists survive stalled connections.
+type persistentLists struct{ *mirror.Mirror }
+
+// List implements objectstore.Store.
+func (p persistentLists) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	return p.Handle().ListRemote(ctx, options)
 }
 
 // state returns the progress of warming. A database that was made after the start is
