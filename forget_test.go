@@ -273,6 +273,29 @@ func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 	}
 }
 
+// TestForgettingTwiceChangesNothing ends each state with the removal of a short-lived
+// file, of which the first forget leaves no trace.
+func TestForgettingTwiceChangesNothing(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	options := withObjects()
+	options.Now = func() time.Time { return now }
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	for day := range 5 {
+		now = now.AddDate(0, 0, 1)
+		swap := put(t, db, ".swp", []byte("unsaved"))
+		put(t, db, "report", []byte{byte(day)})
+		if err := db.Tree().Remove(swap.Entity, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, days := range []int{4, 4, 3, 3} {
+		report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepDaily: days})
+		if err != nil || report.Kept != int64(days) {
+			t.Fatalf("of %d days: %+v, %v", days, report, err)
+		}
+	}
+}
+
 // TestForgetRefusesWhatItCannotDo also checks that a refused call changes nothing.
 func TestForgetRefusesWhatItCannotDo(t *testing.T) {
 	db, options, path := aging(t)

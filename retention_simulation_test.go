@@ -34,6 +34,10 @@ func TestSimulationOfRetention(t *testing.T) {
 			r.options.hook = func(op container.Op, do func() error) error { return r.disk.Load().hook(op, do) }
 			r.must(r.open())
 			defer func() { r.must(r.close()) }()
+			// With a tag, the oldest revision that the policy keeps is not the oldest of all.
+			made, err := r.db.Tree().Create(NewNode{Name: "tagged"})
+			r.must(err)
+			r.must(r.db.SetTag(t.Context(), "first", made[0].Revision))
 			for range 4 {
 				r.round()
 			}
@@ -71,6 +75,7 @@ func (r *retentionRun) round() {
 	replaced := r.put("0")
 	r.put("0")
 	for range 2 + r.random.IntN(3) {
+		r.removeShortLived()
 		r.put(strconv.Itoa(r.random.IntN(4)))
 	}
 	if r.random.IntN(2) == 0 {
@@ -106,6 +111,18 @@ func (r *retentionRun) put(name string) []byte {
 	return data
 }
 
+// removeShortLived makes a file and removes it. Unless the revision between is kept,
+// nothing remains of either change.
+func (r *retentionRun) removeShortLived() {
+	made, err := r.db.Tree().Create(NewNode{Name: "short-lived"})
+	r.must(err)
+	r.kept = append(r.kept, retainedTree{made[0].Revision, maps.Clone(r.files)})
+	r.must(r.db.Tree().Remove(made[0].Entity, 0))
+	report, err := r.db.Forget(r.Context(), &ForgetOptions{KeepLast: 1, DryRun: true})
+	r.must(err)
+	r.kept = append(r.kept, retainedTree{report.Revisions[len(report.Revisions)-1].ID, maps.Clone(r.files)})
+}
+
 // bloatTables leaves enough rows to forget that a compaction rewrites the tables.
 func (r *retentionRun) bloatTables() {
 	var nodes []NewNode
@@ -126,6 +143,11 @@ func (r *retentionRun) reclaim() {
 	r.kept = r.kept[len(forgotten):]
 	r.withFault(stepForget(keep), 4)
 	r.withFault(stepCompact(), 4<<r.random.IntN(5))
+	again, err := r.db.Forget(r.Context(), &ForgetOptions{KeepLast: keep})
+	r.must(err)
+	if again.Forgotten != 0 || again.Versions != 0 {
+		r.Fatalf("forgetting twice with one policy: %+v", again)
+	}
 	for _, tree := range forgotten {
 		_, err := r.db.AsOf(tree.revision)
 		if e, ok := errors.AsType[*Error](err); !ok || e.Code != CodeForgotten {

@@ -145,8 +145,9 @@ func (v *View) KeptFrom(revision int64) (int64, error) {
 type Revision struct {
 	ID   int64
 	Time time.Time
-	// Same says that the tree is as it was before the transaction, which only said
-	// something about the database, such as a name of a revision.
+	// Same says that the tree is as in the readable revision before this one: the
+	// transactions since only said something about the database, such as a name of a
+	// revision. It is false for the oldest.
 	Same bool
 }
 
@@ -163,15 +164,16 @@ func (v *View) Revisions() (list []Revision, err error) {
 		return true
 	})
 	for i := range list {
-		if err == nil && list[i].Same { // so far at most its first fact is known
-			err = v.Transactions(list[i].ID, func(t *Transaction) bool {
-				// The first transaction left by a forget has no facts if its tree is
-				// empty.
-				first := i == len(list)-1 && len(t.Facts) == 0
-				list[i].Same = !first && !t.ofNodes()
-				return false
-			})
+		r := &list[i] // so far at most its first fact is known
+		if r.Same = r.Same && i+1 < len(list); err != nil || !r.Same {
+			continue
 		}
+		// Its own facts do not tell: a forget may have left none, while forgotten
+		// transactions before it hold the changes that only this revision shows.
+		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {
+			r.Same = !t.ofNodes()
+			return r.Same && t.ID < r.ID
+		})
 	}
 	return list, err
 }
