@@ -296,6 +296,48 @@ func TestForgettingTwiceChangesNothing(t *testing.T) {
 	}
 }
 
+// TestAKeptStateCanBeFoundByItsTime asks for the end of each day, when the last commit
+// had changed no file, or only removed one that was made that day.
+func TestAKeptStateCanBeFoundByItsTime(t *testing.T) {
+	const day = 24 * time.Hour
+	first := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	now := first
+	options := withObjects()
+	options.Now = func() time.Time { return now }
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	for i, name := range []string{"a", "b", "", "c"} {
+		now = first.Add(time.Duration(i) * day)
+		var err error
+		if name == "" {
+			err = db.Tree().Remove(put(t, db, ".swp", nil).Entity, 0)
+		} else {
+			err = db.SetTag(t.Context(), name, put(t, db, "file", []byte(name)).Revision)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	found := func(policy stardust.ForgetOptions, from int) {
+		t.Helper()
+		if _, err := db.Forget(t.Context(), &policy); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 4 {
+			if _, err := db.RevisionAt(first.Add(time.Duration(i)*day + time.Hour)); (err == nil) != (i >= from) {
+				t.Errorf("%+v, day %d: %v", policy, i, err)
+			}
+		}
+	}
+	found(stardust.ForgetOptions{KeepWithin: 30 * day}, 0)
+	found(stardust.ForgetOptions{KeepDaily: -1}, 0)
+	found(stardust.ForgetOptions{KeepLast: 1}, 0) // the tags keep the states
+	if err := errors.Join(db.RemoveTag(t.Context(), "a"), db.RemoveTag(t.Context(), "b")); err != nil {
+		t.Fatal(err)
+	}
+	found(stardust.ForgetOptions{KeepDaily: -1}, 0)
+	found(stardust.ForgetOptions{KeepWithin: day}, 2)
+}
+
 // TestForgetRefusesWhatItCannotDo also checks that a refused call changes nothing.
 func TestForgetRefusesWhatItCannotDo(t *testing.T) {
 	db, options, path := aging(t)

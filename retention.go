@@ -60,8 +60,8 @@ type RetainedRevision struct {
 	ID   int64
 	Time time.Time
 	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly, yearly,
-	// within, latest, tag and a name, or all if no rule was given. It is empty if the
-	// revision is forgotten.
+	// within, latest, tag and a name, unchanged if it has the tree of the kept revision
+	// before it, or all if no rule was given. It is empty if the revision is forgotten.
 	Reasons []string
 }
 

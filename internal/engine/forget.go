@@ -121,6 +121,11 @@ func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
 		return nil, err
 	}
 	for i, r := range slices.Backward(all) {
+		// It costs no content, and without it a kept state could not be found by any time
+		// between this revision and the next.
+		if r.Same && reasons[i] == nil && reasons[i+1] != nil {
+			reasons[i] = []string{"unchanged"}
+		}
 		f.report.Revisions = append(f.report.Revisions, RetainedRevision{r.ID, r.Time, reasons[i]})
 		if reasons[i] != nil {
 			keep = append(keep, r.ID)
@@ -136,14 +141,17 @@ func (f *forgetting) reasons(all []catalog.Revision) [][]string {
 		return slices.Repeat([][]string{{"all"}}, len(all))
 	}
 	var counted []int
-	var times []time.Time
+	var times, allTimes []time.Time
 	for i := range all {
+		allTimes = append(allTimes, all[i].Time)
 		if !all[i].Same {
 			counted, times = append(counted, i), append(times, all[i].Time)
 		}
 	}
-	reasons := make([][]string, len(all))
 	f.options.Policy.Now = f.engine.options.Now()
+	// A duration counts nothing, so it keeps those revisions too.
+	recent := retain.Policy{Within: f.options.Policy.Within, Now: f.options.Policy.Now}
+	reasons := recent.Reasons(allTimes)
 	for j, why := range f.options.Policy.Reasons(times) {
 		reasons[counted[j]] = why
 	}
