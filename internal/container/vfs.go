@@ -8,6 +8,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/util/vfsutil"
 	"github.com/ncruces/go-sqlite3/vfs"
+	"github.com/ncruces/go-sqlite3/vfs/xts"
 )
 
 // database is the VFS of one Container. The main database is in our file; the
@@ -70,6 +71,9 @@ func (d *database) OpenFilename(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 		return newLogFile(d.c), flags, nil
 	case flags&(vfs.OPEN_MAIN_JOURNAL|vfs.OPEN_SUPER_JOURNAL) != 0:
 		return nil, 0, sqlite3.CANTOPEN // the database never leaves the log mode
+	case d.c.keys != nil:
+		// A temporary file may hold all of the tables. It gets a random key that is kept nowhere.
+		return vfsutil.WrapOpenFilename(xts.Wrap(d.system(), nil), name, flags)
 	}
 	return vfsutil.WrapOpenFilename(d.system(), name, flags)
 }
