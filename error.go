@@ -93,7 +93,8 @@ const (
 	// CodeReadOnly: the database was opened read-only, or the view is a
 	// snapshot of the past.
 	CodeReadOnly = "read_only"
-	// CodeInUse: another writer has the file open.
+	// CodeInUse: another writer has the file open, or a writer and a reader would have
+	// it under different names, such as two hard links.
 	CodeInUse = "in_use"
 	// CodeNotDatabase: the file is not a Stardust database.
 	CodeNotDatabase = "not_a_database"

@@ -20,7 +20,9 @@ import (
 //
 // One process at a time may write. Open returns StatusConflict with CodeInUse, naming
 // the holder, when another has the file open for writing after Options.LockTimeout.
-// Opening read-only works meanwhile. It returns StatusInvalidArgument with
+// Opening read-only works meanwhile, but under the same name only: with a second hard
+// link, or after a rename, whichever of a reader and a writer comes later gets CodeInUse.
+// It returns StatusInvalidArgument with
 // CodeNotDatabase for a file that is not a Stardust database and with CodeNewerFormat
 // for one of a newer version, and StatusEvaluationFailed for a damaged or truncated
 // one, with CodeLogMissing if its write-ahead log is missing, truncated or damaged; see

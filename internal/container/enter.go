@@ -21,6 +21,10 @@ func (c *Container) enter(o Options) error {
 	if err := c.locks.wait(presentByte, false, o.LockTimeout, nil); err != nil {
 		return c.lockError(err)
 	}
+	// A reader that waited here would keep the next writer out meanwhile.
+	if err := c.claimName(0); err != nil {
+		return err
+	}
 	return c.enterReader(o)
 }
 
@@ -33,6 +37,9 @@ func (c *Container) enterWriter(timeout time.Duration) error {
 		if err := c.locks.wait(at, true, timeout, nil); err != nil {
 			return c.lockError(err)
 		}
+	}
+	if err := c.claimName(timeout); err != nil {
+		return err
 	}
 	return c.lockError(c.locks.wait(presentByte, false, timeout, nil))
 }

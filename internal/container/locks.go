@@ -21,6 +21,12 @@ const (
 	// readyByte is held exclusively by a writer that has found out which log is
 	// the file's own: readers wait for that.
 	readyByte = lockBase + 3
+
+	// The writer and the readers each have a range of nameBytes, in which they share the
+	// byte that stands for the name under which they opened the file.
+	nameBytes   = int64(1) << 56
+	writerNames = lockBase + nameBytes
+	readerNames = lockBase + 2*nameBytes
 )
 
 // lockPoll is how often a taken lock is tried again.
@@ -49,19 +55,25 @@ func openLocks(path string) (*locks, error) {
 // wait tries to get a lock until it has it, ready says stop, or the timeout expires;
 // then it returns errLockTaken.
 func (l *locks) wait(at int64, exclusive bool, timeout time.Duration, ready func() bool) error {
+	return retry(timeout, ready, func() error { return l.set(at, exclusive) })
+}
+
+// retry calls try for as long as it returns errLockTaken, until ready says stop or the
+// timeout expires.
+func retry(timeout time.Duration, ready func() bool, try func() error) error {
 	over := time.NewTimer(timeout)
 	defer over.Stop()
 	again := time.NewTicker(lockPoll)
 	defer again.Stop()
 	for {
-		err := l.set(at, exclusive)
+		err := try()
 		if timeout <= 0 || !errors.Is(err, errLockTaken) || ready != nil && ready() {
 			return err
 		}
 		select {
 		case <-again.C:
 		case <-over.C:
-			return l.set(at, exclusive)
+			return try()
 		}
 	}
 }

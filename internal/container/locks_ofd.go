@@ -4,6 +4,8 @@ package container
 
 import (
 	"errors"
+	"io/fs"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,6 +20,21 @@ func (l *locks) taken(at int64) (bool, error) {
 		}
 		return query.Type != unix.F_UNLCK, err
 	}
+}
+
+// free returns errLockTaken when somebody else has a lock of any kind among n bytes.
+func (l *locks) free(at, n int64) error {
+	for n > 0 { // to the kernel, no bytes mean all
+		query := unix.Flock_t{Type: unix.F_WRLCK, Start: at, Len: n}
+		switch err := unix.FcntlFlock(l.file.Fd(), getLock, &query); {
+		case errors.Is(err, unix.EINTR):
+		case err == nil && query.Type != unix.F_UNLCK:
+			return errLockTaken
+		default:
+			return err
+		}
+	}
+	return nil
 }
 
 // set takes a lock, or turns a shared one into an exclusive one, at once or
@@ -38,4 +55,13 @@ func (l *locks) set(at int64, exclusive bool) error {
 		}
 		return err
 	}
+}
+
+// fileNumbers returns the device and the inode of a file.
+func fileNumbers(info fs.FileInfo) [2]uint64 {
+	s, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return [2]uint64{}
+	}
+	return [2]uint64{uint64(s.Dev), s.Ino} //nolint:unconvert // its type depends on the platform
 }

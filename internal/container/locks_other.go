@@ -2,9 +2,15 @@
 
 package container
 
+import "io/fs"
+
 // Without locks that belong to a descriptor, closing any descriptor of the file
 // would drop them all, and another writer could ruin the file. So nothing opens.
 
 func (l *locks) set(int64, bool) error { return ErrUnsupported }
 
 func (l *locks) taken(int64) (bool, error) { return false, ErrUnsupported }
+
+func (l *locks) free(int64, int64) error { return ErrUnsupported }
+
+func fileNumbers(fs.FileInfo) [2]uint64 { return [2]uint64{} }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -226,4 +227,56 @@ func TestReadersSeeWhatAWriterCommits(t *testing.T) {
 	if got := names(t, dir); got != "db" {
 		t.Errorf("left behind: %s", got)
 	}
+}
+
+// TestAFileIsNotWrittenUnderOneNameAndReadUnderAnother opens them in either order. Each
+// name has a log of its own, so the reader would miss commits.
+func TestAFileIsNotWrittenUnderOneNameAndReadUnderAnother(t *testing.T) {
+	for how, name := range map[string]func(from, to string) error{"linked": os.Link, "renamed": os.Rename} {
+		for _, to := range []string{"a/other", "b/db"} {
+			for _, readerFirst := range []bool{false, true} {
+				t.Run(fmt.Sprint(how, " to ", to, ", reader first: ", readerFirst), func(t *testing.T) {
+					dir := t.TempDir()
+					path, second := filepath.Join(dir, "a/db"), filepath.Join(dir, to)
+					if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.Mkdir(filepath.Join(dir, "b"), 0o700)); err != nil {
+						t.Fatal(err)
+					}
+					table(t, path)
+					first := openTest(t, path, Options{ReadOnly: readerFirst})
+					if err := name(path, second); err != nil {
+						t.Fatal(err)
+					}
+					before := readAll(t, filepath.Dir(second))
+					if _, err := Open(second, Options{ReadOnly: !readerFirst}); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "another name") {
+						t.Fatalf("the second to open it: %v", err)
+					}
+					if !maps.Equal(before, readAll(t, filepath.Dir(second))) {
+						t.Error("a refused open changed something")
+					}
+					if readerFirst {
+						if err := openTest(t, second, Options{ReadOnly: true}).Close(); err != nil {
+							t.Error(err) // readers do not mind each other
+						}
+					}
+					if err := first.Close(); err != nil {
+						t.Fatal(err)
+					}
+					openTest(t, second, Options{})
+				})
+			}
+		}
+	}
+}
+
+// The log moves with its directory, so a reader finds the writer's.
+func TestAFileInARenamedDirectoryCanBeReadWhileItIsWritten(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "dir")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	openTest(t, filepath.Join(dir, "db"), Options{Create: true})
+	if err := os.Rename(dir, dir+".new"); err != nil {
+		t.Fatal(err)
+	}
+	openTest(t, filepath.Join(dir+".new", "db"), Options{ReadOnly: true})
 }
