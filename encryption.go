@@ -263,7 +263,14 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 			Message: "the database is not encrypted; clone it to an encrypted one",
 		})
 	}
-	return db.run(context.Background(), op, func(context.Context) error { return db.engine.Container.SetSlots(change) })
+	return db.run(context.Background(), op, func(context.Context) error {
+		if op == opRemoveKey { // first, so that no crash leaves a removed key behind
+			if err := db.engine.Heap.WithHoles(db.engine.Container.EraseStrayTrailers); err != nil {
+				return err
+			}
+		}
+		return db.engine.Container.SetSlots(change)
+	})
 }
 
 // Slots unlock an encryption key; there is one slot for each user key (see [DB.Keys]).

@@ -97,7 +97,8 @@ func (c *Container) upgrade() error {
 // moveTrailer writes a new trailer at the given place, and then puts it and the
 // list of extents into effect. Everything before it is on the disk by then. The
 // old one is free space from then on. c.mu is held.
-func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
+func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error) {
+	defer func() { c.strayed = c.strayed || err != nil }()
 	next := c.super
 	next.trailer = at
 	next.version = max(next.version, paddedVersion)
@@ -107,7 +108,7 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) error {
 	copied := next
 	copied.generation++
 	c.log0.sequence++
-	err := c.disk.write(at, c.encodeSuper(&copied), notePage(c.encodeNote(&c.log0)))
+	err = c.disk.write(at, c.encodeSuper(&copied), notePage(c.encodeNote(&c.log0)))
 	if err == nil {
 		err = c.disk.sync(SyncExtent)
 	}

@@ -58,6 +58,7 @@ type Container struct {
 	slot    int        // the slot that is known to be intact
 	durable bool       // that slot is known to be on the disk
 	tail    int64      // where the next range is taken from
+	strayed bool       // a move of the trailer failed: a copy may be in a range not known to be free
 	closed  bool
 }
 

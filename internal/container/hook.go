@@ -50,6 +50,7 @@ const (
 	SyncSuperblock SyncReason = "a superblock, before it is used or the other slot is written"
 	SyncLog        SyncReason = "the notes of a log, before it begins"
 	SyncLogEnd     SyncReason = "the notes that a log has ended, before it is removed"
+	SyncErased     SyncReason = "the zeros over old copies of the key slots, before a key is removed"
 	SyncSize       SyncReason = "the file's size, before the superblock promises it"
 )
 

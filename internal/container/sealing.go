@@ -68,8 +68,9 @@ func (c *Container) Sealing() *Sealing {
 func (c *Container) Keys() *seal.Keys { return c.keys }
 
 // SetSlots replaces the slots of an encrypted file with the result of change. Once it
-// returns, none of the old ones is left in the file, only perhaps in blocks that the
-// disk itself keeps. After a crash either all old ones are there or all new ones.
+// returns, none of the old ones is left in the file, provided that EraseStrayTrailers came
+// before; only perhaps in blocks that the disk itself keeps. After a crash either all old
+// ones are there or all new ones.
 func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -73,6 +73,20 @@ func (h *Heap) giveBack(all bool) error {
 func (h *Heap) Holes() []container.Extent {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.holes()
+}
+
+// WithHoles calls fn with the free ranges, while none of them can be taken.
+func (h *Heap) WithHoles(fn func([]container.Extent) error) error {
+	if err := h.Learn(); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return fn(h.holes())
+}
+
+func (h *Heap) holes() []container.Extent {
 	holes := make([]container.Extent, 0, len(h.free.size))
 	for off, size := range h.free.size {
 		holes = append(holes, container.Extent{Offset: off, Size: size})
