@@ -133,7 +133,8 @@ type CompactOptions struct {
 	Progress func(CompactProgress)
 }
 
-// CompactProgress says how many bytes of free space were examined.
+// CompactProgress says how many bytes of free space were examined. TotalBytes grows when
+// rewriting the tables frees more.
 type CompactProgress struct{ Bytes, TotalBytes int64 }
 
 // CompactReport says what a compaction did.

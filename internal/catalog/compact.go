@@ -1,8 +1,11 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -53,8 +56,13 @@ func (c *Catalog) Vacuum(ctx context.Context) (done bool, err error) {
 	defer got.sq.SetInterrupt(before)
 	// Otherwise temporary tables are in memory.
 	err = errors.Join(got.exec(`PRAGMA temp_store = FILE`), got.translate(got.sq.Exec(`VACUUM`)))
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
 		err = ctx.Err()
+	case errors.Is(err, sqlite3.IOERR_GETTEMPPATH), errors.Is(err, sqlite3.IOERR_WRITE), errors.Is(err, ErrFull):
+		// SQLite does not say which of the two files it could not write.
+		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them both beside the file and in %s (TMPDIR): %w",
+			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
 	}
 	return err == nil, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }

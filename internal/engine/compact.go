@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
@@ -25,7 +27,7 @@ type CompactReport struct {
 // Compact gives the file's free space back to the file system, between commits.
 // Progress may be nil.
 func (e *Engine) Compact(ctx context.Context, progress func(CompactProgress)) (CompactReport, error) {
-	c := compaction{engine: e, progress: progress}
+	c := compaction{engine: e, progress: progress, punched: make(map[container.Extent]bool)}
 	err := c.run(ctx)
 	return c.report, err
 }
@@ -35,6 +37,8 @@ type compaction struct {
 	engine   *Engine
 	progress func(CompactProgress)
 	report   CompactReport
+	punched  map[container.Extent]bool
+	examined int64 // bytes of these
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -43,6 +47,12 @@ func (c *compaction) run(ctx context.Context) (err error) {
 		return err
 	}
 	if c.report.SizeBefore, c.report.StoredBefore, err = f.Container.Sizes(); err != nil {
+		return err
+	}
+	c.report.Holes = true
+	// Rewriting the tables takes room, so a full disk first gets back what takes none.
+	_, err = c.engine.Catalog.Settle(ctx, func() error { c.reuse(); return nil })
+	if err = cmp.Or(err, c.giveBack(ctx)); err != nil { // both run
 		return err
 	}
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
@@ -59,10 +69,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err := c.lowerTrailer(ctx); err != nil {
 		return err
 	}
-	if err := c.step(ctx, f.Heap.CutEnd); err != nil {
-		return err
-	}
-	if err := c.punch(ctx); err != nil {
+	if err := c.giveBack(ctx); err != nil {
 		return err
 	}
 	c.report.FreeBytes = f.Heap.FreeBytes()
@@ -70,13 +77,18 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// settle runs when all of the tables are in the file and no write is in progress. From
+// reuse runs when all of the tables are in the file and no write is in progress. From
 // here on, a file copy that began earlier is detectable, so the free space may change.
+func (c *compaction) reuse() {
+	if !c.engine.Payloads.Departing() {
+		c.engine.Heap.Reuse()
+	}
+}
+
+// settle is reuse, and also frees the pages that the tables no longer need.
 func (c *compaction) settle() error {
 	f := c.engine.File
-	if !c.engine.Payloads.Departing() {
-		f.Heap.Reuse()
-	}
+	c.reuse()
 	gone, err := f.Container.TrimPages()
 	f.Heap.Release(gone...)
 	return err
@@ -107,11 +119,14 @@ func (c *compaction) lowerTrailer(ctx context.Context) error {
 	})
 }
 
-// punch turns the free ranges into holes, a few at a time.
-func (c *compaction) punch(ctx context.Context) error {
-	holes := c.engine.Heap.Holes()
-	progress := CompactProgress{TotalBytes: total(holes)}
-	c.report.Holes = true
+// giveBack cuts off the free space at the end, and turns the other free ranges into
+// holes, a few at a time, unless that was done before.
+func (c *compaction) giveBack(ctx context.Context) error {
+	if err := c.step(ctx, c.engine.Heap.CutEnd); err != nil {
+		return err
+	}
+	holes := slices.DeleteFunc(c.engine.Heap.Holes(), func(h container.Extent) bool { return c.punched[h] })
+	all := c.examined + total(holes)
 	for len(holes) > 0 && c.report.Holes {
 		n := min(compactStep, len(holes))
 		err := c.step(ctx, func() error {
@@ -121,15 +136,16 @@ func (c *compaction) punch(ctx context.Context) error {
 					return err
 				}
 				c.report.Holes = c.report.Holes && can
+				c.punched[h] = true
 			}
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		progress.Bytes += total(holes[:n])
+		c.examined += total(holes[:n])
 		if c.progress != nil {
-			c.progress(progress)
+			c.progress(CompactProgress{c.examined, all})
 		}
 		holes = holes[n:]
 	}
