@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -49,12 +50,40 @@ func repair(ctx context.Context, e *env, file string) error {
 		return errors.Join(os.Remove(repairedName(file)), fmt.Errorf(
 			"%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", quote(file)))
 	}
+	if err := takeAccess(repairedName(file), file); err != nil {
+		return errors.Join(err, os.Remove(repairedName(file)))
+	}
 	lost := e.reportSalvage(report, repairedName(file), false)
 	if err := swap(file, aside, repairedName(file)); err != nil {
 		return err
 	}
 	e.printf("%s is repaired; the damaged one is %s.\n", e.name(file), e.name(aside))
 	return lost
+}
+
+// takeAccess gives a new, private file the owner, permissions and access list of the one
+// beside it that it will replace, so that a repair by root does not lock a service out.
+func takeAccess(fresh, old string) error {
+	dir, name := filepath.Split(old)
+	root, err := os.OpenRoot(dir + ".") // no link may lead the new owner elsewhere
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	info, err := root.Stat(name)
+	if err != nil {
+		return err
+	}
+	f, err := root.OpenFile(filepath.Base(fresh), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	mode, err := newfile.TakeOver(f, root, name, info)
+	if err == nil {
+		_ = f.Chmod(mode) // some file systems refuse; the file then stays private
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // refetch reads the damaged content of a clone with its bucket, which replaces the damaged
