@@ -99,7 +99,7 @@ func (s *session) heal(ctx context.Context, e *env, from string, damaged []stard
 	if exists(filepath.Join(from, genesisName)) {
 		e.notice("%s looks like a bucket, whose packs are not searched; check --repair --upstream reads from one", quote(from))
 	}
-	return s.healFromFiles(ctx, from+string(filepath.Separator), damaged) // which follows a link to it
+	return s.healFromFiles(ctx, e, from+string(filepath.Separator), damaged) // which follows a link to it
 }
 
 func (s *session) healFromDatabase(ctx context.Context, db *stardust.DB, damaged []stardust.DamagedPayload) ([]stardust.DamagedPayload, error) {
@@ -133,27 +133,36 @@ func (s *session) store(from io.Reader) error {
 }
 
 // healFromFiles looks at all files below a directory that have the size of a damaged
-// payload.
-func (s *session) healFromFiles(ctx context.Context, dir string, damaged []stardust.DamagedPayload) ([]stardust.DamagedPayload, error) {
+// payload. What cannot be read there is passed over: the copies may be elsewhere.
+func (s *session) healFromFiles(ctx context.Context, e *env, dir string, damaged []stardust.DamagedPayload) ([]stardust.DamagedPayload, error) {
 	sizes, wanted := make(map[int64]bool), make(map[stardust.Digest]bool)
 	for _, p := range damaged {
 		sizes[p.Size], wanted[p.Digest] = true, true
 	}
+	skip := func(err error) error {
+		if err != nil {
+			e.notice("skipped: %s", explain(err))
+		}
+		return nil
+	}
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() || ctx.Err() != nil {
+		if ctx.Err() != nil || path == dir {
 			return errors.Join(err, ctx.Err())
+		}
+		if err != nil || !entry.Type().IsRegular() {
+			return skip(err)
 		}
 		info, err := entry.Info()
 		if err != nil || !sizes[info.Size()] {
-			return err
+			return skip(err)
 		}
 		digest, err := digestOf(path)
 		if err != nil || !wanted[digest] {
-			return err
+			return skip(err)
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			return err
+			return skip(err)
 		}
 		delete(wanted, digest)
 		return errors.Join(s.store(f), f.Close())
