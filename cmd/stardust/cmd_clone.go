@@ -49,7 +49,7 @@ encrypted one.`,
 			if from.file != "" && options.Keep != 0 {
 				return usagef("--lazy and --keep are for a bucket; %s is a file", quote(args[0]))
 			}
-			if options.Encryption, err = e.newEncryption(); err != nil {
+			if options.Encryption, err = e.newEncryption(ctx); err != nil {
 				return err
 			}
 			if options.At, err = at.numeric(); err != nil {

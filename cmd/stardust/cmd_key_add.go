@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,7 @@ own keys: a key added to a file does not open the bucket.`,
 				if keys == nil {
 					return errPlain(args[0])
 				}
-				key, err := e.addKey(keys, label, file, recipient)
+				key, err := e.addKey(cmd.Context(), keys, label, file, recipient)
 				if err == nil {
 					e.notice("added key %d", key.Number)
 				}
@@ -46,7 +47,7 @@ func errPlain(text string) error {
 	return fmt.Errorf("%s is not encrypted; clone it to an encrypted one", quote(text))
 }
 
-func (e *env) addKey(keys keyring, label, file, recipient string) (key stardust.Key, err error) {
+func (e *env) addKey(ctx context.Context, keys keyring, label, file, recipient string) (key stardust.Key, err error) {
 	if recipient != "" {
 		return keys.AddRecipient(recipient)
 	}
@@ -54,7 +55,7 @@ func (e *env) addKey(keys keyring, label, file, recipient string) (key stardust.
 	if file != "" {
 		passphrase, err = readPassphrase(file)
 	} else {
-		passphrase, err = e.askPassphrase(true)
+		passphrase, err = e.askPassphrase(ctx, true)
 	}
 	if err != nil {
 		return key, err

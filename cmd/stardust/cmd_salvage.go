@@ -65,11 +65,11 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 }
 
 func (e *env) salvage(ctx context.Context, from, to string) (*stardust.SalvageReport, error) {
-	keys, err := e.encryption()
+	keys, err := e.encryption(ctx)
 	if err != nil {
 		return nil, err
 	}
-	newKeys, err := e.newEncryption()
+	newKeys, err := e.newEncryption(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -20,12 +21,12 @@ func newUserAddCommand(e *env) *cobra.Command {
 		Example: `  stardust user add accounts ann
   stardust user add accounts guest --read-only --root /public <password-file`,
 		Args: arguments(2, 2),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], true)
 			if err != nil {
 				return err
 			}
-			password, err := e.readPassword(args[1])
+			password, err := e.readPassword(cmd.Context(), args[1])
 			if err != nil {
 				return err
 			}
@@ -42,25 +43,22 @@ func newUserAddCommand(e *env) *cobra.Command {
 
 // readPassword asks for a password at a terminal, twice, and otherwise reads a
 // line.
-func (e *env) readPassword(name string) (string, error) {
+func (e *env) readPassword(ctx context.Context, name string) (string, error) {
 	file, ok := e.in.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
-		line, err := bufio.NewReader(io.LimitReader(e.in, 4096)).ReadString('\n')
+		line, err := bufio.NewReader(interruptible(ctx, io.LimitReader(e.in, 4096))).ReadString('\n')
 		if err == io.EOF && line != "" {
 			err = nil
 		}
 		return strings.TrimRight(line, "\r\n"), about("the password on standard input", err)
 	}
-	fmt.Fprintf(e.err, "Password of %s: ", name)
-	first, err := term.ReadPassword(int(file.Fd()))
+	first, err := readHidden(ctx, file, e.err, "Password of "+name+": ")
 	if err != nil {
-		return "", err
+		return "", about("the terminal", err)
 	}
-	fmt.Fprint(e.err, "\nThe same again: ")
-	second, err := term.ReadPassword(int(file.Fd()))
-	fmt.Fprintln(e.err)
-	if err == nil && string(first) != string(second) {
-		err = fmt.Errorf("the two entries do not match; nothing was changed")
+	second, err := readHidden(ctx, file, e.err, "The same again: ")
+	if err == nil && first != second {
+		return "", fmt.Errorf("the two entries do not match; nothing was changed")
 	}
-	return string(first), err
+	return first, about("the terminal", err)
 }

@@ -38,7 +38,7 @@ func (e *env) withKeyring(ctx context.Context, text string, write bool, fn func(
 		return e.read(ctx, text, nil, use)
 	}
 	return at.inStore(ctx, e, write, func(store objectstore.Store) error {
-		with, err := e.encryption()
+		with, err := e.encryption(ctx)
 		if err != nil {
 			return err
 		}

@@ -2,13 +2,13 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/stardustdb/stardust"
 )
@@ -48,18 +48,18 @@ func (k *keySources) addNewFlags(flags *pflag.FlagSet) {
 }
 
 // giveKeys puts the keys that the flags name into the options.
-func (e *env) giveKeys(options *stardust.Options) (err error) {
+func (e *env) giveKeys(ctx context.Context, options *stardust.Options) (err error) {
 	if !options.MustExist {
-		options.Encryption, err = e.newEncryption()
+		options.Encryption, err = e.newEncryption(ctx)
 	}
 	if err == nil && options.Encryption == nil {
-		options.Encryption, err = e.encryption()
+		options.Encryption, err = e.encryption(ctx)
 	}
 	return err
 }
 
 // newEncryption returns the keys of a new database, nil for a plain one.
-func (e *env) newEncryption() (*stardust.Encryption, error) {
+func (e *env) newEncryption(ctx context.Context) (*stardust.Encryption, error) {
 	switch {
 	case !e.keys.encrypt && len(e.keys.recipients) > 0:
 		return nil, usagef("--recipient requires --encrypt")
@@ -68,7 +68,7 @@ func (e *env) newEncryption() (*stardust.Encryption, error) {
 	case !e.keys.encrypt:
 		return nil, nil
 	case len(e.keys.recipients) == 0 && e.keys.newFile == "":
-		o, err := e.encryption()
+		o, err := e.encryption(ctx)
 		if o != nil {
 			o.Optional = false
 			if len(o.Identities) > 0 {
@@ -86,7 +86,7 @@ func (e *env) newEncryption() (*stardust.Encryption, error) {
 }
 
 // encryption returns the keys for existing databases, encrypted or not.
-func (e *env) encryption() (*stardust.Encryption, error) {
+func (e *env) encryption(ctx context.Context) (*stardust.Encryption, error) {
 	k := &e.keys
 	o := &stardust.Encryption{Optional: true}
 	for _, file := range k.identityFiles {
@@ -103,7 +103,7 @@ func (e *env) encryption() (*stardust.Encryption, error) {
 	case os.Getenv(passphraseVariable) != "":
 		o.Passphrase = os.Getenv(passphraseVariable)
 	case !k.silent:
-		o.AskPassphrase = e.askPassphrase
+		o.AskPassphrase = func(fresh bool) (string, error) { return e.askPassphrase(ctx, fresh) }
 	}
 	return o, err
 }
@@ -137,7 +137,7 @@ var errNobodyToAsk = errors.New("the database is encrypted, and there is no term
 
 // askPassphrase asks at the terminal, whatever standard input is. A new passphrase is
 // asked for twice; one for an existing database once in a command.
-func (e *env) askPassphrase(fresh bool) (string, error) {
+func (e *env) askPassphrase(ctx context.Context, fresh bool) (string, error) {
 	if e.keys.asked != "" && !fresh {
 		return e.keys.asked, nil
 	}
@@ -147,10 +147,8 @@ func (e *env) askPassphrase(fresh bool) (string, error) {
 	}
 	defer tty.Close()
 	ask := func(prompt string) (string, error) {
-		fmt.Fprint(tty, prompt)
-		typed, err := term.ReadPassword(int(tty.Fd()))
-		fmt.Fprintln(tty)
-		return string(typed), about("the terminal", err)
+		typed, err := readHidden(ctx, tty, tty, prompt)
+		return typed, about("the terminal", err)
 	}
 	if !fresh {
 		e.keys.asked, err = ask("Passphrase: ")

@@ -107,7 +107,7 @@ func (e *env) refetch(ctx context.Context, file string) (whole bool, err error) 
 		}
 	}
 	options := e.options(false)
-	if err := e.giveKeys(options); err != nil {
+	if err := e.giveKeys(ctx, options); err != nil {
 		return false, err
 	}
 	db, err := openFile(file, options)

@@ -3,7 +3,11 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 
 	"golang.org/x/term"
@@ -15,4 +19,13 @@ func openTerminal() (*os.File, error) {
 		return nil, errors.New("standard input is not a terminal")
 	}
 	return os.OpenFile("CONIN$", os.O_RDWR, 0)
+}
+
+// readHidden prints a prompt and reads a line without showing it. Here Ctrl-C itself ends
+// the read.
+func readHidden(ctx context.Context, tty *os.File, screen io.Writer, prompt string) (string, error) {
+	fmt.Fprint(screen, prompt)
+	defer fmt.Fprintln(screen)
+	line, err := term.ReadPassword(int(tty.Fd()))
+	return string(line), cmp.Or(ctx.Err(), err)
 }

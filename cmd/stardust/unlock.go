@@ -19,7 +19,7 @@ func (e *env) unlock(ctx context.Context, store objectstore.Store, db *stardust.
 		}
 		e.keys.asked = "" // it opened the file, and the bucket has another key
 	}
-	with, err := e.encryption()
+	with, err := e.encryption(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func (e *env) unlock(ctx context.Context, store objectstore.Store, db *stardust.
 
 // unlockNew is unlock for a push, which may create the database.
 func (e *env) unlockNew(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
-	with, err := e.newEncryption()
+	with, err := e.newEncryption(ctx)
 	if err != nil {
 		return nil, err
 	}

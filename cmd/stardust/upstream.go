@@ -54,7 +54,7 @@ func openFile(file string, options *stardust.Options) (*opened, error) {
 // bucket answers. A file that has only a part of its content reads the rest from
 // --upstream, or from its origin.
 func (e *env) openToRead(ctx context.Context, file string, options *stardust.Options) (*opened, error) {
-	if err := e.giveKeys(options); err != nil {
+	if err := e.giveKeys(ctx, options); err != nil {
 		return nil, err
 	}
 	if e.upstream == "" {
@@ -101,7 +101,7 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 // content that is fetched from a bucket is not kept.
 func (e *env) readBeside(ctx context.Context, file string, fn func(*stardust.DB) error) error {
 	options := e.options(true)
-	if err := e.giveKeys(options); err != nil {
+	if err := e.giveKeys(ctx, options); err != nil {
 		return err
 	}
 	db, err := openFile(file, options)
@@ -232,7 +232,7 @@ func (e *env) track(ctx context.Context, db *opened) {
 // openToWrite opens a database for writing. With --upstream the bucket has each commit
 // before the command goes on.
 func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Options) (*opened, error) {
-	if err := e.giveKeys(options); err != nil {
+	if err := e.giveKeys(ctx, options); err != nil {
 		return nil, err
 	}
 	if e.upstream == "" {
