@@ -37,6 +37,9 @@ appears only when complete.`,
 				if err != nil {
 					return err
 				}
+				if !s.db.Encrypted() {
+					e.warnPlain(args[1])
+				}
 				e.printf("Backed up %s of content to %s (%s).\n", humanSize(last.Bytes), e.name(args[1]), humanSize(info.Size()))
 				return nil
 			})

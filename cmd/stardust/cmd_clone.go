@@ -74,8 +74,12 @@ encrypted one.`,
 }
 
 func (e *env) clone(ctx context.Context, from place, file string, asJSON bool, options *bucketdb.PullOptions) error {
+	likeSource := options.Encryption == nil && !options.Plain
 	if from.file != "" {
 		return from.inFile(ctx, e, false, func(other *stardust.DB) error {
+			if likeSource && !other.Encrypted() {
+				e.warnPlain(file)
+			}
 			return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
 				return bucketdb.CloneFile(ctx, other, file, options)
@@ -83,6 +87,9 @@ func (e *env) clone(ctx context.Context, from place, file string, asJSON bool, o
 		})
 	}
 	return from.inBucket(ctx, e, nil, func(store objectstore.Store) error {
+		if _, encrypted := store.(*bucketdb.EncryptedStore); likeSource && !encrypted && e.keys.given() && checkDatabase(ctx, store) == nil {
+			e.warnPlain(file)
+		}
 		return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Clone(ctx, store, file, options)

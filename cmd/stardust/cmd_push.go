@@ -108,6 +108,13 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 		if p.toOrigin && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here, but the database is gone; name the URL to start a new one")
 		}
+		keys := &p.env.keys
+		if keys.given() && !keys.encrypt && !p.plain && !db.Encrypted() && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+			if err := p.env.refusePlain(redacted(to.text), "add --encrypt, or --plain"); err != nil {
+				return err
+			}
+			p.env.warnPlain(redacted(to.text))
+		}
 		store, err := p.env.unlockNew(ctx, store, db)
 		if err != nil {
 			return err
@@ -127,6 +134,9 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to p
 		return usagef("--follow pushes to a bucket; %s is a file", quote(to.text))
 	}
 	if _, err := os.Stat(to.file); isMissing(err) {
+		if !db.Encrypted() && !p.plain {
+			p.env.warnPlain(to.text)
+		}
 		return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			origin, err := place{file, file}.lasting()
 			if err != nil {

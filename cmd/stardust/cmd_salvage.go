@@ -61,6 +61,12 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 	if err != nil {
 		return err
 	}
+	if e.keys.given() {
+		if db, err := stardust.Open(to, e.options(true)); err == nil { // without a key
+			_ = db.Close() // it was only read
+			e.warnPlain(to)
+		}
+	}
 	return e.reportSalvage(report, to, asJSON)
 }
 

@@ -236,9 +236,16 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 		return nil, err
 	}
 	if e.upstream == "" {
+		newAndPlain := !options.MustExist && !exists(file) && !options.Encryption.Required()
+		if err := e.refusePlainFile(file); newAndPlain && err != nil {
+			return nil, err
+		}
 		db, err := openFile(file, options)
 		if err != nil {
 			return nil, err
+		}
+		if newAndPlain {
+			e.warnPlain(file)
 		}
 		if err := e.fetchFor(ctx, db); err != nil {
 			return nil, errors.Join(err, db.close())
@@ -271,7 +278,9 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 	case !isKeyError(err) || !exists(file): // the file may have the bucket's key
 		return nil, aboutStore(e.upstream, err)
 	}
+	made := "" // the file or the bucket, if one of them is new
 	if !exists(file) {
+		made = file
 		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && options.Encryption.Required() && checkDatabase(ctx, store) == nil {
 			return nil, aboutStore(e.upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
 		}
@@ -282,7 +291,13 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 			e.notice("made %s, a replica without content; stardust pull --keep all brings that", file)
 		case !errors.Is(err, bucketdb.ErrNoDatabase):
 			return nil, aboutStore(e.upstream, err)
+		case !options.Encryption.Required():
+			if err := e.refusePlainFile(file); err != nil {
+				return nil, err
+			}
 		}
+	} else if e.keys.given() && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		made = redacted(e.upstream)
 	}
 	log := e.serviceLogger()
 	db, err := bucketdb.Open(ctx, store, file, &bucketdb.LiveOptions{
@@ -294,6 +309,9 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 	}
 	if _, own := errors.AsType[*stardust.Error](err); own {
 		return nil, openFailure(file, err)
+	}
+	if err == nil && made != "" && !db.Encrypted() {
+		e.warnPlain(made)
 	}
 	return db, aboutStore(e.upstream, err)
 }
