@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"regexp"
 	"syscall"
 )
 
@@ -42,9 +43,15 @@ func run(ctx context.Context, e *env, args []string) int {
 		return exitOK
 	}
 	code := exitCode(ctx, err)
-	fmt.Fprintf(e.err, "%s: %s\n", command.CommandPath(), printable(complaint(code, err)))
+	fmt.Fprintf(e.err, "%s: %s\n", command.CommandPath(), printable(withoutSecretKeys(complaint(code, err))))
 	if code == exitUsage {
 		fmt.Fprintf(e.err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
 	}
 	return code
+}
+
+// withoutSecretKeys hides age's secret keys in a message. One that was given in place of a
+// file or another value is repeated by whatever refuses it, and messages end up in logs.
+func withoutSecretKeys(message string) string {
+	return regexp.MustCompile(`(?i)(AGE-SECRET-KEY-)[-0-9A-Z]+`).ReplaceAllString(message, "${1}...")
 }

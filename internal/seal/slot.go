@@ -140,13 +140,20 @@ func NewPassphraseSlot(key Key, passphrase, label string, cost Cost) (Slot, erro
 	return s, nil
 }
 
-// ParseRecipient parses an age recipient such as "age1…".
+// ParseRecipient parses an age recipient such as "age1…". Its error repeats the text only if
+// that looks like one: anything else may be a secret in the wrong place.
 func ParseRecipient(text string) (age.Recipient, error) {
-	r, err := age.ParseX25519Recipient(strings.TrimSpace(text))
-	if err != nil {
-		return nil, fmt.Errorf("%q is not an age recipient (age1..., from age-keygen): %w", text, err)
+	text = strings.TrimSpace(text)
+	r, err := age.ParseX25519Recipient(text)
+	switch {
+	case err == nil:
+		return r, nil
+	case strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-"):
+		return nil, errors.New("a secret key was given as an age recipient; age-keygen -y prints its recipient (age1...)")
+	case !strings.HasPrefix(text, "age1"):
+		return nil, errors.New("what was given is not an age recipient (age1..., from age-keygen)")
 	}
-	return r, nil
+	return nil, fmt.Errorf("%q is not an age recipient (age1..., from age-keygen): %w", text, err)
 }
 
 // NewAgeSlot returns a slot for a recipient such as "age1…", whose beginning is its

@@ -164,3 +164,14 @@ func FuzzSlot(f *testing.F) {
 		}
 	})
 }
+
+// An error may end in a log, so it does not repeat a secret that was given as a recipient.
+func TestErrorsDoNotRepeatSecrets(t *testing.T) {
+	mine := identity(t)
+	secret := mine.String()
+	for _, text := range []string{secret, secret[len("AGE-"):], mine.Recipient().String() + "\n" + secret} {
+		if _, err := NewAgeSlot(NewKey(), text); err == nil || bytes.Contains([]byte(err.Error()), []byte(secret[20:])) {
+			t.Errorf("the error is %v", err)
+		}
+	}
+}
