@@ -32,6 +32,7 @@ type keySources struct {
 	newFile    string // with its passphrase
 
 	asked  string // the passphrase that was typed
+	other  string // the file that it did not open, while that one's is asked for
 	silent bool   // nobody is to be asked
 }
 
@@ -136,7 +137,7 @@ var errNobodyToAsk = errors.New("the database is encrypted, and there is no term
 	"give --passphrase-file, --identity or " + passphraseVariable)
 
 // askPassphrase asks at the terminal, whatever standard input is. A new passphrase is
-// asked for twice; one for an existing database once in a command.
+// asked for twice; one for an existing database is kept for the others of the command.
 func (e *env) askPassphrase(ctx context.Context, fresh bool) (string, error) {
 	if e.keys.asked != "" && !fresh {
 		return e.keys.asked, nil
@@ -151,7 +152,11 @@ func (e *env) askPassphrase(ctx context.Context, fresh bool) (string, error) {
 		return typed, about("the terminal", err)
 	}
 	if !fresh {
-		e.keys.asked, err = ask("Passphrase: ")
+		prompt := "Passphrase: "
+		if e.keys.other != "" {
+			prompt = "Passphrase of " + quote(e.keys.other) + ": "
+		}
+		e.keys.asked, err = ask(prompt)
 		return e.keys.asked, err
 	}
 	first, err := ask("New passphrase: ")

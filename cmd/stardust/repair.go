@@ -110,7 +110,7 @@ func (e *env) refetch(ctx context.Context, file string) (whole bool, err error) 
 	if err := e.giveKeys(ctx, options); err != nil {
 		return false, err
 	}
-	db, err := openFile(file, options)
+	db, err := e.openFile(file, options)
 	if err != nil {
 		return false, ctx.Err()
 	}

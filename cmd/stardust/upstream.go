@@ -42,8 +42,16 @@ func (o *opened) close() (err error) {
 	return err
 }
 
-func openFile(file string, options *stardust.Options) (*opened, error) {
+// openFile opens a database. If the passphrase that was typed for another one does not open
+// it, its own is asked for.
+func (e *env) openFile(file string, options *stardust.Options) (*opened, error) {
+	typedBefore := e.keys.asked != ""
 	db, err := stardust.Open(file, options)
+	if typedBefore && isKeyError(err) {
+		e.keys.asked, e.keys.other = "", file
+		db, err = stardust.Open(file, options)
+		e.keys.other = ""
+	}
 	if err != nil {
 		return nil, openFailure(file, err)
 	}
@@ -58,7 +66,7 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 		return nil, err
 	}
 	if e.upstream == "" {
-		db, err := openFile(file, options)
+		db, err := e.openFile(file, options)
 		if err != nil {
 			return nil, err
 		}
@@ -77,9 +85,12 @@ func (e *env) openToRead(ctx context.Context, file string, options *stardust.Opt
 	}
 	writing := *options
 	writing.ReadOnly, writing.LockTimeout = false, 0
-	db, err := openFile(file, &writing)
+	db, err := e.openFile(file, &writing)
+	if isKeyError(err) {
+		return nil, err
+	}
 	if err != nil {
-		if db, err = openFile(file, options); err != nil {
+		if db, err = e.openFile(file, options); err != nil {
 			return nil, err
 		}
 		if e.upstream != "" {
@@ -104,7 +115,7 @@ func (e *env) readBeside(ctx context.Context, file string, fn func(*stardust.DB)
 	if err := e.giveKeys(ctx, options); err != nil {
 		return err
 	}
-	db, err := openFile(file, options)
+	db, err := e.openFile(file, options)
 	if err != nil {
 		return err
 	}
@@ -240,7 +251,7 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 		if err := e.refusePlainFile(file); newAndPlain && err != nil {
 			return nil, err
 		}
-		db, err := openFile(file, options)
+		db, err := e.openFile(file, options)
 		if err != nil {
 			return nil, err
 		}
