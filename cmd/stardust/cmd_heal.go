@@ -107,7 +107,7 @@ func (s *session) healFromDatabase(ctx context.Context, db *stardust.DB, damaged
 	for _, p := range damaged {
 		in, err := db.Tree().WithContext(ctx).Open(p.Digest)
 		if err == nil {
-			err = errors.Join(s.store(in), in.Close())
+			err = errors.Join(s.storeCopy(p.Digest, in), in.Close())
 		}
 		switch {
 		case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusEvaluationFailed):
@@ -117,6 +117,28 @@ func (s *session) healFromDatabase(ctx context.Context, db *stardust.DB, damaged
 		}
 	}
 	return lost, nil
+}
+
+// storeCopy stores the copy of a damaged payload. Where the copy is damaged, too, the
+// database's own bytes may be intact.
+func (s *session) storeCopy(digest stardust.Digest, other *stardust.Reader) error {
+	own, err := s.tree.Open(digest)
+	if err != nil { // its manifest may be damaged
+		return s.store(other)
+	}
+	defer own.Close()
+	var offset int64
+	return s.store(readerFunc(func(p []byte) (int, error) {
+		n, err := other.ReadAt(p, offset)
+		if errors.Is(err, stardust.StatusEvaluationFailed) {
+			more, _ := own.ReadAt(p[n:], offset+int64(n)) // if it fails, the copy's error stands
+			if n += more; more > 0 {
+				err = nil
+			}
+		}
+		offset += int64(n)
+		return n, err
+	}))
 }
 
 // store stores a payload once more, which heals it.
