@@ -97,8 +97,8 @@ func parseTime(text string, now time.Time) (time.Time, bool) {
 			return when, true
 		}
 	}
-	if day, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
-		return day.AddDate(0, 0, 1).Add(-1), true
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return dayAfter(day, now.Location()).Add(-1), true
 	}
 	if text == "yesterday" {
 		return now.AddDate(0, 0, -1), true
@@ -112,6 +112,23 @@ func parseTime(text string, now time.Time) (time.Time, bool) {
 	}
 	ago, err := time.ParseDuration(text)
 	return now.Add(-ago), err == nil && ago >= 0
+}
+
+// dayAfter returns when the day after a date, given in UTC, begins in a zone. time.Date cannot
+// tell: where clocks change at midnight, there may be no midnight, or two.
+func dayAfter(date time.Time, zone *time.Location) time.Time {
+	for from := date.In(zone); ; { // which is earlier than that in every zone
+		_, offset := from.Zone()
+		_, change := from.ZoneBounds()
+		midnight := date.Add(24*time.Hour - time.Duration(offset)*time.Second).In(zone)
+		switch {
+		case midnight.Before(from): // the clocks jumped over it
+			return from
+		case midnight.Before(change), !change.After(from): // they do not change until then
+			return midnight
+		}
+		from = change
+	}
 }
 
 // atFlag adds --at to a command that reads.
