@@ -26,7 +26,8 @@ type Encryption struct {
 	// make a new file without recipients, or to open one that no identity opens.
 	AskPassphrase func(newFile bool) (string, error)
 	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the
-	// contents of a key file written by age-keygen.
+	// contents of a key file written by age-keygen. Post-quantum identities open nothing,
+	// and a new file is refused with one.
 	Identities []string
 	// Recipients are age public keys, each "age1…". A new file is encrypted to them in
 	// addition to Identities.
@@ -94,9 +95,11 @@ func (e *Encryption) sealing(cost seal.Cost) (*container.Sealing, error) {
 	}
 	recipients := e.Recipients
 	for _, identity := range list {
-		if mine, ok := identity.(*age.X25519Identity); ok {
-			recipients = append(slices.Clip(recipients), mine.Recipient().String())
+		mine, ok := identity.(*age.X25519Identity)
+		if !ok { // leaving it out would lock out whoever relies on it
+			return nil, invalid("a post-quantum age identity cannot be the key of a database; use one from age-keygen without -pq, or a passphrase")
 		}
+		recipients = append(slices.Clip(recipients), mine.Recipient().String())
 	}
 	for _, r := range recipients {
 		slot, err := seal.NewAgeSlot(s.Key, r)

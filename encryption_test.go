@@ -51,6 +51,28 @@ func codeOfError(err error) string {
 	return fmt.Sprint(err)
 }
 
+// A key that a new file cannot have is refused by name, and not left out in silence.
+func TestPostQuantumKeysAreRefused(t *testing.T) {
+	hybrid, err := age.GenerateHybridIdentity()
+	classic, failed := age.GenerateX25519Identity()
+	if err = errors.Join(err, failed); err != nil {
+		t.Fatal(err)
+	}
+	for i, keys := range []*Encryption{
+		{Identities: []string{hybrid.String()}},
+		{Identities: []string{hybrid.String(), classic.String()}},
+		{Recipients: []string{hybrid.Recipient().String()}},
+	} {
+		db, err := Open(filepath.Join(t.TempDir(), "db"), &Options{Encryption: keys})
+		if err == nil {
+			_ = db.Close()
+		}
+		if !errors.Is(err, StatusInvalidArgument) || !strings.Contains(err.Error(), "post-quantum") {
+			t.Errorf("keys %d: %.200v", i, err)
+		}
+	}
+}
+
 // TestKeysComeAndGo adds and removes keys: each opens the database until it is removed,
 // and at least one always remains.
 func TestKeysComeAndGo(t *testing.T) {

@@ -150,6 +150,8 @@ func ParseRecipient(text string) (age.Recipient, error) {
 		return r, nil
 	case strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-"):
 		return nil, errors.New("a secret key was given as an age recipient; age-keygen -y prints its recipient (age1...)")
+	case strings.HasPrefix(text, "age1pq1"):
+		return nil, errors.New("a post-quantum age recipient cannot be the key of a database; use one from age-keygen without -pq, or a passphrase")
 	case !strings.HasPrefix(text, "age1"):
 		return nil, errors.New("what was given is not an age recipient (age1..., from age-keygen)")
 	}
