@@ -59,7 +59,7 @@ func TestTagsNameRevisions(t *testing.T) {
 	if report, err := db.Check(t.Context(), nil); err != nil || report.Damaged != 0 {
 		t.Errorf("%+v, %v", report, err)
 	}
-	for _, name := range []string{"", "12", "latest", "-x", "a b", "\xff", strings.Repeat("x", 300), "a\n"} {
+	for _, name := range []string{"", "12", "+3", "latest", "-x", "a b", "\xff", strings.Repeat("x", 300), "a\n"} {
 		if err := db.SetTag(t.Context(), name, 0); statusOf(err) != stardust.StatusInvalidArgument {
 			t.Errorf("tag %q: %v", name, err)
 		}

@@ -28,7 +28,8 @@ func (r *revision) Set(text string) error {
 		return fmt.Errorf("%q is not a revision; give a number from stardust log, a time, a tag, or latest", text)
 	}
 	r.set, r.text = true, text
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+	// Older versions allowed tags such as +3.
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && text[0] != '+' {
 		r.number, r.text = n, ""
 	}
 	return nil

@@ -70,10 +70,16 @@ func CheckTag(name string) error {
 		return Refuse(Invalid, "tag: has %d bytes; it must have 1 to %d", len(name), MaxTagLength)
 	case !utf8.ValidString(name):
 		return Refuse(Invalid, "tag %s: is not valid UTF-8", Quote(name))
-	case name == "latest" || name[0] == '-' || strings.Trim(name, "0123456789") == "":
+	case name == "latest" || name[0] == '-' || isNumber(name):
 		return Refuse(Invalid, "tag %s: could be mistaken for a revision or a flag", Quote(name))
 	case slices.ContainsFunc([]rune(name), func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }):
 		return Refuse(Invalid, "tag %s: contains white space or control characters", Quote(name))
 	}
 	return nil
+}
+
+// isNumber reports whether a name is what parsers take for a number, which may have a plus sign.
+func isNumber(name string) bool {
+	digits := strings.TrimPrefix(name, "+")
+	return digits != "" && strings.Trim(digits, "0123456789") == ""
 }
