@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func (h *history) transactions(ctx context.Context, e *env, s *session, at *revi
 		}
 		if h.last == 0 {
 			if err := h.transaction(e, s, &t); err != nil {
-				return err
+				return s.overtaken(t.ID, err)
 			}
 			continue
 		}
@@ -96,10 +97,25 @@ func (h *history) transactions(ctx context.Context, e *env, s *session, at *revi
 	}
 	for i := range kept {
 		if err := h.transaction(e, s, &kept[i]); err != nil {
-			return err
+			return s.overtaken(kept[i].ID, err)
 		}
 	}
 	return nil
+}
+
+// overtaken explains why a node that a revision changed is missing, if a forget has removed it
+// since the revision was listed. What a revision removed is looked up in the state before it.
+func (s *session) overtaken(revision int64, err error) error {
+	if !isMissing(err) {
+		return err
+	}
+	for _, r := range []int64{revision, revision - 1} {
+		_, gone := s.db.AsOf(r)
+		if coded, ok := errors.AsType[*stardust.Error](gone); ok && coded.Code == stardust.CodeForgotten {
+			return fmt.Errorf("what revision %d changed was forgotten while the history was being listed; run the command again", revision)
+		}
+	}
+	return err
 }
 
 func (h *history) transaction(e *env, s *session, t *stardust.Transaction) error {
@@ -207,7 +223,7 @@ func (h *history) versions(ctx context.Context, e *env, s *session, path string)
 			continue
 		}
 		if err := h.version(e, s, &versions[i]); err != nil {
-			return err
+			return s.overtaken(versions[i].Revision, err)
 		}
 	}
 	return nil

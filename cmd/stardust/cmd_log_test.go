@@ -1,0 +1,48 @@
+package main
+
+import (
+	"bufio"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+type writerFunc func(p []byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// A log that a forget overtakes, as while it waits for a pager, says so.
+func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
+	for name, test := range map[string]struct{ log, forget string }{
+		"the revision":     {"log", "--keep-last=1"},
+		"the state before": {"log --from=5", "--keep-last=2"},
+		"the last few":     {"log --last=9", "--keep-last=1"},
+		"versions":         {"log c --at=5", "--keep-last=1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "db")
+			command := func(e *env, line string) int {
+				words := strings.Fields(line)
+				return run(t.Context(), e, append([]string{words[0], file, "--quiet"}, words[1:]...))
+			}
+			must := func(line string) {
+				e, _ := testEnv()
+				if command(e, line) != exitOK {
+					t.Fatalf("%s: %v", line, e.err)
+				}
+			}
+			// Revisions 2, 4, 5, 6 and 7.
+			for _, line := range []string{"mkdir a", "mkdir b", "mv b c", "rm -r c", "rm -r a"} {
+				must(line)
+			}
+			e, _ := testEnv()
+			forget := sync.OnceFunc(func() { must("forget " + test.forget) })
+			e.out = bufio.NewWriterSize(writerFunc(func(p []byte) (int, error) { forget(); return len(p), nil }), 1)
+			code := command(e, test.log)
+			if said := e.err.(*strings.Builder).String(); code != exitFailed || !strings.Contains(said, "was forgotten") {
+				t.Errorf("exit code %d, %q", code, said)
+			}
+		})
+	}
+}
