@@ -18,10 +18,14 @@ func TakeOver(file *os.File, root *os.Root, name string, old fs.FileInfo) (fs.Fi
 		return 0, err
 	}
 	if !takeOwner(file, now, old) || takeACL(file, root, name) != nil {
-		return old.Mode().Perm() &^ 0o070, nil
+		return withoutGroup(old.Mode().Perm()), nil
 	}
 	return old.Mode().Perm(), nil
 }
+
+// withoutGroup returns the permissions for a file that is no longer its group's. The members
+// then count as others, who therefore keep only what the group had, too.
+func withoutGroup(mode fs.FileMode) fs.FileMode { return mode&0o700 | mode&(mode>>3)&0o007 }
 
 // takeOwner sets as much of the owner as is allowed, and reports whether the group is the old one.
 func takeOwner(file *os.File, now, old fs.FileInfo) bool {
