@@ -37,7 +37,7 @@ func (h Handle) Remote() objectstore.Store { return h.m.remote }
 // GetRemote reads a whole object from the remote into memory, and retries
 // transient errors. It skips the policy and makes no local copy.
 func (h Handle) GetRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
-	return h.m.getRemote(ctx, path, &objectstore.GetOptions{})
+	return h.m.getRemote(ctx, path)
 }
 
 // ListRemote lists the remote like its List. It continues after transient errors and

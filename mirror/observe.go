@@ -53,11 +53,11 @@ type memoryBody struct{ *bytes.Reader }
 
 func (memoryBody) Close() error { return nil }
 
-// getRemote reads from the remote into memory, and retries transient errors.
-func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) ([]byte, error) {
+// getRemote implements Handle.GetRemote.
+func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	for retries := 0; ; {
 		var src source
-		_, err := src.open(ctx, m.remote, path, options, m.options.StallTimeout)
+		_, err := src.open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
 		if err == nil {
 			var data []byte
 			if data, err = src.readAll(); err == nil {

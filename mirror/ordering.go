@@ -219,14 +219,6 @@ func (o *ordering) idle(path objectstore.Path) bool {
 	return len(o.lines[path]) == 0
 }
 
-// writing reports whether a write has the turn of a path.
-func (o *ordering) writing(path objectstore.Path) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	line := o.lines[path]
-	return len(line) > 0 && line[0].kind == turnWrite
-}
-
 // load returns the number of paths with operations, and of turns by kind.
 func (o *ordering) load() (paths int, counts [turnDelete + 1]int) {
 	o.mu.Lock()

@@ -393,21 +393,3 @@ func TestVerifyNamesTheDamagedCopies(t *testing.T) {
 		}
 	})
 }
-
-func TestADamagedCopyCanBeTheBodyOfAWriteToItsOwnPath(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
-		data := big(200_000)
-		e.put("a/x", data)
-		e.reopen()
-		e.damage(".x.obj", 100_000)
-		result, err := e.m.Get(e.Context(), "a/x", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer result.Body.Close()
-		if _, err := e.m.Put(e.Context(), "a/x", objectstore.Stream(result.Body, result.Meta.Size), nil); err != nil || e.remoteData("a/x") != data {
-			t.Errorf("the remote has other bytes, %v", err)
-		}
-		e.wantLocal("a/x", data)
-	})
-}

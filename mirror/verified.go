@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -100,30 +99,12 @@ func (r *verifiedReader) readBlock(p []byte, block, from int64) error {
 			return local.Fail("read the local copy", r.path, damage)
 		}
 		r.m.logger.Warn("local copy is damaged", "path", r.path, "block", block, "error", damage)
-		if r.etag != "" && r.m.ordering.writing(r.path) {
-			// A refetch would wait for the write, whose body this one may be.
-			return r.readRemote(p, block*local.BlockSize+from)
-		}
 		if err := r.heal(h); err != nil {
 			bump(&r.m.counters.HealFailures, 1)
 			return fmt.Errorf("a damaged local copy can't be replaced: %w", err)
 		}
 		bump(&r.m.counters.Heals, 1)
 	}
-}
-
-// readRemote fills p from the remote's object, if that is still the same.
-func (r *verifiedReader) readRemote(p []byte, off int64) error {
-	data, err := r.m.getRemote(untilEnded{context.Background(), r.ended}, r.path,
-		&objectstore.GetOptions{Range: objectstore.Bounded(off, off+int64(len(p))), IfMatch: r.etag})
-	if err == nil && copy(p, data) < len(p) {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil {
-		bump(&r.m.counters.HealFailures, 1)
-		return fmt.Errorf("a damaged local copy can't be read from the remote: %w", err)
-	}
-	return nil
 }
 
 var errClosedBody = errors.New("body is closed")

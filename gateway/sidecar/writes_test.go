@@ -2,18 +2,21 @@ package sidecar
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -113,4 +116,35 @@ func putParts(t *testing.T, client *awss3.Client, key string, parts [][]byte) er
 		Bucket: bucket, Key: &key, UploadId: upload.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: done},
 	})
 	return err
+}
+
+func TestAnObjectWhoseCopyIsDamagedCanBeWrittenOverItself(t *testing.T) {
+	o := mirroring(t, memory.New(nil), &mirror.KeepAll{})
+	_, client, _ := serve(t, o)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	bucket, data := aws.String("mirror"), bytes.Repeat([]byte("bytes"), 10_000)
+	for key, rewrite := range map[string]func(key *string) error{
+		"tagged": func(key *string) error {
+			_, err := client.DeleteObjectTagging(ctx, &awss3.DeleteObjectTaggingInput{Bucket: bucket, Key: key})
+			return err
+		},
+		"copied": func(key *string) error {
+			_, err := client.CopyObject(ctx, &awss3.CopyObjectInput{
+				Bucket: bucket, Key: key, CopySource: aws.String("mirror/" + *key), MetadataDirective: types.MetadataDirectiveReplace,
+			})
+			return err
+		},
+	} {
+		if err := put(t, client, key, data); err != nil {
+			t.Fatal(err)
+		}
+		damageLocal(t, o.Dir, key+".obj")
+		if err := rewrite(&key); err != nil {
+			t.Fatalf("%s: %v", key, err)
+		}
+		if got, err := get(t, client, key); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%s: %d bytes, %v", key, len(got), err)
+		}
+	}
 }
