@@ -119,3 +119,15 @@ func TestUnfinishedIndexOfAKilledProcessIsRemoved(t *testing.T) {
 		}
 	})
 }
+
+func TestALeftoverUnderAPathsOtherNameCostsNoCopy(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("a/X", "its twin")
+		e.put("a/x", "bytes") // which gets a hashed name
+		e.disk.WriteFile(strings.Replace(e.file(".X.obj"), ".X.obj", ".x.obj", 1), []byte("left over"))
+		if result, err := e.m.Scan(e.Context()); err != nil || result.Removed != 0 {
+			e.Errorf("%+v, %v", result, err)
+		}
+		e.wantLocal("a/x", "bytes")
+	})
+}

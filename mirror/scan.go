@@ -175,6 +175,8 @@ func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect
 		prefix = parent + "/"
 	}
 	slices.SortFunc(suspects, func(a, b suspect) int { return strings.Compare(string(a.path), string(b.path)) })
+	// A path may have files under both its plain and its hashed name, but is listed once.
+	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
 	judge := func(x suspect, listed *objectstore.ObjectMeta) error {
 		if listed != nil {
 			if x.differsFrom(listed) {
