@@ -53,17 +53,16 @@ func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 	}
 	e.turn = &turn{
 		path: path, kind: kind, merge: !e.guarded && e.done == nil,
-		start: func() {
-			if e.binding {
-				// Reads must not find a copy that an earlier download brought.
-				v.forget(path, e.keep)
-			}
-			v.push(e)
-		},
+		start: func() { v.push(e) },
 		canceled: func() {
 			bump(&v.stats.EvictionsCanceled, 1)
 			e.tell(false, nil)
 		},
+	}
+	if e.binding {
+		// Reads must not find a copy that an earlier download brought, however long the line is.
+		e.turn.waits = func() { v.forget(path, e.keep) }
+		e.turn.start = func() { v.forget(path, e.keep); v.push(e) }
 	}
 	v.ordering.enqueue(e.turn)
 }

@@ -38,6 +38,8 @@ type turn struct {
 	// canceled runs when the turn is taken out of the line before it began,
 	// without locks held. May be nil.
 	canceled func()
+	// waits runs whenever a turn before this one ends, without locks held. May be nil.
+	waits func()
 	// flight is what a download's turn is shared for.
 	flight *flight
 	// merge lets the turn be dropped if the one before it in line, which hasn't
@@ -207,7 +209,13 @@ func (o *ordering) finish(t *turn) {
 	o.mu.Lock()
 	line := o.lines[t.path]
 	invariants.Check(len(line) > 0 && line[0] == t && t.state == turnBegun, "a turn on %q ended that did not run", t.path)
-	after := o.remove(t.path, 0, nil)
+	var after []func()
+	for _, behind := range line[1:] {
+		if behind.waits != nil {
+			after = append(after, behind.waits)
+		}
+	}
+	after = o.remove(t.path, 0, after)
 	o.mu.Unlock()
 	run(after)
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -326,4 +328,42 @@ type gated struct {
 func (g *gated) Read(p []byte) (int, error) {
 	<-g.gate
 	return g.ReadCloser.Read(p)
+}
+
+func TestACopyThatAnOverwriteOvertookIsHiddenHoweverLongTheLineIs(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.store("a/x", "old")
+		install := make(chan struct{})
+		e.onDisk(func(op vfs.Op, name string) error {
+			if op == vfs.OpCreate && strings.Contains(name, ".meta") {
+				<-install
+			}
+			return nil
+		})
+		write := func(ctx context.Context, route mirror.WriteRoute) <-chan error {
+			e.policy.routePuts(route)
+			defer synctest.Wait()
+			return background(func() error {
+				_, err := e.m.Put(ctx, "a/x", objectstore.Bytes([]byte("new")), nil)
+				return err
+			})
+		}
+		e.h.Prefetch("a/x")
+		synctest.Wait()
+		between := write(e.Context(), mirror.WriteMirror)
+		ctx, giveUp := context.WithCancel(e.Context())
+		overwrite := write(ctx, mirror.WriteRemote)
+		giveUp()
+		if err := <-overwrite; err != nil {
+			t.Error(err)
+		}
+		open := e.gateOn("put", "a/x")
+		close(install)
+		synctest.Wait()
+		if got, err := e.read("a/x", nil); err == nil {
+			t.Errorf("after the overwrite, a read gives %q", got)
+		}
+		open(nil)
+		<-between
+	})
 }

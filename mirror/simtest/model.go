@@ -56,7 +56,9 @@ type object struct {
 	// that one included; gaveUp is when they were too many, progressed when one
 	// brought bytes.
 	barren, gaveUp, progressed int
-	calls                      []string // to the remote that exclude each other
+	// disowned: a GET failed after its last byte, so what came before was no progress.
+	disowned bool
+	calls    []string // to the remote that exclude each other
 }
 
 // claim returns what the path must be like now. s.mu is held.
@@ -266,7 +268,7 @@ func (s *simulation) downloadBegins(l *life, path objectstore.Path) {
 	defer s.mu.Unlock()
 	ob := s.object(path)
 	ob.gets++
-	if ob.gets > ob.allowed {
+	if ob.gets > ob.allowed+l.localFaults { // each of which may have cost a copy
 		s.fail(fmt.Sprintf("single flight: %d GETs of %q for %d downloads and faults", ob.gets, path, ob.allowed))
 	}
 	s.exclude(ob, "get")
@@ -293,6 +295,13 @@ func (s *simulation) downloadWent(path objectstore.Path, progress, failed bool) 
 		s.moment++
 		ob.gaveUp = s.moment
 	}
+}
+
+// downloadDisowned is told of a GET that failed after its last byte.
+func (s *simulation) downloadDisowned(path objectstore.Path) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.object(path).disowned = true
 }
 
 // downloadEnds is told of its end, and how many GETs it may give rise to because

@@ -129,7 +129,7 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 	if result.Body != nil {
 		result.End += v.lie
 		result.Meta.Size += v.lie
-		result.Body = &remoteBody{r: r, inner: result.Body, ctx: ctx, path: path, cut: v.cut, lie: v.lie, piece: max(1, (result.End-result.Start)/3), download: download}
+		result.Body = &remoteBody{r: r, inner: result.Body, ctx: ctx, path: path, cut: v.cut, lie: v.lie, size: result.End - result.Start, piece: max(1, (result.End-result.Start)/3), download: download}
 	}
 	return result, nil
 }
@@ -152,6 +152,7 @@ type remoteBody struct {
 	inner    io.ReadCloser
 	ctx      context.Context //nolint:containedctx // a body is canceled by the context of its Get
 	path     objectstore.Path
+	size     int64
 	piece    int64
 	cut      int64
 	lie      int64
@@ -190,6 +191,9 @@ func (b *remoteBody) Close() error {
 			more = 2 // a part of it, and all again
 		case b.broken || b.cut >= 0 || b.ctx.Err() != nil:
 			more = 1
+		}
+		if b.broken && b.read == b.size && b.ctx.Err() == nil {
+			b.r.s.downloadDisowned(b.path)
 		}
 		b.r.s.downloadWent(b.path, b.read > 0, more > 0)
 		b.r.s.downloadEnds(b.r.l, b.path, more)
