@@ -32,7 +32,7 @@ const (
 type startOverError struct {
 	cause   error
 	changed bool // the object changed, so there is nothing to wait for
-	// wrong are the block checksums of an object that arrived whole, but not as it was stored.
+	// wrong are the block checksums of an object that arrived whole, and fails its CRC.
 	wrong []uint32
 }
 
@@ -138,13 +138,17 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 		src.close()
 		return local.Metadata{}, &NotLocal{f.path}
 	}
-	if err := t.run(ctx, &src); err != nil {
-		return local.Metadata{}, err
+	err := t.run(ctx, &src)
+	// A driver can check only an answer that has the whole object and is read to its end, and its
+	// error does not tell wrong bytes from a connection that broke just then.
+	if t.crc.Known() && int64(len(t.sums)) == segmentCount(size) {
+		if got := t.wholeCRC(); got != result.CRC.Sum {
+			cause := fmt.Errorf("the bytes have the %s %x, and the object %x", t.crc, got, result.CRC.Sum)
+			err = &startOverError{cause: objectstore.Transient(cause, 0), wrong: t.blocks()}
+		}
 	}
-	// A driver can check only an answer that has the whole object and is read to its end.
-	if got := t.wholeCRC(); t.crc.Known() && got != result.CRC.Sum {
-		err := fmt.Errorf("the bytes have the %s %x, and the object %x", t.crc, got, result.CRC.Sum)
-		return local.Metadata{}, &startOverError{cause: objectstore.Transient(err, 0), wrong: t.blocks()}
+	if err != nil {
+		return local.Metadata{}, err
 	}
 	return local.Metadata{
 		Size: size, Modified: result.Meta.LastModified, ETag: result.Meta.ETag, Version: result.Meta.Version,
@@ -311,7 +315,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 		if at == end { // the source says that its bytes were wrong
 			if src.from == 0 && at == t.size {
 				// Ranges would bring the same bytes, without a checksum.
-				return &startOverError{cause: err, wrong: t.blocks()}
+				return &startOverError{cause: err}
 			}
 			at, sums, sum = begin, local.BlockSummer{}, 0
 			// So they don't count as progress.
@@ -354,8 +358,6 @@ func (t *transfer) reach(ctx context.Context, src *source, at, end int64) error 
 
 // blocks returns the block checksums of the whole object.
 func (t *transfer) blocks() []uint32 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	blocks := make([]uint32, 0, local.BlockCount(t.size))
 	for segment := range segmentCount(t.size) {
 		blocks = append(blocks, t.sums[segment].blocks...)
