@@ -13,10 +13,11 @@ import (
 
 // source is a remote body that is being read. The zero value is none.
 type source struct {
-	body          io.ReadCloser
-	from, at, end int64 // of the object
-	watch         *watchdog
-	paused        bool // the watchdog is paused while received bytes are processed
+	body    io.ReadCloser
+	at, end int64 // of the object
+	whole   bool  // it was asked for without a range, so its driver checks it
+	watch   *watchdog
+	paused  bool // the watchdog is paused while received bytes are processed
 }
 
 // open makes a GET the source, with stall as its stall timeout. The source closes the
@@ -30,7 +31,7 @@ func (s *source) open(ctx context.Context, remote objectstore.Store, path object
 		return nil, err
 	}
 	w.progress()
-	*s = source{body: result.Body, from: result.Start, at: result.Start, end: result.End, watch: w}
+	*s = source{body: result.Body, at: result.Start, end: result.End, whole: options.Range == nil, watch: w}
 	if result.Body == nil {
 		w.stop()
 	}

@@ -1,10 +1,10 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
@@ -83,21 +83,6 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 	}
 }
 
-// repeatedDamage tells damage in the remote from damage on the way, which differs each time.
-type repeatedDamage struct {
-	last  []uint32
-	times int
-}
-
-// count returns how often in a row the bytes with these block checksums have arrived.
-func (r *repeatedDamage) count(blocks []uint32) int {
-	if blocks == nil || !slices.Equal(blocks, r.last) {
-		r.last, r.times = blocks, 0
-	}
-	r.times++
-	return r.times
-}
-
 // pause waits before the retry of a remote call that failed with err.
 func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err error) error {
 	if err := d.retry.wait(ctx, retries, err); err != nil {
@@ -141,11 +126,8 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 	err := t.run(ctx, &src)
 	// A driver can check only an answer that has the whole object and is read to its end, and its
 	// error does not tell wrong bytes from a connection that broke just then.
-	if t.crc.Known() && int64(len(t.sums)) == segmentCount(size) {
-		if got := t.wholeCRC(); got != result.CRC.Sum {
-			cause := fmt.Errorf("the bytes have the %s %x, and the object %x", t.crc, got, result.CRC.Sum)
-			err = &startOverError{cause: objectstore.Transient(cause, 0), wrong: t.blocks()}
-		}
+	if t.crc.Known() && (err != nil || !src.whole || src.at < size) && int64(len(t.sums)) == segmentCount(size) {
+		err = cmp.Or(t.check(result.CRC.Sum), err)
 	}
 	if err != nil {
 		return local.Metadata{}, err
@@ -180,6 +162,8 @@ type transfer struct {
 type segmentSums struct {
 	blocks []uint32
 	crc    uint64
+	// unsummed says that crc was left out, in the hope that the driver checks the whole object.
+	unsummed bool
 }
 
 // run copies all segments.
@@ -276,6 +260,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 	at, end := begin, min(begin+segmentSize, t.size)
 	var sums local.BlockSummer
 	var sum uint64
+	unsummed := src.whole && src.at == begin
 	retries, disownments := 0, 0
 	for {
 		err := t.reach(ctx, src, at, end)
@@ -287,7 +272,9 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 			n, err = src.read(buffer[:min(int64(len(buffer)), end-at)])
 			if n > 0 {
 				sums.Write(buffer[:n]) // first, while the bytes are in the core's cache
-				sum = t.crc.Update(sum, buffer[:n])
+				if !unsummed {
+					sum = t.crc.Update(sum, buffer[:n])
+				}
 				if err := t.s.Write(buffer[:n], at); err != nil {
 					return err
 				}
@@ -302,7 +289,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 		}
 		if at == end {
 			t.mu.Lock()
-			t.sums[segment] = segmentSums{sums.Sum(), sum}
+			t.sums[segment] = segmentSums{sums.Sum(), sum, unsummed}
 			t.mu.Unlock()
 		}
 		if err == nil {
@@ -313,7 +300,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 			return ctx.Err()
 		}
 		if at == end { // the source says that its bytes were wrong
-			if src.from == 0 && at == t.size {
+			if src.whole && at == t.size {
 				// Ranges would bring the same bytes, without a checksum.
 				return &startOverError{cause: err}
 			}
@@ -363,12 +350,4 @@ func (t *transfer) blocks() []uint32 {
 		blocks = append(blocks, t.sums[segment].blocks...)
 	}
 	return blocks
-}
-
-// wholeCRC returns the remote's kind of checksum of all that arrived.
-func (t *transfer) wholeCRC() (sum uint64) {
-	for segment := range segmentCount(t.size) {
-		sum = t.crc.Combine(sum, t.sums[segment].crc, min(segmentSize, t.size-segment*segmentSize))
-	}
-	return sum
 }

@@ -71,7 +71,8 @@ type GetResult struct {
 	// [FileBody].
 	Body io.ReadCloser
 	// CRC is the checksum that the store keeps of the whole object, for a caller who
-	// puts the object together from several answers. It may be nil, and is with a range.
+	// puts the object together from several answers; Body itself fails at its end if it does
+	// not match. It may be nil, and is with a range.
 	CRC *CRC
 }
 
