@@ -43,8 +43,8 @@ var rules = []rule{
 	{"objectstore", []string{module + "/mirror", module + "/slatedb", module + "/gateway", module + "/internal/catalog", module + "/internal/container"}, "stores lie beneath the mirror, and beside the database"},
 	{"mirror", []string{module + "/slatedb", module + "/gateway", "github.com/aws/"}, "the mirror knows neither SlateDB nor clouds"},
 	{"mirror/internal/local", []string{module + "/slatedb", module + "/gateway", "github.com/aws/", "net/http"}, "the directory of local copies knows no remote"},
-	{"gateway/s3/internal/auth", []string{module + "/objectstore", module + "/internal/catalog"}, "signatures and bodies are checked without a store"},
-	{"gateway/s3/internal/checksum", []string{module + "/objectstore", module + "/internal/catalog"}, "checksums know no store"},
+	{"gateway/s3/internal/auth", []string{module + "/objectstore", module + "/internal/"}, "signatures and bodies are checked without a store"},
+	{"gateway/s3/internal/checksum", []string{module + "/objectstore", module + "/internal/"}, "checksums know no store"},
 	{"gateway/s3/s3err", []string{module + "/"}, "the table of S3's errors depends on nothing of ours"},
 	{"slatedb", []string{module + "/gateway", "github.com/aws/", "net/http"}, "the policy knows neither HTTP nor clouds"},
 }
@@ -124,6 +124,9 @@ func checkArrows(t *testing.T, p *listed) {
 			continue
 		}
 		for _, dep := range p.Deps {
+			if dep == module+"/internal/crc" && applies("gateway/s3/internal", r.folder) {
+				continue // the arithmetic that the endpoint's checksums share with the mirror
+			}
 			for _, banned := range r.banned {
 				if dep == strings.TrimSuffix(banned, "/") && dep != module || strings.HasPrefix(dep, banned) && !own(dep, folder) {
 					t.Errorf("%s depends on %s: %s", p.ImportPath, dep, r.why)
