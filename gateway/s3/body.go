@@ -102,6 +102,16 @@ func (x *exchange) takeMemory(n int64) (release func(), err error) {
 	return func() { x.h.memory.Release(n) }, nil
 }
 
+// takeForDocument is takeMemory for a multiple of the size of the request's XML body, unless
+// that is small.
+func (x *exchange) takeForDocument(times int64) (release func(), err error) {
+	size := x.payload.Size()
+	if size <= freeDocument {
+		return func() {}, nil
+	}
+	return x.takeMemory(min(times*size, x.options.MaxBufferedBytes))
+}
+
 // readDocument reads and verifies a request's XML body. required says that it
 // must come with a digest, as S3 demands where a damaged body could do harm.
 // What child keeps may be as large as the body, so it counts against
@@ -116,13 +126,11 @@ func (x *exchange) readDocument(root string, required bool, child func(xmlChild)
 	if err != nil {
 		return err
 	}
-	if p.Size() > freeDocument {
-		release, err := x.takeMemory(min(2*p.Size(), x.options.MaxBufferedBytes))
-		if err != nil {
-			return err
-		}
-		defer release()
+	release, err := x.takeForDocument(2)
+	if err != nil {
+		return err
 	}
+	defer release()
 	if required && p.Declared().Algorithm == "" && x.r.Header.Get("Content-Md5") == "" && !x.identity.Hashed() {
 		return s3err.DigestMissing.New()
 	}

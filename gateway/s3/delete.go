@@ -172,14 +172,12 @@ func (x deletes) many() error {
 	if count == 0 {
 		return malformedXML(errors.New("no keys"))
 	}
-	if size := x.payload.Size(); size > freeDocument {
-		// The keys are kept until the client has read the answer, which repeats them escaped.
-		release, err := x.takeMemory(min(answerGrowth*size, x.options.MaxBufferedBytes))
-		if err != nil {
-			return err
-		}
-		defer release()
+	// The keys are kept until the client has read the answer, which repeats them escaped.
+	release, err := x.takeForDocument(answerGrowth)
+	if err != nil {
+		return err
 	}
+	defer release()
 	var d document.DeleteResult
 	for key, failure := range refused {
 		d.Error = append(d.Error, deleteError(key, failure))
