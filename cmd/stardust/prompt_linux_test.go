@@ -13,14 +13,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // newTerminal returns both ends of a pseudo-terminal.
 func newTerminal(t *testing.T) (keyboard, tty *os.File) {
 	t.Helper()
+	need.Ask(t, need.Terminal)
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skipf("no terminals: %v", err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = keyboard.Close() })
 	if err := unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0); err != nil {

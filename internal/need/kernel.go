@@ -7,6 +7,15 @@ import (
 	"path/filepath"
 )
 
+// terminal asks for a pseudo-terminal, which some containers do not have.
+func terminal() (string, error) {
+	f, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		return "", err
+	}
+	return "", f.Close()
+}
+
 // run386 runs a program of 32 bits that does nothing but end well. Kernels may
 // be built or told to refuse it, whatever the processor can do.
 func run386() (string, error) {

@@ -51,6 +51,7 @@ const (
 	Ordinary        Thing = "ordinary user"      // a user whom permissions bind
 	Case            Thing = "case"               // names that differ in case are different files
 	Symlinks        Thing = "symlinks"           // symbolic links in the temporary directory
+	Terminal        Thing = "terminal"           // pseudo-terminals, from /dev/ptmx
 	FUSE            Thing = "fuse"               // /dev/fuse and fusermount3, to mount a database
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
@@ -113,6 +114,7 @@ func entries() []entry {
 		{Ordinary, "read-only places, as an ordinary user meets them", "run as another user than root", ordinary},
 		{Case, "names that differ in case or spelling as files", "set TMPDIR to a file system that tells case apart", caseSensitive},
 		{Symlinks, "symbolic links", "set TMPDIR to a file system with symbolic links", symlinks},
+		{Terminal, "prompts at a terminal", "", terminal},
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
@@ -188,7 +190,7 @@ func find(thing Thing) (string, error) {
 // isProgram reports whether a thing is installed, and not what the machine, its
 // kernel or the user are like.
 func (t Thing) isProgram() bool {
-	return !slices.Contains([]Thing{Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks}, t)
+	return !slices.Contains([]Thing{Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, Terminal}, t)
 }
 
 func without(thing Thing) bool {
