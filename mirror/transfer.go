@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -151,6 +152,7 @@ type transfer struct {
 	etag   string
 	ranged bool     // ranges under If-Match may be asked for
 	crc    crc.Kind // of the remote's checksum, if it has one
+	helped bool     // ranges were given to helpers; only the reader of the whole body uses it
 
 	mu          sync.Mutex
 	first, last int64 // segments [first, last) are not taken
@@ -173,6 +175,7 @@ func (t *transfer) run(ctx context.Context, src *source) error {
 	var helpers sync.WaitGroup
 	err := t.work(ctx, src, t.front, func() {
 		for t.ranged && t.left() > 1 && t.d.lend() {
+			t.helped = true
 			helpers.Go(func() {
 				defer t.d.giveBack()
 				if err := t.work(ctx, &source{}, t.back, func() {}); err != nil {
@@ -260,27 +263,24 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 	at, end := begin, min(begin+segmentSize, t.size)
 	var sums local.BlockSummer
 	var sum uint64
-	unsummed := src.whole && src.at == begin
+	unsummed := src.whole && src.at == begin && !t.helped
 	retries, disownments := 0, 0
 	for {
 		err := t.reach(ctx, src, at, end)
 		for err == nil && at < end {
-			if err = ctx.Err(); err != nil {
-				break // a Body need not look at its context
-			}
-			var n int
-			n, err = src.read(buffer[:min(int64(len(buffer)), end-at)])
-			if n > 0 {
-				sums.Write(buffer[:n]) // first, while the bytes are in the core's cache
+			var received []byte
+			received, err = t.receive(ctx, src, buffer[:min(copySize-at%copySize, end-at)])
+			// Whole blocks are cheaper to write than what the network happens to bring, and small
+			// enough to stay in the core's cache between the sums and the write.
+			for p := range slices.Chunk(received, local.BlockSize) {
+				sums.Write(p)
 				if !unsummed {
-					sum = t.crc.Update(sum, buffer[:n])
+					sum = t.crc.Update(sum, p)
 				}
-				if err := t.s.Write(buffer[:n], at); err != nil {
+				if err := t.s.Write(p, at); err != nil {
 					return err
 				}
-				at += int64(n)
-				t.f.received.Add(int64(n))
-				bump(&t.d.stats.DownloadedBytes, int64(n))
+				at += int64(len(p))
 				retries = 0
 			}
 		}
@@ -321,6 +321,22 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 			return err
 		}
 	}
+}
+
+// receive fills the buffer from src, and returns the part that it filled before an error.
+func (t *transfer) receive(ctx context.Context, src *source, buffer []byte) (_ []byte, err error) {
+	have := 0
+	for have < len(buffer) && err == nil {
+		if err = ctx.Err(); err != nil {
+			break // a Body need not look at its context
+		}
+		var n int
+		n, err = src.read(buffer[have:])
+		have += n
+		t.f.received.Add(int64(n))
+		bump(&t.d.stats.DownloadedBytes, int64(n))
+	}
+	return buffer[:have], err
 }
 
 // reach moves src to the offset at.

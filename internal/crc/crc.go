@@ -49,23 +49,33 @@ func (k Kind) Update(sum uint64, p []byte) uint64 {
 // n bytes. All kinds begin and end with their bits inverted, so that the sum of the first is
 // carried over n zero bytes and the other added.
 func (k Kind) Combine(first, second uint64, n int64) uint64 {
-	if first == 0 {
-		return second
-	}
-	s := step{k.polynomial()} // over one zero bit
-	for i := 1; i < len(s); i++ {
-		s[i] = 1 << (i - 1)
-	}
-	for range 3 {
-		s = s.twice() // over one byte
-	}
-	for ; n > 0; n >>= 1 {
+	// Zero bytes multiply a sum by a power of x: x⁸ for one, its square for two, and so on.
+	for power := k.one() >> 8; n > 0; n, power = n>>1, k.multiply(power, power) {
 		if n&1 != 0 {
-			first = s.apply(first)
+			first = k.multiply(first, power)
 		}
-		s = s.twice()
 	}
 	return first ^ second
+}
+
+// one returns the polynomial 1. In the CRC's bit order, each higher power of x is one bit lower.
+func (k Kind) one() uint64 {
+	if k == CRC64NVME {
+		return 1 << 63
+	}
+	return 1 << 31
+}
+
+// multiply returns the product of two polynomials, modulo the CRC's.
+func (k Kind) multiply(a, b uint64) (product uint64) {
+	modulus := k.polynomial()
+	for term := k.one(); term != 0; term >>= 1 {
+		if a&term != 0 {
+			product ^= b
+		}
+		b = b>>1 ^ (b&1)*modulus // times x
+	}
+	return product
 }
 
 // Number returns the sum whose bytes, as stores send them, are b.
@@ -74,23 +84,4 @@ func Number(b []byte) (sum uint64) {
 		sum = sum<<8 | uint64(c)
 	}
 	return sum
-}
-
-// step is what a number of zero bits does to a CRC: what each of its bits becomes.
-type step [64]uint64
-
-func (s *step) apply(crc uint64) (result uint64) {
-	for i := 0; crc != 0; i, crc = i+1, crc>>1 {
-		if crc&1 != 0 {
-			result ^= s[i]
-		}
-	}
-	return result
-}
-
-func (s *step) twice() (twice step) {
-	for i, v := range s {
-		twice[i] = s.apply(v)
-	}
-	return twice
 }

@@ -112,7 +112,16 @@ func (o osFile) File() *os.File                          { return o.f }
 
 type osWriter struct {
 	*os.File
-	closed bool
+	// writing lets writers wait asleep. Linux lets one at a time into a file, too, but the others
+	// spin meanwhile, which doubles the CPU time of writing several ranges at once.
+	writing sync.Mutex
+	closed  bool
+}
+
+func (w *osWriter) WriteAt(p []byte, off int64) (int, error) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	return w.File.WriteAt(p, off)
 }
 
 func (w *osWriter) Finish() (Info, error) {
