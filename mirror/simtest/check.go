@@ -38,10 +38,11 @@ func (s *simulation) checkRestart(l *life) {
 	files, _ := s.directory()
 	for path := range local {
 		name, _ := localName(files, path)
-		data, _ := s.disk.ReadFile(filepath.Join(root, name))
+		data, missing := s.disk.ReadFile(filepath.Join(root, name))
 		s.mu.Lock()
 		ob := s.object(path)
-		// A crash may bring back a copy whose object is gone.
+		// A crash may bring back a copy that was removed, or whose object is gone.
+		ob.vanished = ob.vanished && missing != nil
 		ob.deleted = ob.deleted || !ob.remote
 		if isMutable(path) {
 			s.checkMutable(path, name, trusted)
