@@ -1,18 +1,10 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
-
-// warmWindow is how many paths Warm waits for at a time.
-const warmWindow = 256
 
 // KeepAll is a Policy that keeps every object under a prefix. In the background
 // it downloads those that the remote already has, and skips those that it can't
@@ -56,45 +48,4 @@ func (k *KeepAll) Run(ctx context.Context, mirror Handle) error {
 		return nil
 	}
 	return Warm(ctx, mirror, k.Prefix)
-}
-
-// Warm downloads every object under a plain string prefix that isn't local, and returns
-// when all are. It skips objects that can't be downloaded and returns a [WarmError]
-// about them at the end. A failure of the local disk, an ended ctx and a list that
-// fails end it at once. An object that is deleted meanwhile is not an error. While one
-// is retried, the others go on.
-func Warm(ctx context.Context, mirror Handle, prefix string) error {
-	var mu sync.Mutex
-	var failed WarmError
-	waiters, ctx := errgroup.WithContext(ctx)
-	waiters.SetLimit(1 + warmWindow)
-	wait := func(fetch *Fetch) error {
-		switch err := fetch.Wait(ctx); {
-		case isGone(err), isNotLocal(err): // the policy may not want it
-		case ctx.Err() != nil, isLocalFailure(err), errors.Is(err, objectstore.ErrClosed):
-			return err
-		default:
-			mu.Lock()
-			defer mu.Unlock()
-			failed.add(err)
-		}
-		return nil
-	}
-	waiters.Go(func() error {
-		for object, err := range mirror.ListRemote(ctx, &objectstore.ListOptions{Prefix: prefix}) {
-			if err := cmp.Or(err, ctx.Err()); err != nil {
-				return err
-			}
-			if !mirror.Contains(object.Path) {
-				fetch := mirror.Fetch(object.Path)
-				waiters.Go(func() error { return wait(fetch) })
-			}
-		}
-		return nil
-	})
-	err := waiters.Wait()
-	if failed.Failed == 0 {
-		return err
-	}
-	return errors.Join(err, &failed)
 }

@@ -220,6 +220,34 @@ func TestWarmGoesOnPastWhatItCannotHave(t *testing.T) {
 	})
 }
 
+func TestRulesWarmWhatTheyKeepAndGoOnPastFailures(t *testing.T) {
+	bubble(t, func(e *env) {
+		rules, err := mirror.NewRules(
+			mirror.Rule{Suffix: ".tmp"},
+			mirror.Rule{Glob: "db/*/*.sst", Read: mirror.ReadLocal},
+			mirror.Keep("db/wal/"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []objectstore.Path{"db/a/0.sst", "db/a/1.sst", "db/a/1.log", "db/wal/1", "db/wal/2.tmp", "other/a/1.sst"} {
+			e.store(path, "x")
+		}
+		e.remote.setHook(func(_ context.Context, c call) error {
+			if c.path == "db/a/0.sst" {
+				return objectstore.ErrPermissionDenied
+			}
+			return nil
+		})
+		var failed *mirror.WarmError
+		if err := rules.Warm(e.Context(), e.h); !errors.As(err, &failed) || failed.Failed != 1 {
+			t.Errorf("warm: %v", err)
+		}
+		if n := e.h.Stats().Objects; n != 2 || !e.h.Contains("db/a/1.sst") || !e.h.Contains("db/wal/1") {
+			t.Errorf("%d objects are local: %v", n, e.files())
+		}
+	})
+}
+
 func TestCloseEndsADownloadWhoseBodyIgnoresItsContext(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.store("a/x", "0123456789")

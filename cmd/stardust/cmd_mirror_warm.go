@@ -50,11 +50,11 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 	return f.open(ctx, e, policy, func(m *mirror.Mirror) error {
 		watch := e.watchDownloads(ctx, m)
 		var err error
-		switch f.policy.name {
-		case "slatedb":
+		switch policy := policy.(type) {
+		case *slatedb.Policy:
 			_, err = slatedb.LatestManifest(ctx, m, *root)
-		case "rules":
-			err = f.warmRules(ctx, m)
+		case *mirror.Rules:
+			err = policy.Warm(ctx, m.Handle())
 		default:
 			err = mirror.Warm(ctx, m.Handle(), f.policy.prefix)
 		}

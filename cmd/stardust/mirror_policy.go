@@ -79,3 +79,17 @@ func (p *policyFlags) build() (mirror.Policy, error) {
 	}
 	return &mirror.KeepAll{Prefix: p.prefix, WithoutWarming: true}, nil
 }
+
+// buildRules returns the policy that keeps what any --keep matches.
+func (p *policyFlags) buildRules() (*mirror.Rules, error) {
+	rules := make([]mirror.Rule, len(p.rules))
+	for i, glob := range p.rules {
+		rules[i] = mirror.Keep("")
+		rules[i].Glob = glob
+	}
+	policy, err := mirror.NewRules(rules...)
+	if err != nil {
+		return nil, &usageError{err}
+	}
+	return policy, nil
+}
