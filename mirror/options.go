@@ -66,9 +66,10 @@ type Options struct {
 	Random func() float64
 	// Verify makes every local read check the CRC32C of the 64 KiB blocks
 	// that it touches; a damaged block is replaced by a refetch within the
-	// read. With it, a read's Body is not an objectstore.FileBody, since the
-	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: the
-	// remote's own is compared only when one response brought the whole object.
+	// read, which fails instead if the object is being written just then. With it, a
+	// read's Body is not an objectstore.FileBody, since the kernel would send unchecked
+	// bytes. The checksums are of the bytes as they arrived: those are compared with the
+	// remote's CRC, and with a checksum of another kind if one response brought them all.
 	Verify bool
 	// Identity is the name of the remote that is kept in LOCK: a directory of
 	// another remote is refused. Empty means the remote's String. Copies in a

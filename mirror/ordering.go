@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/invariants"
@@ -225,6 +226,13 @@ func (o *ordering) idle(path objectstore.Path) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.lines[path]) == 0
+}
+
+// writing reports whether a write of a path is running or waiting.
+func (o *ordering) writing(path objectstore.Path) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.ContainsFunc(o.lines[path], func(t *turn) bool { return t.kind == turnWrite })
 }
 
 // load returns the number of paths with operations, and of turns by kind.

@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"strings"
 	"context"
 	"errors"
 	"io"
@@ -216,6 +217,56 @@ func TestDamageThatCannotBeHealedIsAnErrorNotWrongBytes(t *testing.T) {
 			t.Errorf("stats: %+v", s.Counters)
 		}
 	})
+}
+
+// A refetch waits for the writes of its path, and they may be waiting for the read.
+func TestWritesFromDamagedCopiesDoNotWaitForEachOther(t *testing.T) {
+	for name, sources := range map[string]map[objectstore.Path]objectstore.Path{
+		"over itself": {"a/x": "a/x"},
+		"crosswise":   {"a/x": "a/y", "a/y": "a/x"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubbleWith(t, verifying, func(e *env) {
+				data := big(200_000)
+				for path := range sources {
+					e.store(path, data)
+					e.fetch(path)
+					e.damage("."+string(path[2:])+".obj", 100_000)
+				}
+				ctx, cancel := context.WithTimeout(e.Context(), time.Hour)
+				defer cancel()
+				begin := make(chan struct{})
+				e.remote.setHook(func(context.Context, call) error {
+					<-begin
+					return nil
+				})
+				var writes []<-chan error
+				for to, from := range sources {
+					source, err := e.m.Get(ctx, from, nil)
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer source.Body.Close()
+					writes = append(writes, background(func() error {
+						_, err := e.m.Put(ctx, to, objectstore.Stream(source.Body, source.Meta.Size), nil)
+						return err
+					}))
+				}
+				synctest.Wait() // all have their turns
+				close(begin)
+				for _, done := range writes {
+					if err := <-done; err != nil && !strings.Contains(err.Error(), "read it again") {
+						t.Errorf("put: %v", err)
+					}
+				}
+				synctest.Wait()
+				for path := range sources {
+					e.fetch(path)
+					e.wantLocal(path, data)
+				}
+			})
+		})
+	}
 }
 
 func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {

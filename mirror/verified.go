@@ -107,7 +107,10 @@ func (r *verifiedReader) readBlock(p []byte, block, from int64) error {
 	}
 }
 
-var errClosedBody = errors.New("body is closed")
+var (
+	errClosedBody   = errors.New("body is closed")
+	errBeingWritten = errors.New("the object is being written; read it again when that has ended")
+)
 
 // heal downloads a good copy and reads from that instead of the damaged one.
 func (r *verifiedReader) heal(damaged *local.OpenFile) error {
@@ -141,6 +144,11 @@ func (r *verifiedReader) heal(damaged *local.OpenFile) error {
 // refetch downloads the object again, unless another reader of the damaged copy
 // has replaced it already.
 func (r *verifiedReader) refetch(damaged *local.Entry) error {
+	// The download would come after the write, whose body may be this very read.
+	if r.m.ordering.writing(r.path) {
+		r.m.downloads.launch(r.path, demand{stale: damaged, background: true})
+		return errBeingWritten
+	}
 	f := r.m.downloads.launch(r.path, demand{stale: damaged})
 	if f == nil {
 		return nil

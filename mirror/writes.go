@@ -12,9 +12,6 @@ import (
 
 // Put implements objectstore.Store: the policy's route picks the destination (RFC 0034,
 // Writes). Conditions pass through to the remote unchanged.
-//
-// A body that is a verified read of the same path must have been read once before: if its
-// copy is damaged, the refetch waits for this write (RFC 0034, Ordering).
 func (m *Mirror) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if options == nil {
 		options = &objectstore.PutOptions{}
