@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // The sums are the check values of the catalogue of CRC algorithms.
@@ -14,6 +15,18 @@ func TestPiecesMakeTheSumOfTheWhole(t *testing.T) {
 			first, rest := kind.Update(0, data[:at]), data[at:]
 			if continued, combined := kind.Update(first, rest), kind.Combine(first, kind.Update(0, rest), int64(len(rest))); continued != want || combined != want {
 				t.Errorf("%s, cut at %d: %x continued, %x combined, want %x", kind, at, continued, combined, want)
+			}
+		}
+	}
+}
+
+func TestPiecesOfAnyLengthCombine(t *testing.T) {
+	data := noise.Bytes(1, 1<<24)
+	for _, kind := range []crc.Kind{crc.CRC32, crc.CRC32C, crc.CRC64NVME} {
+		want := kind.Update(0, data)
+		for _, at := range []int{1, 4097, len(data) / 2} {
+			if got := kind.Combine(kind.Update(0, data[:at]), kind.Update(0, data[at:]), int64(len(data)-at)); got != want {
+				t.Errorf("%s, cut at %d: %x, want %x", kind, at, got, want)
 			}
 		}
 	}
