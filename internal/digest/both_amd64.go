@@ -16,7 +16,7 @@ import (
 func Interleaves() bool { return (hasSHA() || hasLanes()) && !fips140.Enabled() }
 
 func hasSHA() bool   { return cpuid.CPU.Has(cpuid.SHA) && cpuid.CPU.Has(cpuid.AVX) }
-func hasLanes() bool { return cpuid.CPU.Has(cpuid.AVX512F) && cpuid.CPU.Has(cpuid.AVX512VL) }
+func hasLanes() bool { return cpuid.CPU.Supports(cpuid.AVX2, cpuid.AVX512F, cpuid.AVX512VL) }
 
 // Assembly cannot be preempted, so it gets at most mostBlocks at a time. With fewer than
 // leastBlocks, moving the states costs more than interleaving saves.
