@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -64,6 +65,9 @@ type exporter struct {
 	// run did not make, and barred one that it could not, with a "/" at the end;
 	// empty for none.
 	skipped, absent, barred string
+	// swapped are the paths at which a dry run left a file in place of a directory, or the
+	// other way round.
+	swapped sync.Map
 
 	sparse   bool
 	preserve Preserve
@@ -105,10 +109,7 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 		f.dir.release()
 	}
 	if err == nil && len(ex.linkOrder) > 0 {
-		var root *os.Root
-		if root, err = os.OpenRoot(to); err == nil {
-			err = ex.makeLinks(caller, newOpenDir(root))
-		}
+		err = ex.makeLinks(caller, to)
 	}
 	if err == nil && ex.delete {
 		err = ex.prune(caller, to)
@@ -181,13 +182,6 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 			}
 			continue
 		}
-		var group *linkedNames
-		if node.File {
-			var later bool
-			if group, later = ex.laterLink(&node); later {
-				continue
-			}
-		}
 		dir, err := ex.parent(path, node.Path)
 		if err != nil {
 			ex.lost(&node, err)
@@ -197,6 +191,10 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 			if err := ex.directory(ctx, dir, &node); err != nil {
 				return err
 			}
+			continue
+		}
+		group, later := ex.laterLink(&node, dir)
+		if later {
 			continue
 		}
 		if dir != nil {
@@ -254,8 +252,8 @@ func (ex *exporter) write(ctx context.Context) error {
 	for f := range ex.files {
 		outcome, err := ex.writeFile(ctx, &f)
 		f.dir.release()
-		if f.group != nil && outcome != Failed {
-			f.group.there = true
+		if f.group != nil {
+			f.group.outcome = outcome
 		}
 		if end, err := ex.written(ctx, &f.node, outcome, err); end {
 			return err

@@ -47,6 +47,9 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		}
 	} else if made && in != nil {
 		ex.absent = node.Path + "/"
+		if other {
+			ex.swapped.Store(node.Path, true)
+		}
 	}
 	if made {
 		ex.changed(Change{Action: ActionCreated, Path: node.Path, Directory: true})

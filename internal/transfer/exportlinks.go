@@ -28,16 +28,22 @@ func linkGroupOf(node *Node) (linkGroup, bool) {
 // linkedNames are the names of one file: the first is written like any file, and the
 // others are linked once it exists.
 type linkedNames struct {
-	first  Node
-	there  bool // the first has its content; known once the workers are done
-	others []Node
+	first   Node
+	outcome Outcome // of the first; known once the workers are done
+	others  []otherName
+}
+
+// otherName is a name that is kept for later.
+type otherName struct {
+	node   Node
+	absent bool // a dry run did not make its directory
 }
 
 // laterLink returns the group of a file with several names, and reports whether
 // this name is kept for later.
-func (ex *exporter) laterLink(node *Node) (group *linkedNames, later bool) {
+func (ex *exporter) laterLink(node *Node, in *openDir) (group *linkedNames, later bool) {
 	key, linked := linkGroupOf(node)
-	if !linked || ex.options.DryRun {
+	if !linked {
 		return nil, false
 	}
 	group = ex.links[key]
@@ -49,20 +55,35 @@ func (ex *exporter) laterLink(node *Node) (group *linkedNames, later bool) {
 	if len(group.others) == 0 {
 		ex.linkOrder = append(ex.linkOrder, group)
 	}
-	group.others = append(group.others, *node)
+	group.others = append(group.others, otherName{*node, in == nil})
 	return group, true
 }
 
 // makeLinks makes the names that were kept for later.
-func (ex *exporter) makeLinks(ctx context.Context, top *openDir) error {
-	path := newChain(top)
-	defer path.close()
+func (ex *exporter) makeLinks(ctx context.Context, to string) error {
+	root, err := os.OpenRoot(to)
+	var path *chain // nil in a dry run that did not make the top
+	switch {
+	case err == nil:
+		path = newChain(newOpenDir(root))
+		defer path.close()
+	case !ex.options.DryRun || !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
 	for _, group := range ex.linkOrder {
 		for i := range group.others {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			if err := ex.makeOther(ctx, path, group, &group.others[i]); err != nil {
+			other := &group.others[i]
+			f := exportFile{node: other.node, group: group}
+			if !other.absent && path != nil {
+				if f.dir, err = path.parent(f.node.Path); err != nil {
+					ex.lost(&f.node, err)
+					continue
+				}
+			}
+			if err := ex.makeOther(ctx, root, &f); err != nil {
 				return err
 			}
 		}
@@ -72,60 +93,100 @@ func (ex *exporter) makeLinks(ctx context.Context, top *openDir) error {
 
 // makeOther makes one more name of a file. If linking is impossible, it writes a
 // separate file.
-func (ex *exporter) makeOther(ctx context.Context, path *chain, group *linkedNames, node *Node) error {
-	dir, err := path.parent(node.Path)
-	if err != nil {
-		ex.lost(node, err)
-		return nil
-	}
+func (ex *exporter) makeOther(ctx context.Context, top *os.Root, f *exportFile) error {
+	node, group := &f.node, f.group
 	var refused error
-	if group.there {
-		var outcome Outcome
-		if outcome, refused = ex.linkFile(ctx, path.dirs[0].root, dir, group, node); refused == nil {
+	if group.outcome != Failed {
+		outcome, err := ex.linkFile(ctx, top, f)
+		if err == nil {
 			ex.update(func(r *Report) { r.Bytes += node.Size })
-			_, err = ex.written(ctx, node, outcome, nil)
+		}
+		if _, blocked := errors.AsType[*blockedError](err); err == nil || blocked {
+			_, err = ex.written(ctx, node, outcome, err)
 			return err
 		}
+		refused = err
 	}
-	outcome, err := ex.writeFile(ctx, &exportFile{*node, dir, nil})
+	outcome, err := ex.writeFile(ctx, f)
 	if end, err := ex.written(ctx, node, outcome, err); end {
 		return err
 	}
 	switch {
 	case outcome == Failed:
-	case !group.there:
-		group.first, group.there = *node, true
+	case group.outcome == Failed:
+		group.first, group.outcome = *node, outcome
 	case outcome != Unchanged:
 		ex.failed(node.Path, fmt.Errorf("exists as a separate file, not as a link to %s: %w", group.first.Path, refused))
 	}
 	return nil
 }
 
+// blockedError says that what is in the way of a link is in the way of a separate file, too.
+type blockedError struct{ error }
+
+func (e *blockedError) Unwrap() error { return e.error }
+
 // linkFile creates a hard link, unless the name already refers to the file.
-func (ex *exporter) linkFile(ctx context.Context, top *os.Root, dir *openDir, group *linkedNames, node *Node) (Outcome, error) {
-	first, err := top.Lstat(group.first.Path)
+func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (Outcome, error) {
+	node := &f.node
+	first, perm, err := ex.firstFile(top, f.group)
 	if err != nil {
 		return Failed, err
 	}
-	if !first.Mode().IsRegular() {
-		return Failed, fmt.Errorf("that is a %s", kindOf(first.Mode()))
-	}
-	outcome := Created
-	info, err := dir.root.Lstat(node.Name)
+	info, err := f.dir.there(node.Name)
+	outcome := Updated
 	switch {
-	case err == nil && os.SameFile(first, info):
+	case err != nil:
+	case info == nil:
+		outcome = Created
+	case first != nil && os.SameFile(first, info):
 		return Unchanged, nil
-	case err == nil && info.Mode().IsRegular() && first.Mode().Perm()&^info.Mode()&^ownerAll != 0:
-		return Failed, errors.New("that would give more people access to it")
-	case err == nil:
-		if err := ex.makeWay(ctx, dir, node, info); err != nil {
-			return Failed, err
+	case !info.Mode().IsRegular():
+		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
+			err = &blockedError{err}
 		}
-		outcome = Updated
-	case !errors.Is(err, fs.ErrNotExist):
+	case perm&^info.Mode()&^ownerAll != 0:
+		err = errors.New("that would give more people access to it")
+	default:
+		err = ex.mayReplace(info)
+	}
+	if err != nil {
 		return Failed, err
 	}
-	return outcome, linkAside(top, group.first.Path, node.Path, dir.root, node.Name)
+	if ex.options.DryRun {
+		return outcome, nil
+	}
+	return outcome, linkAside(top, f.group.first.Path, node.Path, f.dir.root, node.Name)
+}
+
+// firstFile returns the file that the others are linked to, and its permissions. Of one
+// that a dry run did not write there are only the permissions that it would have.
+func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs.FileMode, error) {
+	kept := &group.first.Attributes
+	stored := fs.FileMode(0o644) // under the usual umask
+	if kept.HasMode {
+		stored = kept.FileMode().Perm()
+	}
+	if ex.options.DryRun && group.outcome == Created {
+		return nil, stored, nil
+	}
+	info, err := top.Lstat(group.first.Path)
+	if err != nil {
+		return nil, 0, err
+	}
+	perm, regular := info.Mode().Perm(), info.Mode().IsRegular()
+	unwritten := ex.options.DryRun && group.outcome == Updated
+	switch {
+	case unwritten && !regular:
+		return nil, stored, nil
+	case unwritten && kept.RunsAsOwner() && kept.Owner != nil:
+		return nil, perm & stored, nil
+	case unwritten:
+		return nil, perm, nil
+	case !regular:
+		return nil, 0, fmt.Errorf("that is a %s", kindOf(info.Mode()))
+	}
+	return info, perm, nil
 }
 
 // linkAside makes a link under a temporary name and then renames it.

@@ -65,6 +65,9 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 		if known[name] && !p.deleteExcluded || IsTemporary(name) {
 			continue
 		}
+		if _, swapped := p.swapped.Load(path); swapped {
+			continue
+		}
 		if known[name] { // but it may be excluded
 			in, err := p.chain.parent(path)
 			if err != nil {
@@ -254,10 +257,10 @@ func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info f
 	if !ex.delete || !info.IsDir() {
 		return ex.mayReplace(info)
 	}
-	if !ex.options.DryRun { // the directory may have the last copy of damaged content
-		if err := ex.from.WriteContent(node, io.Discard); err != nil {
-			return err
-		}
+	if ex.options.DryRun {
+		ex.swapped.Store(node.Path, true)
+	} else if err := ex.from.WriteContent(node, io.Discard); err != nil {
+		return err // the directory may have the last copy of damaged content
 	}
 	gone, err := ex.clearPlace(ctx, in, node)
 	if err == nil && !gone {

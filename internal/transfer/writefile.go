@@ -12,7 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// writeFile puts a file of the tree in its place, unless it is there already.
+// writeFile puts a file of the tree in its place, unless it is there already. The
+// outcome is Failed whenever its content is not there afterward: other names are linked to it.
 func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, error) {
 	node := &f.node
 	outcome := Created
@@ -57,6 +58,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 	})
 	if _, there := errors.AsType[*LostAttributesError](err); err != nil && !there {
 		ex.lose(written)
+		return Failed, err
 	}
 	return outcome, err
 }
