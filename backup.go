@@ -23,7 +23,8 @@ type BackupProgress struct {
 // read and write. The copy has the same payloads, tree, revisions and history, an
 // identity of its own, and no free space. A copy of an encrypted database is encrypted,
 // too, and the same keys open it. It is written beside the path, under the name with
-// ".partial" added, and renamed when it is complete. The tables and every chunk are
+// ".partial" added, and renamed when it is complete; what a killed backup left there is
+// removed, and any other file of that name is refused. The tables and every chunk are
 // verified on the way. The copy has the newest file format, which older versions may refuse.
 // Content missing from a partial file is fetched from the bucket; if the bucket is
 // not available, Backup returns StatusUnavailable with CodeNotLocal.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -44,7 +45,7 @@ func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
 	if err := os.WriteFile(other+".partial", []byte("mine"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	if err := db.Backup(t.Context(), other, nil); !errors.Is(err, stardust.StatusInvalidArgument) {
+	if err := db.Backup(t.Context(), other, nil); !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), "move it away") {
 		t.Errorf("beside somebody's .partial: %v", err)
 	}
 	if data, _ := os.ReadFile(other + ".partial"); string(data) != "mine" {

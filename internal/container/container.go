@@ -92,11 +92,12 @@ func (c *Container) ReadOnly() bool { return c.readOnly }
 // nothing.
 func (c *Container) Close() error {
 	var err error
-	c.closing.Do(func() { err = c.close() })
+	c.closing.Do(func() { err = c.close(nil) })
 	return err
 }
 
-func (c *Container) close() error {
+// close calls atRest, unless it is nil or something failed, before it releases the locks.
+func (c *Container) close(atRest func() error) error {
 	var err error
 	begun := c.begun.Load()
 	if begun {
@@ -113,6 +114,9 @@ func (c *Container) close() error {
 		err = errors.Join(err, c.leave())
 	} else {
 		err = errors.Join(err, c.restore())
+	}
+	if err == nil && atRest != nil {
+		err = atRest()
 	}
 	return errors.Join(err, c.disk.file.Close(), c.locks.close())
 }

@@ -5,31 +5,49 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/stardustdb/stardust/internal/newfile"
 )
 
 // ErrNotDraft means that the file is in use, not an abandoned draft.
 var ErrNotDraft = errors.New("it is not an abandoned draft")
 
-// Finish marks a draft as complete. This takes effect when the Container is closed.
-func (c *Container) Finish() error {
-	if err := c.Begin(); err != nil {
+// CloseAs closes a draft that is complete, and gives it a name in its directory. The error
+// is fs.ErrExist when that is taken; after any error, the file does not have the name.
+//
+// The file ends being a draft only once it has the name, and stays locked until then: so
+// whatever a kill leaves under the old name is a draft, which RemoveDraft removes.
+func (c *Container) CloseAs(path string) error {
+	err := ErrClosed
+	c.closing.Do(func() { err = c.close(func() error { return c.finish(path) }) })
+	return err
+}
+
+// finish names a draft that is at rest.
+func (c *Container) finish(path string) error {
+	if err := c.disk.sync(SyncNew); err != nil {
 		return err
 	}
-	c.notes.Lock()
-	defer c.notes.Unlock()
-	c.log0.draft = false
-	return c.writeBothNotes(SyncLogEnd)
+	if err := c.hook.run(Op{Kind: OpCreate}, func() error { return newfile.Name(c.path, path) }); err != nil {
+		return err
+	}
+	err := syncDir(c.dir(), c.hook)
+	if err == nil {
+		c.notes.Lock()
+		defer c.notes.Unlock()
+		c.log0.draft = false
+		err = c.writeBothNotes(SyncFinished)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // RemoveDraft removes a draft left by a killed process, and its side files. A missing
 // draft is not an error. The error is a *LockedError when somebody is still filling it,
 // and wraps ErrNotDraft, or says what the file is, when it is not a draft.
-func RemoveDraft(path string) error { return removeDraft(path, false) }
-
-// RemoveOwnDraft is RemoveDraft for the caller who made the draft, and may have finished it.
-func RemoveOwnDraft(path string) error { return removeDraft(path, true) }
-
-func removeDraft(path string, own bool) error {
+func RemoveDraft(path string) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -53,13 +71,13 @@ func removeDraft(path string, own bool) error {
 	}
 	defer c.locks.close()
 	if err := c.locks.set(writerByte, true); err != nil {
-		return c.lockError(err)
+		return &atOnceError{c.lockError(err)}
 	}
 	n, kind, err := c.readNote(holderOff)
 	switch {
 	case err != nil:
 		return err
-	case kind != noteWhole || !n.draft && !own:
+	case kind != noteWhole || !n.draft:
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
 	c.side.names = n.names

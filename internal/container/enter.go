@@ -23,7 +23,7 @@ func (c *Container) enter(o Options) error {
 	}
 	// A reader that waited here would keep the next writer out meanwhile.
 	if err := c.claimName(0); err != nil {
-		return err
+		return &atOnceError{err}
 	}
 	return c.enterReader(o)
 }

@@ -70,6 +70,18 @@ func (e *LockedError) Error() string {
 // Unwrap returns [ErrLocked].
 func (e *LockedError) Unwrap() error { return ErrLocked }
 
+// atOnceError is an ErrLocked that Options.LockTimeout has no bearing on.
+type atOnceError struct{ error }
+
+func (e *atOnceError) Unwrap() error { return e.error }
+
+// RefusedAtOnce reports whether an error that wraps [ErrLocked] would have come without any
+// waiting, whatever Options.LockTimeout is.
+func RefusedAtOnce(err error) bool {
+	_, ok := errors.AsType[*atOnceError](err)
+	return ok
+}
+
 // worse returns the error that says more about why a file is refused.
 func worse(a, b error) error {
 	rank := func(err error) int {

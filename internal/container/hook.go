@@ -51,6 +51,7 @@ const (
 	SyncLog        SyncReason = "the notes of a log, before it begins"
 	SyncLogEnd     SyncReason = "the notes that a log has ended, before it is removed"
 	SyncErased     SyncReason = "the zeros over old copies of the key slots, before a key is removed"
+	SyncFinished   SyncReason = "the notes that a draft is one no more, before it is reported as made"
 	SyncSize       SyncReason = "the file's size, before the superblock promises it"
 )
 

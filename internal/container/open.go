@@ -122,6 +122,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err := c.examine(o.AcceptMissingLog); err != nil {
 		return nil, err
 	}
+	c.log0.draft = c.log0.draft && o.Draft
 	c.settled = c.side.closed && size == c.super.tail
 	if err := c.recall(); err != nil {
 		return nil, err

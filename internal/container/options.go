@@ -23,7 +23,8 @@ type Options struct {
 	// it, is missing: as it was before the commits in it. See Accepted.
 	AcceptMissingLog bool
 	// Draft, with Create, marks a new file as one that is still being filled,
-	// until Finish; RemoveDraft removes only such files.
+	// until CloseAs; RemoveDraft removes only such files. Whoever writes to one
+	// without this option makes it theirs: it is no draft from then on.
 	Draft bool
 	// Credentials open an encrypted file. A plain one needs none.
 	Credentials *seal.Credentials

@@ -45,7 +45,7 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 	}
 	for _, at := range []int64{presentByte, pinByte} {
 		if err := w.c.locks.set(at, false); err != nil {
-			return nil, w.c.lockError(err)
+			return nil, &atOnceError{w.c.lockError(err)}
 		}
 	}
 	if err := w.survey(with); err != nil {

@@ -1,14 +1,13 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/newfile"
 )
 
 // checkNew rejects a path that exists. The what argument names the operation, such as
@@ -25,30 +24,40 @@ func checkNew(path, what string) error {
 }
 
 // writeDraft fills a new file beside a path, and gives it that name when it is whole.
-// Until then it does not open as a database, and after an error it is gone. It is
-// encrypted unless sealing is nil.
+// After an error it is gone, and after a kill the next call removes it. It is encrypted
+// unless sealing is nil.
 func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
 	partial := path + ".partial"
-	if err := container.RemoveDraft(partial); errors.Is(err, container.ErrNotDraft) {
-		return &ExistsError{partial + " is needed for the copy, and holds a complete database: somebody's, or that of a run that was killed at its very end; move it away"}
-	} else if err != nil {
+	const advice = "its name is needed for the copy: move it away, or choose another name"
+	switch err := container.RemoveDraft(partial); {
+	case errors.Is(err, container.ErrNotDraft):
+		return &ExistsError{partial + " is not what an interrupted copy left; " + advice}
+	case errors.Is(err, container.ErrLocked):
 		return &OpenError{partial, err}
+	case err != nil:
+		return &OpenError{partial, fmt.Errorf("%w; %s", err, advice)}
 	}
 	c, err := container.Open(partial, container.Options{Create: true, Draft: true, Logger: log, Seal: sealing})
 	if err != nil {
 		return &OpenError{partial, err}
 	}
 	draft := newFile(c)
-	if err = fill(draft); err == nil {
-		err = c.Finish()
-	}
-	if err = cmp.Or(err, draft.close()); err == nil {
-		if err = newfile.NameDurably(partial, path); errors.Is(err, fs.ErrExist) {
-			err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
-		}
+	if err = fill(draft); err != nil {
+		_ = draft.close() // what matters is why it failed
+	} else if err = draft.closeAs(path); errors.Is(err, fs.ErrExist) {
+		err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
 	}
 	if err != nil {
-		err = errors.Join(err, container.RemoveOwnDraft(partial))
+		err = errors.Join(err, container.RemoveDraft(partial))
 	}
 	return err
+}
+
+// closeAs is close for a draft that is complete, and gives it its name.
+func (f *File) closeAs(path string) error {
+	f.Heap.Close()
+	if err := f.Heap.CutEnd(); err != nil {
+		return errors.Join(err, f.Container.Close())
+	}
+	return f.Container.CloseAs(path)
 }

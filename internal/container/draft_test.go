@@ -1,0 +1,71 @@
+package container
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// TestAKillLeavesADraftOrTheWholeFile looks at the directory as it is before and after every
+// step of a draft's end.
+func TestAKillLeavesADraftOrTheWholeFile(t *testing.T) {
+	inBothForms(t, killLeavesADraftOrTheWholeFile)
+}
+
+func killLeavesADraftOrTheWholeFile(t *testing.T, o Options) {
+	dir := t.TempDir()
+	var images []map[string]string
+	var ending bool
+	making := o
+	making.Create, making.Draft = true, true
+	making.Hook = func(_ Op, do func() error) error {
+		if ending {
+			images = append(images, readAll(t, dir))
+			defer func() { images = append(images, readAll(t, dir)) }()
+		}
+		return do()
+	}
+	c := openTest(t, filepath.Join(dir, "draft"), making)
+	conn := connect(t, c)
+	run(t, conn, "CREATE TABLE t(x); INSERT INTO t VALUES('whole')")
+	ending = true
+	if err := errors.Join(conn.Close(), c.CloseAs(filepath.Join(dir, "final"))); err != nil {
+		t.Fatal(err)
+	}
+	if err := RemoveDraft(filepath.Join(dir, "final")); !errors.Is(err, ErrNotDraft) {
+		t.Errorf("the finished file: %v", err)
+	}
+	for i, image := range images {
+		dir := t.TempDir()
+		for name, data := range image {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(data), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := RemoveDraft(filepath.Join(dir, "draft"))
+		left := names(t, dir)
+		if err != nil || left != "" && left != "final" {
+			t.Fatalf("image %d of %d: %v; left: %s", i, len(images), err, left)
+		}
+		if left != "" {
+			conn := connect(t, openTest(t, filepath.Join(dir, "final"), o))
+			wantText(t, conn, "SELECT x FROM t", "whole")
+			if err := conn.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "draft")
+	for _, o := range []Options{{Create: true, Draft: true}, {}} {
+		if err := openTest(t, path, o).Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := RemoveDraft(path); !errors.Is(err, ErrNotDraft) {
+		t.Errorf("got %v, want it kept", err)
+	}
+}
