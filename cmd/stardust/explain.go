@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // subjectError says what an error is about.
@@ -87,7 +88,7 @@ func hint(e *stardust.Error) string {
 	switch {
 	case e.Code == stardust.CodeOtherKind:
 		return "import --delete replaces it, stardust rm -r removes it; its history stays either way"
-	case e.Code == stardust.CodeInUse:
+	case e.Code == stardust.CodeInUse && !container.RefusedAtOnce(e.Err):
 		return "--lock-timeout says how long to wait for it"
 	case e.Code == stardust.CodeNotDatabase, e.Code == stardust.CodeNewerFormat:
 		return "the file was left as it is"

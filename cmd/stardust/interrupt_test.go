@@ -184,3 +184,28 @@ func TestSecondWriterIsToldWhoHoldsTheFile(t *testing.T) {
 		t.Errorf("cat: %d, %q", code, stdout)
 	}
 }
+
+func TestLockTimeoutIsSuggestedOnlyToCommandsThatWait(t *testing.T) {
+	dir := t.TempDir()
+	// The writer's name is that of a backup under way, too.
+	p := start(t, dir, "put", "db.partial", "-", "file")
+	p.expect(t, "created the database")
+	if err := os.Link(filepath.Join(dir, "db.partial"), filepath.Join(dir, "link")); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, stderr := stardustCommand(t, dir, "mkdir", "other", "x"); code != 0 {
+		t.Fatal(stderr)
+	}
+	for command, waits := range map[string]bool{
+		"mkdir link x": true, "ls link": false, "salvage db.partial new": false, "backup other db": false,
+	} {
+		code, _, stderr := stardustCommand(t, dir, append(strings.Fields(command), "--lock-timeout", "0s")...)
+		if code != 1 || !strings.Contains(stderr, "is in use") || strings.Contains(stderr, "--lock-timeout") != waits {
+			t.Errorf("%s: exit code %d, %q", command, code, stderr)
+		}
+	}
+	if err := p.stdin.Close(); err != nil {
+		t.Fatal(err)
+	}
+	p.end(t)
+}
