@@ -19,6 +19,9 @@ func (p *patterns) addFlags(cmd *cobra.Command) {
 }
 
 func (p *patterns) exclude(pattern string) error {
+	if strings.HasPrefix(pattern, "#") {
+		pattern = `\` + pattern // only a file has comments
+	}
 	*p = append(*p, pattern)
 	return nil
 }
@@ -36,7 +39,7 @@ func (p *patterns) read(path string) error {
 	defer func() { _ = file.Close() }() // only read from
 	lines := bufio.NewScanner(file)
 	for lines.Scan() {
-		*p = append(*p, lines.Text())
+		*p = append(*p, strings.TrimPrefix(lines.Text(), "\ufeff")) // some editors begin a file with it
 	}
 	return lines.Err()
 }

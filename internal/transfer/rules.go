@@ -39,14 +39,15 @@ func (r *Rules) Add(line string) error {
 	line, add.directory = strings.CutSuffix(line, "/")
 	add.anywhere = !strings.Contains(line, "/")
 	line = strings.TrimPrefix(line, "/")
-	if strings.HasSuffix(line, "/**") {
+	if strings.HasSuffix(line, "**") && strings.HasSuffix(strings.TrimRight(line, "*"), "/") {
 		line += "/*" // everything inside, and not the directory itself
 	}
-	add.pattern = translate(line)
 	if line == "" {
 		return nil // "/" matches nothing
 	}
-	if !doublestar.ValidatePattern(add.pattern) {
+	line, ok := translateBrackets(line)
+	add.pattern = translate(line)
+	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
 	}
 	r.rules = append(r.rules, add)
@@ -77,13 +78,10 @@ func trimSpaces(line string) string {
 	return line
 }
 
-// classes are the named classes of characters that may appear in brackets.
-var classes = strings.NewReplacer("[:alnum:]", "0-9A-Za-z", "[:alpha:]", "A-Za-z", "[:digit:]", "0-9", "[:lower:]", "a-z",
-	"[:upper:]", "A-Z", "[:xdigit:]", "0-9A-Fa-f", "[:space:]", " \t\n\r\f\v", "[:blank:]", " \t")
-
-// translate turns a gitignore pattern into a doublestar pattern, part by part.
+// translate turns a gitignore pattern, whose brackets are translated, into a doublestar
+// pattern, part by part.
 func translate(pattern string) string {
-	parts := strings.Split(classes.Replace(pattern), "/")
+	parts := strings.Split(pattern, "/")
 	for i, part := range parts {
 		if strings.Trim(part, "*") == "" && len(part) > 1 {
 			parts[i] = "**" // of any number of parts
@@ -108,7 +106,7 @@ func translatePart(part string) string {
 			continue
 		case c == '*' && strings.HasPrefix(rest, "*"):
 			continue
-		case c == '[' && (strings.HasPrefix(rest, "!") || strings.HasPrefix(rest, "^")):
+		case c == '[' && strings.HasPrefix(rest, "^"):
 			out.WriteString("[^/")
 			i++
 			continue

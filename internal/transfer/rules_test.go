@@ -29,6 +29,7 @@ func TestRulesMatchAsGitignoreDoes(t *testing.T) {
 		{"a/**/b", "a/b", true, true},
 		{"a/**/b", "a/x/y/b", true, true},
 		{"a/**", "a", false, false},
+		{"a/***", "a", false, false},
 		{"a/**", "a/x", true, true},
 		{"**/foo", "x/foo", true, true},
 		{"# comment", "# comment", false, false},
@@ -40,6 +41,18 @@ func TestRulesMatchAsGitignoreDoes(t *testing.T) {
 		{"{a,b}", "{a,b}", true, true},
 		{"[!a]x", "bx", true, true},
 		{"[[:digit:]]", "7", true, true},
+		{"[]]", "]", true, true},
+		{"[!]]", "a", true, true},
+		{"[!-a]", "A", true, true},
+		{"[!-a]", "-", false, false},
+		{"[[!]", "!", true, true},
+		{"[[!]", "^", false, false},
+		{"[[:punct:]]", "#", true, true},
+		{"[[:cntrl:]]", "\r", true, true},
+		{"[[:digit:]-z]", "a", false, false},
+		{"[:alpha:]", "p", true, true},
+		{"/a[+-0]b", "a/b", false, false},
+		{"[à-é]", "è", true, true},
 		{"a*b", "a/b", false, false},
 		{"", "x", false, false},
 		{"/", "x", false, false},
@@ -52,8 +65,10 @@ func TestRulesMatchAsGitignoreDoes(t *testing.T) {
 			t.Errorf("%q matches %q: %v, as a directory %v", test.lines, test.path, file, dir)
 		}
 	}
-	if err := new(Rules).Add("a[b"); err == nil {
-		t.Error("a pattern with an open bracket was taken")
+	for _, pattern := range []string{"a[b", "[!]", `[a\`, "[[:word:]]"} {
+		if err := new(Rules).Add(pattern); err == nil {
+			t.Errorf("%q was taken", pattern)
+		}
 	}
 }
 
