@@ -36,6 +36,9 @@ would change. Files unchanged since an import are not read.`,
 			if len(args) < 3 {
 				return usagef("%s is not a local directory; to compare the past, give two revisions", quote(args[1]))
 			}
+			if len(local.patterns) > 0 {
+				return usagef("--exclude, --include and --exclude-from apply only to a local directory, not to two revisions")
+			}
 			var from, to revision
 			for i, r := range []*revision{&from, &to} {
 				if err := r.Set(args[1+i]); err != nil {
@@ -125,7 +128,7 @@ func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]
 	if err := c.merge(before, after); err != nil {
 		return nil, err
 	}
-	return c.result(), nil
+	return c.result()
 }
 
 // walkIfThere walks a path. If nothing is there the walk is empty; the

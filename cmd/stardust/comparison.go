@@ -63,7 +63,7 @@ func (c *comparison) merge(before, after iter.Seq2[stardust.Entry, error]) error
 	return nil
 }
 
-// compare looks at two nodes of the same path.
+// compare looks at two nodes of the same path, or at one that moved.
 func (c *comparison) compare(old, now *stardust.Entry) error {
 	switch {
 	case old.Record.Kind != now.Record.Kind:
@@ -71,7 +71,7 @@ func (c *comparison) compare(old, now *stardust.Entry) error {
 		c.added = append(c.added, *now)
 	case old.Record.Digest != now.Record.Digest:
 		c.changed = append(c.changed, c.difference(actionChanged, old, now))
-	case old.Record.Revision != now.Record.Revision:
+	case old.Record.Revision != now.Record.Revision, old.Record.Entity != now.Record.Entity:
 		was, errOld := c.before.FileAttributes(old.Record.Entity)
 		is, errNew := c.after.FileAttributes(now.Record.Entity)
 		was.ModTime = is.ModTime // or every directory with a change in it would be listed
@@ -85,13 +85,13 @@ func (c *comparison) compare(old, now *stardust.Entry) error {
 
 // result pairs what was removed in one place and added in another, and returns
 // everything in the order of the paths.
-func (c *comparison) result() []difference {
+func (c *comparison) result() ([]difference, error) {
 	positions := make(map[int64]int, len(c.removed))
 	for i := range c.removed {
 		positions[c.removed[i].Record.Entity] = i
 	}
 	moved := make([]bool, len(c.removed))
-	all := c.changed
+	var all []difference
 	for i := range c.added {
 		now := &c.added[i]
 		j, paired := positions[now.Record.Entity]
@@ -101,8 +101,8 @@ func (c *comparison) result() []difference {
 		}
 		moved[j] = true
 		old := &c.removed[j]
-		if old.Record.Digest != now.Record.Digest {
-			all = append(all, c.difference(actionChanged, old, now))
+		if err := c.compare(old, now); err != nil { // a node never changes its kind
+			return nil, err
 		}
 		// The contents of a moved directory do not move relative to it.
 		if old.Record.Parent != now.Record.Parent || old.Record.Name != now.Record.Name {
@@ -116,8 +116,9 @@ func (c *comparison) result() []difference {
 			all = append(all, c.difference(actionRemoved, &c.removed[i], nil))
 		}
 	}
+	all = append(c.changed, all...)
 	slices.SortStableFunc(all, func(a, b difference) int { return comparePaths(a.Path, b.Path) })
-	return all
+	return all, nil
 }
 
 func (c *comparison) difference(action string, old, now *stardust.Entry) difference {
