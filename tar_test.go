@@ -91,3 +91,41 @@ func TestAnIncrementalArchiveKeepsItsDirectories(t *testing.T) {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
+
+func TestEveryKindOfEntryIsTakenAsGNUTarTakesIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		entries         []tar.Header
+		created, failed int64
+	}{
+		"a file that was named twice":  {[]tar.Header{{Name: "a"}, {Name: "./a", Typeflag: tar.TypeLink, Linkname: "a"}}, 1, 0},
+		"a link to nothing but itself": {[]tar.Header{{Name: "a", Typeflag: tar.TypeLink, Linkname: "a"}}, 0, 1},
+		"a contiguous file":            {[]tar.Header{{Name: "a", Typeflag: tar.TypeCont}}, 1, 0},
+		"git's commit":                 {[]tar.Header{{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "897ca5b"}}}, 0, 0},
+		"a label":                      {[]tar.Header{{Name: "Monday", Typeflag: 'V'}}, 0, 0},
+		"the rest of a split file":     {[]tar.Header{{Name: "a", Typeflag: 'M'}}, 0, 1},
+	} {
+		report, err := open(t).Tree().ImportTar(t.Context(), archiveOf(t, test.entries...), 0, nil)
+		if err != nil || report.Created != test.created || report.Failed != test.failed || report.Skipped != 0 {
+			t.Errorf("%s: %+v, %v", name, report, err)
+		}
+	}
+}
+
+func TestNamesOfExtendedAttributesAreEscapedAsGNUTarDoes(t *testing.T) {
+	const record = "SCHILY.xattr.user.a%3Db%253D"
+	tree := open(t).Tree()
+	in := archiveOf(t, tar.Header{Name: "a", PAXRecords: map[string]string{record: "v"}})
+	_, err := tree.ImportTar(t.Context(), in, 0, &stardust.ImportOptions{Preserve: stardust.Preserve{Xattrs: true}})
+	file, missing := tree.Resolve("a")
+	kept, unread := tree.FileAttributes(file.Entity)
+	var out bytes.Buffer
+	if err := cmp.Or(err, missing, unread, tree.ExportTar(t.Context(), 0, &out, nil)); err != nil {
+		t.Fatal(err)
+	}
+	if string(kept.Xattrs["user.a=b%3D"]) != "v" {
+		t.Errorf("stored: %q", kept.Xattrs)
+	}
+	if h, err := tar.NewReader(&out).Next(); err != nil || h.PAXRecords[record] != "v" {
+		t.Errorf("written: %+v, %v", h, err)
+	}
+}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"io/fs"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -39,6 +41,7 @@ to this machine; export restores the metadata selected by its own --preserve.`,
 
 func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserve) error {
 	t.quiet = e.quiet
+	var rest io.Reader // of a pipe, after the archive's end
 	err := e.write(ctx, file, true, func(s *session) error {
 		if f, ok := e.in.(*os.File); ok && owns(s, f) {
 			return about("standard input", errOwnFile)
@@ -48,11 +51,29 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 			return err
 		}
 		b := e.newBar("untar", 0)
-		report, err := s.tree.ImportTar(ctx, interruptible(ctx, e.in), entity, &stardust.ImportOptions{
+		in := interruptible(ctx, e.in)
+		report, err := s.tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
 			Progress: t.progress(b), Problem: t.problem(b), Preserve: stardust.Preserve(keep),
 		})
 		b.done(report.Bytes)
+		if err == nil && isPipe(e.in) {
+			rest = in
+		}
 		return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)
 	})
+	if rest != nil {
+		// A writer whose padding is not read dies of SIGPIPE, which fails the pipeline. The
+		// database is closed by now, however long the writer takes.
+		_, _ = io.Copy(io.Discard, rest)
+	}
 	return stopped(ctx, err, "what arrived so far is kept; run the same command again")
+}
+
+func isPipe(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().Type() == fs.ModeNamedPipe
 }

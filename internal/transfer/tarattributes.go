@@ -13,6 +13,16 @@ import (
 // paxXattr begins the names of the records that hold extended attributes.
 const paxXattr = "SCHILY.xattr."
 
+// escapeXattr spells the name of an extended attribute as GNU tar does: the name of a record
+// ends at the first "=".
+func escapeXattr(name string) string {
+	return strings.NewReplacer("%", "%25", "=", "%3D").Replace(name)
+}
+
+func unescapeXattr(name string) string {
+	return strings.NewReplacer("%25", "%", "%3D", "=").Replace(name)
+}
+
 // describe sets an item's metadata from its tar header.
 func (t *tarImport) describe(item *Item, h *tar.Header) {
 	p := t.o.Preserve
@@ -53,6 +63,7 @@ func tarXattrs(h *tar.Header, want func(string) bool) (map[string][]byte, error)
 		if !ok || !want(name) {
 			continue
 		}
+		name = unescapeXattr(name)
 		if size += len(name) + len(value); size > maxXattrs {
 			return nil, fmt.Errorf("its extended attributes are not kept: they have more than %d bytes", maxXattrs)
 		}
@@ -79,12 +90,12 @@ func tarDescribe(h *tar.Header, kept *attributes.File) {
 	size := 0
 	for name, value := range kept.Xattrs {
 		size += len(name) + len(value)
-		if name == "" || strings.ContainsAny(name, "=\x00") || size > maxXattrs {
+		if name == "" || strings.Contains(name, "\x00") || size > maxXattrs {
 			continue
 		}
 		if h.PAXRecords == nil {
 			h.PAXRecords = make(map[string]string)
 		}
-		h.PAXRecords[paxXattr+name] = string(value)
+		h.PAXRecords[paxXattr+escapeXattr(name)] = string(value)
 	}
 }

@@ -17,6 +17,9 @@ var errOutside = errors.New("its name leads out of the archive; not imported")
 // typeDumpDir is a directory in GNU tar's incremental archives. Its content lists its names.
 const typeDumpDir = 'D'
 
+// typeLabel is the name that GNU tar gave the archive.
+const typeLabel = 'V'
+
 // TarOptions are the options of the import of an archive.
 type TarOptions struct {
 	Options
@@ -94,6 +97,10 @@ func (t *tarImport) flush(ctx context.Context) error {
 
 // entry imports one entry.
 func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
+	_, comment := h.PAXRecords["comment"]
+	if h.Typeflag == typeLabel || h.Typeflag == tar.TypeXGlobalHeader && comment && len(h.PAXRecords) == 1 {
+		return nil // about the archive, and no part of its tree
+	}
 	name := path.Clean("/" + h.Name)[1:]
 	if name == "" {
 		return nil // the top itself
@@ -126,7 +133,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	switch h.Typeflag {
 	case tar.TypeDir:
 		return t.directory(ctx, item)
-	case tar.TypeReg, tar.TypeGNUSparse:
+	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
 		from = io.TeeReader(content, &t.collector)
 	case tar.TypeSymlink:
 		if h.Linkname == "" || len(h.Linkname) > attributes.MaxTarget {
@@ -136,8 +143,14 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		from = strings.NewReader(h.Linkname)
 	case tar.TypeLink:
 		return t.link(ctx, item, h.Linkname)
-	default:
+	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		t.skip(name, fmt.Errorf("is a %s, which is not imported", kindOf(h.FileInfo().Mode())))
+		return nil
+	case tar.TypeXGlobalHeader:
+		t.skip(name, errors.New("is a global header, whose settings are not applied"))
+		return nil
+	default: // it may have content, so this is a loss
+		t.fail(name, fmt.Errorf("is an entry of the unknown type %q; not imported", h.Typeflag))
 		return nil
 	}
 	stored, err := t.to.Store(ctx, from)
@@ -213,12 +226,10 @@ func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	case !found || !child.File:
 		t.fail(item.path, fmt.Errorf("is a link to %q, which is not in the archive before it", target))
 		return nil
-	}
-	item.Content = t.to.Published(child.Digest, child.Size)
-	if target == item.path {
-		t.fail(item.path, errors.New("is a link to itself"))
+	case target == item.path: // how tar writes a file that it was given twice
 		return nil
 	}
+	item.Content = t.to.Published(child.Digest, child.Size)
 	text, err := t.to.Attributes(ctx, child.Entity)
 	if err != nil {
 		return err
