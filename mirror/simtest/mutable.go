@@ -189,10 +189,11 @@ func (s *simulation) readMutable(ctx context.Context, l *life, o *op) error {
 // version. s.mu is held.
 func (s *simulation) checkMutable(path objectstore.Path, name string, trusted bool) {
 	m, ob := s.mutable(path), s.object(path)
-	if ob.vanished {
+	data, err := s.disk.ReadFile(filepath.Join(root, name))
+	// A crash of the machine may bring back a file that vanished, without its bytes.
+	if err != nil && ob.vanished {
 		return // nobody has read it yet
 	}
-	data, _ := s.disk.ReadFile(filepath.Join(root, name))
 	n := versionOf(path, data)
 	at := slices.Index(m.stored, n)
 	switch {
