@@ -32,6 +32,7 @@ type flight struct {
 	interest   int
 	watchers   []*Fetch
 	cancel     context.CancelFunc // while running
+	impatient  func(error)        // see whenFailing; may be nil
 
 	size, received, retries atomic.Int64
 }
@@ -118,6 +119,25 @@ func (f *flight) askAgain() bool {
 		f.state = flightEnded
 	}
 	return again
+}
+
+// whenFailing has tell called with the remote's error once the download has been
+// retried more than scanRetries times without progress. Only the scan asks for it.
+func (f *flight) whenFailing(tell func(error)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.impatient = tell
+}
+
+// retrying counts a retry after err, the nth without progress.
+func (f *flight) retrying(n int, err error) {
+	f.retries.Add(1)
+	f.mu.Lock()
+	tell := f.impatient
+	f.mu.Unlock()
+	if tell != nil && n > scanRetries {
+		tell(err)
+	}
 }
 
 // leave ends one caller's interest. cancelTurn takes the flight's turn out of

@@ -199,3 +199,55 @@ func TestPeriodicScansGoOnPastAPrefixThatAlwaysFails(t *testing.T) {
 		}
 	})
 }
+
+func TestPeriodicScansGoOnPastARefetchThatAlwaysFails(t *testing.T) {
+	// With one slot, a refetch that merely went on in the background would still hold up the others.
+	bubbleWith(t, func(o *mirror.Options) { o.WithoutRemoteScan, o.DownloadConcurrency = false, 1 }, func(e *env) {
+		synctest.Wait() // for the first scan
+		for _, path := range []objectstore.Path{"a/bad", "a/overwritten", "z/deleted", "z/deleted-later"} {
+			e.put(path, "old")
+		}
+		e.store("a/bad", "new")
+		e.store("a/overwritten", "new")
+		e.unstore("z/deleted")
+		e.alwaysFails("get", "a/bad")
+		time.Sleep(3 * mirror.DefaultRemoteScanInterval / 2)
+		e.wantAbsent("z/deleted")
+		e.wantLocal("a/overwritten", "new")
+		e.unstore("z/deleted-later")
+		time.Sleep(mirror.DefaultRemoteScanInterval)
+		e.wantAbsent("z/deleted-later")
+		// An outage must not cost a copy that a policy relies on.
+		e.wantLocal("a/bad", "old")
+		if stats := e.h.Stats(); stats.ScanFailures != 2 || stats.BusyPaths != 0 {
+			t.Errorf("%+v", stats)
+		}
+		e.remote.setHook(nil)
+		time.Sleep(mirror.DefaultRemoteScanInterval)
+		e.wantLocal("a/bad", "new")
+	})
+}
+
+func TestAFetchOutlastsTheScanWhoseRefetchItJoined(t *testing.T) {
+	bubbleWith(t, scanning(time.Hour), func(e *env) {
+		synctest.Wait() // for the first scan
+		e.put("a/bad", "old")
+		e.put("z/deleted", "old")
+		e.store("a/bad", "new")
+		e.unstore("z/deleted")
+		e.alwaysFails("get", "a/bad")
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		fetch := background(func() error { return e.h.Fetch("a/bad").Wait(e.Context()) })
+		time.Sleep(10 * time.Minute)
+		e.wantAbsent("z/deleted")
+		if !pending(fetch) {
+			t.Fatalf("the fetch ended with %v", <-fetch)
+		}
+		e.remote.setHook(nil)
+		if err := <-fetch; err != nil {
+			t.Fatal(err)
+		}
+		e.wantLocal("a/bad", "new")
+	})
+}

@@ -26,8 +26,8 @@ type scanner struct {
 	result   ScanResult
 }
 
-// scanRetries bounds the retries of a call in a periodic scan. The next scan tries again, and
-// meanwhile a prefix that keeps failing must not hold up the others.
+// scanRetries bounds the retries of a call or a refetch in a periodic scan. The next scan tries
+// again, and meanwhile a prefix or an object that keeps failing must not hold up the others.
 const scanRetries = 10
 
 // loop scans at once and then every interval, until ctx ends.
@@ -265,7 +265,7 @@ func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
 }
 
 // renew refetches a copy that was listed as another version, and counts it in result. It
-// removes the copy only if that fails: a policy may rely on the path staying local.
+// removes the copy only if that fails for good: a policy may rely on the path staying local.
 func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) error {
 	m := s.m
 	// Some stores spell an ETag differently in lists.
@@ -280,11 +280,18 @@ func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) erro
 		return nil // a refetch would undo a queued eviction; the next scan looks again
 	default:
 		m.logger.Warn("refetching overwritten object", "path", x.path)
-		if m.await(ctx, m.downloads.launch(x.path, demand{force: true})) == nil {
+		ctx, giveUp := context.WithCancelCause(ctx)
+		defer giveUp(nil)
+		f := m.downloads.launch(x.path, demand{force: true})
+		if s.retry.max != m.retry.max {
+			// Only the scan leaves: whoever has joined the download keeps its retries.
+			f.whenFailing(giveUp)
+		}
+		if m.await(ctx, f) == nil {
 			result.Refetched++
 			return nil
 		}
-		if err := ctx.Err(); err != nil {
+		if err := context.Cause(ctx); err != nil {
 			return m.fail("scan", x.path, err)
 		}
 	}

@@ -89,7 +89,7 @@ func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err err
 	if err := d.retry.wait(ctx, retries, err); err != nil {
 		return err
 	}
-	f.retries.Add(1)
+	f.retrying(*retries, err)
 	return nil
 }
 
