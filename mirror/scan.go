@@ -122,7 +122,12 @@ func (s *scanner) scan(ctx context.Context, retry *retrier) (ScanResult, error) 
 func (s *scanner) snapshot(ctx context.Context) (groups map[string][]suspect, count int, err error) {
 	d := s.m.local
 	seen := map[local.FileName]bool{}
+	nameless := map[local.FileName]bool{}
 	groups = map[string][]suspect{}
+	add := func(path objectstore.Path) {
+		count++
+		groups[path.Parent()] = append(groups[path.Parent()], suspect{path, d.Index.Get(path)})
+	}
 	for file, err := range d.FS.List(d.Dir) {
 		if err == nil {
 			err = ctx.Err()
@@ -138,17 +143,26 @@ func (s *scanner) snapshot(ctx context.Context) (groups map[string][]suspect, co
 		path, ok := d.Layout.PathOf(name)
 		if !ok {
 			if path, ok = s.readPath(ctx, name); !ok {
+				nameless[name] = true
 				continue
 			}
 		}
-		count++
-		groups[path.Parent()] = append(groups[path.Parent()], suspect{path, d.Index.Get(path)})
+		add(path)
+	}
+	// A copy with a hashed name is served even if its .meta file is damaged, also after a
+	// start from the index.
+	if len(nameless) > 0 {
+		for _, x := range d.Index.All() {
+			if nameless[d.Layout.Name(x.Path, true)] {
+				add(x.Path)
+			}
+		}
 	}
 	return groups, count, nil
 }
 
 // readPath returns the path in a .meta file, for names that don't tell it. A
-// file without a .meta file is left to the next startup.
+// file that neither it nor the map knows is left to the next startup.
 func (s *scanner) readPath(ctx context.Context, name local.FileName) (objectstore.Path, bool) {
 	d := s.m.local
 	data, err := d.Files.ReadFile(ctx, d.Join(name.Meta()), local.MaxMeta)

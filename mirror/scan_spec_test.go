@@ -196,6 +196,22 @@ func TestScanReadsThePathOfAnUnknownPrefixFromMeta(t *testing.T) {
 	})
 }
 
+func TestScanFindsACopyWhosePathOnlyTheMapKnows(t *testing.T) {
+	bubble(t, func(e *env) {
+		path := objectstore.Path("a/" + strings.Repeat("n", 300)) // so that its local name is a hash
+		e.put(path, "bytes")
+		e.damage(".meta", 0)
+		if result, err := e.m.Scan(e.Context()); err != nil || result.Local != 1 || result.Removed != 0 {
+			t.Errorf("scan while the object exists: %+v, %v", result, err)
+		}
+		e.unstore(path)
+		if result, err := e.m.Scan(e.Context()); err != nil || result.Removed != 1 || len(e.files()) != 0 {
+			t.Errorf("scan: %+v, %v; files %v", result, err, e.files())
+		}
+		e.wantAbsent(path)
+	})
+}
+
 func TestScanLeavesAloneWhatItCouldNotList(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
