@@ -19,23 +19,29 @@ func (s *simulation) client(l *life, number int) {
 			return
 		}
 		ctx, cancel := context.WithCancel(context.WithValue(context.Background(), opKey{}, v.op))
-		s.beginOp(v.op, cancel)
+		s.beginOp(l, v.op, cancel)
 		err = s.do(ctx, l, v.op)
 		s.endOp(l, v.op, err)
 		cancel()
 	}
 }
 
-func (s *simulation) beginOp(o *op, cancel context.CancelFunc) {
+func (s *simulation) beginOp(l *life, o *op, cancel context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o.cancel = cancel
 	s.moment++
 	o.begun = s.moment
 	o.before = map[objectstore.Path]seen{}
+	stats := l.mirror.Handle().Stats()
+	s.forgetAllowances(stats)
 	for _, path := range o.paths {
 		ob := s.object(path)
-		o.before[path] = seen{ob.remote, ob.deletions, ob.progressed}
+		since := o.begun
+		if _, running := progressOf(stats, path); running {
+			since = ob.download.began
+		}
+		o.before[path] = seen{ob.remote, ob.deletions, since}
 	}
 	s.active = append(s.active, o)
 }

@@ -148,7 +148,7 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 // often without progress. s.mu is held.
 func (s *simulation) gaveUp(o *op) bool {
 	for _, path := range o.paths {
-		if ob := s.object(path); !isSingle(path) || ob.disowned || ob.gaveUp > 0 && ob.gaveUp >= o.before[path].progressed {
+		if !isSingle(path) || s.object(path).gaveUp > o.before[path].since {
 			return true
 		}
 	}

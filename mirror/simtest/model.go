@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -52,13 +53,19 @@ type object struct {
 	// set while a new download may join one in line.
 	gets, allowed int
 	group         bool
-	// barren is how many GETs of a download have failed since one brought bytes,
-	// that one included; gaveUp is when they were too many, progressed when one
-	// brought bytes.
-	barren, gaveUp, progressed int
-	// disowned: a GET failed after its last byte, so what came before was no progress.
+	download      attempts // of the latest download
+	gaveUp        int      // when a download had last failed too often
+	calls         []string // to the remote that exclude each other
+}
+
+// attempts are the GETs of one download.
+type attempts struct {
+	began int
+	// failed counts those that failed; barren, those since one brought bytes,
+	// that one included.
+	failed, barren int
+	// disowned: one failed after its last byte, so what came before was no progress.
 	disowned bool
-	calls    []string // to the remote that exclude each other
 }
 
 // claim returns what the path must be like now. s.mu is held.
@@ -267,11 +274,39 @@ func (s *simulation) downloadBegins(l *life, path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ob := s.object(path)
+	if now, _ := progressOf(l.mirror.Handle().Stats(), path); now.Retries == 0 {
+		// Failures of earlier downloads excuse nothing.
+		s.moment++
+		ob.download = attempts{began: s.moment}
+	}
 	ob.gets++
-	if ob.gets > ob.allowed+l.localFaults { // each of which may have cost a copy
+	if ob.gets > ob.allowed {
 		s.fail(fmt.Sprintf("single flight: %d GETs of %q for %d downloads and faults", ob.gets, path, ob.allowed))
 	}
 	s.exclude(ob, "get")
+}
+
+// progressOf returns the download of a path, and whether one is running.
+func progressOf(stats mirror.Stats, path objectstore.Path) (mirror.DownloadProgress, bool) {
+	for _, download := range stats.Downloads {
+		if download.Path == path {
+			return download, true
+		}
+	}
+	return mirror.DownloadProgress{}, false
+}
+
+// forgetAllowances ends the GETs that were allowed and not made, when the mirror
+// is idle: they would hide as many needless ones later. s.mu is held.
+func (s *simulation) forgetAllowances(stats mirror.Stats) {
+	if stats.BusyPaths > 0 {
+		return
+	}
+	for _, ob := range s.objects {
+		if ob.loose == 0 {
+			ob.gets, ob.allowed, ob.group = 0, 0, false
+		}
+	}
 }
 
 // downloadWent is told how a GET of a download went: whether it brought bytes,
@@ -284,14 +319,18 @@ func (s *simulation) downloadWent(path objectstore.Path, progress, failed bool) 
 	defer s.mu.Unlock()
 	ob := s.object(path)
 	if progress {
-		s.moment++
-		ob.barren, ob.progressed = 0, s.moment
+		ob.download.barren = 0
 	}
 	if !failed {
 		return
 	}
-	ob.barren++
-	if max := s.config.maxRetries.Or(objectstore.RetryForever); !max.Allow(ob.barren - 1) {
+	ob.download.failed++
+	ob.download.barren++
+	failures := ob.download.barren
+	if ob.download.disowned {
+		failures = ob.download.failed
+	}
+	if !s.config.maxRetries.Or(objectstore.RetryForever).Allow(failures - 1) {
 		s.moment++
 		ob.gaveUp = s.moment
 	}
@@ -301,7 +340,7 @@ func (s *simulation) downloadWent(path objectstore.Path, progress, failed bool) 
 func (s *simulation) downloadDisowned(path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.object(path).disowned = true
+	s.object(path).download.disowned = true
 }
 
 // downloadEnds is told of its end, and how many GETs it may give rise to because

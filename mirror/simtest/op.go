@@ -84,9 +84,11 @@ const (
 
 // seen is what the remote had when an operation began.
 type seen struct {
-	remote     bool
-	deletions  int
-	progressed int
+	remote    bool
+	deletions int
+	// since is when the download began that the operation may join, or else the
+	// operation itself.
+	since int
 }
 
 func (o *op) path() objectstore.Path { return o.paths[0] }
