@@ -92,6 +92,10 @@ func (s *simulation) do(ctx context.Context, l *life, o *op) error {
 					return err
 				}
 			}
+			if o.number%8 == 0 {
+				// By chance alone a prefetch hardly ever joins a fetch that is then given up.
+				s.prefetch(m.Handle(), o.paths)
+			}
 			if o.number%4 == 0 {
 				return errGivenUp
 			}
