@@ -125,10 +125,11 @@ func (s *simulation) checkFiles(l *life, local map[objectstore.Path]objectstore.
 	delete(extra, "INDEX.tmp") // a crash leaves it to the next save
 	for _, path := range sortedPaths(local) {
 		name, ok := localName(files, path)
-		if !ok && s.vanished(path) {
+		_, both := files[name+".meta"]
+		// A file that could not be removed may be all that is left, under the path's other name.
+		if (!ok || !both && l.removeFaults > 0) && s.vanished(path) {
 			continue // nobody has read it yet
 		}
-		_, both := files[name+".meta"]
 		if !ok || !both || files[name].size != local[path].Size {
 			s.failf("disk: the local copy of %q has the file %q (%v, %d bytes of %d), and .meta: %v", path, name, ok, files[name].size, local[path].Size, both)
 			continue
