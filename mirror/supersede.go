@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -12,7 +13,7 @@ import (
 // has, however the write ended:
 //
 //   - After a write that succeeded, only a copy with the ETag of its result
-//     stays.
+//     stays, if it has the remote's attributes: an ETag may be of the bytes alone.
 //   - After one whose condition was refused, only a copy with the remote's
 //     current ETag: the refusal may answer a driver's second attempt, after the
 //     first was stored.
@@ -24,6 +25,8 @@ import (
 // when no copy will do.
 func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) string {
 	switch {
+	case err == nil && m.hasOlderAttributes(ctx, path, result.ETag):
+		return ""
 	case err == nil:
 		return result.ETag
 	case !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrPrecondition):
@@ -35,6 +38,17 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 		return ""
 	}
 	return now.Meta.ETag
+}
+
+// hasOlderAttributes reports whether path has a local copy with an ETag, whose attributes are
+// not known to be the remote's. Those of the write do not tell: a remote adds its defaults.
+func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, etag string) bool {
+	e := m.local.Index.Get(path)
+	if e == nil || !e.IsOf(etag) {
+		return false
+	}
+	now, err := m.headOnce(ctx, path)
+	return err != nil || !now.Attributes.Equal(*cmp.Or(e.Attributes, &objectstore.Attributes{}))
 }
 
 // dropDoubtful drops the local copy of path after a remote write of it that

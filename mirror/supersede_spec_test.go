@@ -184,6 +184,26 @@ func TestOverwriteThatSucceedsLeavesNoOlderCopy(t *testing.T) {
 
 // When a driver retries a call whose response was lost, the retry's condition is checked
 // against its own first attempt.
+// The ETag of S3 is of the bytes alone.
+func TestTheSameBytesWrittenPastTheMirrorKeepTheCopyOnlyWithTheSameAttributes(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.policy.routePuts(mirror.WriteRemote)
+		e.store("a/x", "same")
+		e.fetch("a/x")
+		for _, attributes := range []objectstore.Attributes{{ContentType: "text/plain"}, {ContentType: "text/plain", Metadata: map[string]string{"k": "v"}}} {
+			for _, stays := range []bool{false, true} {
+				if _, err := e.m.Put(e.Context(), "a/x", objectstore.Bytes([]byte("same")), &objectstore.PutOptions{Attributes: attributes}); err != nil {
+					t.Fatal(err)
+				}
+				if e.h.Contains("a/x") != stays {
+					t.Errorf("with %+v, the copy should stay: %v", attributes, stays)
+				}
+				e.fetch("a/x")
+			}
+		}
+	})
+}
+
 func TestRefusedWriteKeepsTheLocalCopyOnlyIfTheRemoteHasItStill(t *testing.T) {
 	for _, stored := range []bool{false, true} {
 		for _, refusal := range []error{objectstore.ErrAlreadyExists, objectstore.ErrPrecondition} {

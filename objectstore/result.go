@@ -34,6 +34,13 @@ func (a Attributes) Clone() Attributes {
 	return a
 }
 
+// Equal reports whether a and b are the same. Metadata that is nil is the same as empty.
+func (a Attributes) Equal(b Attributes) bool {
+	return a.ContentType == b.ContentType && a.ContentEncoding == b.ContentEncoding &&
+		a.ContentDisposition == b.ContentDisposition && a.ContentLanguage == b.ContentLanguage &&
+		a.CacheControl == b.CacheControl && maps.Equal(a.Metadata, b.Metadata)
+}
+
 // WithMetadata returns a copy of a with more added to its metadata.
 func (a Attributes) WithMetadata(more map[string]string) Attributes {
 	if len(more) == 0 {

@@ -34,7 +34,7 @@ func newEntry(md Metadata) *Entry {
 	if !md.Modified.IsZero() {
 		e.modified = md.Modified.UnixNano()
 	}
-	if !isZeroAttributes(md.Attributes) {
+	if !md.Attributes.Equal(objectstore.Attributes{}) {
 		attributes := md.Attributes.Clone()
 		e.Attributes = &attributes
 	}

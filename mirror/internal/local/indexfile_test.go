@@ -23,7 +23,7 @@ func same(a, b *Entry) bool {
 	if (a.Attributes == nil) != (b.Attributes == nil) {
 		return false
 	}
-	if a.Attributes != nil && !sameAttributes(*a.Attributes, *b.Attributes) {
+	if a.Attributes != nil && !a.Attributes.Equal(*b.Attributes) {
 		return false
 	}
 	return a.Size == b.Size && a.modified == b.modified && a.ETag() == b.ETag() && a.Version() == b.Version() &&

@@ -63,7 +63,7 @@ func encodeMeta(path objectstore.Path, md Metadata) ([]byte, error) {
 		Format: metaFormat, Path: string(path), Size: md.Size, LastModified: md.Modified.UTC(),
 		ETag: md.ETag, Version: md.Version,
 	}
-	if !isZeroAttributes(md.Attributes) {
+	if !md.Attributes.Equal(objectstore.Attributes{}) {
 		doc.Attributes = &md.Attributes
 	}
 	if !utf8.ValidString(allStrings(md)) {
@@ -180,11 +180,6 @@ func allStrings(md Metadata) string {
 		all = append(all, key, value)
 	}
 	return strings.Join(all, " ")
-}
-
-func isZeroAttributes(a objectstore.Attributes) bool {
-	return len(a.Metadata) == 0 && a.ContentType == "" && a.ContentEncoding == "" &&
-		a.ContentDisposition == "" && a.ContentLanguage == "" && a.CacheControl == ""
 }
 
 func bytesToRunes(s string) string {

@@ -2,7 +2,6 @@ package local
 
 import (
 	"bytes"
-	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +24,7 @@ func sampleMetadata() []Metadata {
 
 func sameMetadata(a, b Metadata) bool {
 	return a.Size == b.Size && a.Modified.Equal(b.Modified) && a.ETag == b.ETag && a.Version == b.Version &&
-		bytes.Equal(blockBytes(a), blockBytes(b)) && sameAttributes(a.Attributes, b.Attributes)
+		bytes.Equal(blockBytes(a), blockBytes(b)) && a.Attributes.Equal(b.Attributes)
 }
 
 func blockBytes(md Metadata) []byte {
@@ -34,14 +33,6 @@ func blockBytes(md Metadata) []byte {
 		raw = append(raw, byte(crc), byte(crc>>8), byte(crc>>16), byte(crc>>24))
 	}
 	return raw
-}
-
-func sameAttributes(a, b objectstore.Attributes) bool {
-	x, y := a, b
-	x.Metadata, y.Metadata = nil, nil
-	return isZeroAttributes(x) == isZeroAttributes(y) && x.ContentType == y.ContentType && x.ContentEncoding == y.ContentEncoding &&
-		x.ContentDisposition == y.ContentDisposition && x.ContentLanguage == y.ContentLanguage && x.CacheControl == y.CacheControl &&
-		maps.Equal(a.Metadata, b.Metadata)
 }
 
 func TestMetaRoundTrips(t *testing.T) {
