@@ -1,10 +1,10 @@
 package mirror_test
 
 import (
-	"strings"
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
