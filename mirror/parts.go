@@ -186,7 +186,7 @@ func (p *parts) fail(err error) error {
 	return nil
 }
 
-// drop removes a part's own file. p.mu is held.
+// drop removes a part's own file, which nobody else uses.
 func (p *parts) drop(x *part) {
 	if x.file != "" {
 		_ = x.w.Close()
@@ -353,13 +353,15 @@ func (p *parts) expire(since time.Time) bool {
 	if !p.mu.TryLock() {
 		return false // it is in use
 	}
-	defer p.mu.Unlock()
-	if p.over || p.pins > 0 || p.busy() || p.used.After(since) {
-		return false
+	idle := !p.over && p.pins == 0 && !p.busy() && !p.used.After(since)
+	if idle {
+		p.expired, p.over = true, true
 	}
-	p.expired = true
-	p.clear()
-	return true
+	p.mu.Unlock()
+	if idle {
+		p.removeFiles() // a client that returns just now need not wait for the disk
+	}
+	return idle
 }
 
 // pin keeps the local side from expiring until the function returned is called.
@@ -377,10 +379,14 @@ func (p *parts) pin() (unpin func()) {
 
 // clear gives up the local side. p.mu is held.
 func (p *parts) clear() {
-	if p.over {
-		return
+	if !p.over {
+		p.over = true
+		p.removeFiles()
 	}
-	p.over = true
+}
+
+// removeFiles is called by whoever set p.over, after which nobody else uses the files that are kept.
+func (p *parts) removeFiles() {
 	for _, number := range slices.Sorted(maps.Keys(p.kept)) {
 		p.drop(p.kept[number])
 	}
