@@ -22,9 +22,7 @@ type details struct {
 }
 
 func (d details) empty() bool {
-	a := d.Attributes
-	return len(d.Tags) == 0 && len(a.Metadata) == 0 && a.ContentType == "" && a.ContentEncoding == "" &&
-		a.ContentDisposition == "" && a.ContentLanguage == "" && a.CacheControl == ""
+	return len(d.Tags) == 0 && d.Attributes.Equal(objectstore.Attributes{})
 }
 
 // detailsFile is the content of a file of details: those of the object's
