@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -160,8 +161,8 @@ func (v Tree) indexPath(o *ImportOptions, into int64) string {
 }
 
 // newRules parses gitignore patterns.
-func newRules(patterns []string) (*transfer.Rules, error) {
-	rules := new(transfer.Rules)
+func newRules(patterns []string) (*ignore.Rules, error) {
+	rules := new(ignore.Rules)
 	for i, pattern := range patterns {
 		if err := rules.Add(pattern); err != nil {
 			return nil, invalid("Exclude[%d]: %v", i, err)

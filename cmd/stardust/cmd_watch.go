@@ -15,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/watch"
 )
@@ -106,7 +107,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	rules := new(transfer.Rules)
+	rules := new(ignore.Rules)
 	for _, pattern := range w.patterns {
 		if err := rules.Add(pattern); err != nil {
 			return err
@@ -131,7 +132,7 @@ func interrupted(err error) bool {
 
 // skipper returns a filter for paths not worth a batch: excluded paths, files that
 // exports are writing, and the database itself, which changes with every batch.
-func (w *watching) skipper(rules *transfer.Rules) func(string, bool) bool {
+func (w *watching) skipper(rules *ignore.Rules) func(string, bool) bool {
 	own := make(map[string]bool)
 	file, dir := resolved(w.file), resolved(w.from)
 	for _, suffix := range append(container.AllSideSuffixes(), "") {

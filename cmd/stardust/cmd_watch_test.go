@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/ignore"
 )
 
 // watchProcess is a watch whose lines a test reads.
@@ -185,7 +185,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 		if err != nil || len(entries) < 3 {
 			t.Fatalf("beside the database are %v, %v", entries, err)
 		}
-		skip := w.skipper(new(transfer.Rules))
+		skip := w.skipper(new(ignore.Rules))
 		for _, entry := range entries {
 			if name := entry.Name(); name != stranger && !skip(name, false) {
 				t.Errorf("with the stranger's %q, %s is worth a batch", stranger, name)
@@ -195,7 +195,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 }
 
 func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T) {
-	dir, link, rules := t.TempDir(), filepath.Join(t.TempDir(), "link"), new(transfer.Rules)
+	dir, link, rules := t.TempDir(), filepath.Join(t.TempDir(), "link"), new(ignore.Rules)
 	if err := errors.Join(os.Symlink(dir, link), rules.Add("*.d"), rules.Add("!*/")); err != nil {
 		t.Fatal(err)
 	}

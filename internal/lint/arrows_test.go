@@ -37,6 +37,9 @@ var rules = []rule{
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
 	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours"},
+	{"internal/ignore", []string{module + "/", "net/http"}, "patterns depend on nothing of ours"},
+	{"internal/parse", []string{module + "/", "net/http"}, "the readers of typed values depend on nothing of ours"},
+	{"history", []string{module + "/objectstore", module + "/gateway", module + "/bucketdb", "net/http"}, "the history is read through the root's API alone"},
 	{"internal/crc", []string{module + "/", "net/http"}, "checksums depend on nothing of ours"},
 	{"internal/seal", []string{module + "/", "net/http"}, "encryption depends on nothing of ours"},
 	{"internal/chunk", []string{module + "/", "net/http"}, "chunking depends on nothing of ours"},
@@ -78,7 +81,7 @@ func checkLicenses(t *testing.T, p *listed, folder string) {
 // code built on the database does.
 func importsRoot(folder string) bool {
 	return strings.HasPrefix(folder, "cmd/") || strings.HasPrefix(folder, "gateway") ||
-		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == ""
+		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "history" || folder == ""
 }
 
 type listed struct {
@@ -115,7 +118,7 @@ func checkArrows(t *testing.T, p *listed) {
 	folder := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 	for _, dep := range p.Imports {
 		if dep == module && !importsRoot(folder) {
-			t.Errorf("%s imports the root package: only commands, examples, gateways, clients and bucketdb may", p.ImportPath)
+			t.Errorf("%s imports the root package: only commands, examples, gateways, clients, history and bucketdb may", p.ImportPath)
 		}
 	}
 	checkLicenses(t, p, folder)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/internal/ignore"
 )
 
 // ExportOptions are the options of an export.
@@ -27,7 +29,7 @@ type ExportOptions struct {
 	Preserve Preserve
 	// Exclude, when not nil, says what is neither exported nor removed, by paths
 	// beneath the export; with DeleteExcluded it is removed.
-	Exclude        *Rules
+	Exclude        *ignore.Rules
 	DeleteExcluded bool
 }
 
@@ -56,7 +58,7 @@ type exporter struct {
 	restorer
 	replace bool
 	delete  bool
-	rules   *Rules
+	rules   *ignore.Rules
 	// deleteExcluded removes what rules exclude.
 	deleteExcluded bool
 	// incomplete says that a file or directory of the tree could not be made.

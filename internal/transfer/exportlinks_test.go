@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/ignore"
 )
 
 // listSource is a tree in the order of its walk. A node's entity is its place in the list.
@@ -139,7 +140,7 @@ func TestADryRunPredictsTheExport(t *testing.T) {
 		o := pick(r, ExportOptions{}, ExportOptions{Replace: true}, ExportOptions{Delete: true}, ExportOptions{DeleteExcluded: true})
 		o.Workers, o.Preserve.HardLinks = 2, r.IntN(10) > 0
 		if r.IntN(3) == 0 {
-			o.Exclude = new(Rules)
+			o.Exclude = new(ignore.Rules)
 			for _, pattern := range pick(r, []string{"b"}, []string{"c/"}, []string{"/*/a"}, []string{"d", "!d/"}) {
 				if err := o.Exclude.Add(pattern); err != nil {
 					t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
@@ -22,7 +23,7 @@ type ImportOptions struct {
 	// everything else is left alone, and there is no index.
 	Only []string
 	// Exclude, when not nil, says what is neither imported nor removed.
-	Exclude *Rules
+	Exclude *ignore.Rules
 	// DeleteExcluded removes from the tree what Exclude matches. It means Delete,
 	// too.
 	DeleteExcluded bool

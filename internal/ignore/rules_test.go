@@ -1,8 +1,9 @@
-package transfer
+package ignore
 
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -117,7 +118,9 @@ func TestRulesAgreeWithGit(t *testing.T) {
 			paths = append(paths, path)
 		}
 		file := filepath.Join(dir, "rules")
-		writeFile(t, file, strings.Join(lines, "\n")+"\n")
+		if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 		cmd := exec.Command(git, "-C", dir, "-c", "core.excludesFile="+file, "check-ignore", "--no-index", "-n", "-v", "--stdin")
 		cmd.Stdin = strings.NewReader(strings.Join(paths, "\n") + "\n")
 		out, _ := cmd.Output() // 1 when nothing matched

@@ -1,0 +1,2 @@
+// Package ignore matches paths against patterns in the form of gitignore.
+package ignore
