@@ -134,10 +134,8 @@ func (s *Store) renameLocked(from, to objectstore.Path, options *objectstore.Cop
 		return nil, err
 	}
 	d.ETag = source.ETag
-	if !d.empty() {
-		if err := s.writeDetails(to, d, current); err != nil {
-			return nil, err
-		}
+	if err := s.prepareDetails(to, d, current); err != nil {
+		return nil, err
 	}
 	changed, err := s.install(fileName(from), to, options.Mode == objectstore.Create)
 	if err == nil && options.Mode == objectstore.Create {

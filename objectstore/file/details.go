@@ -70,10 +70,10 @@ func (s *Store) writeDetails(path objectstore.Path, d details, current *objectst
 	if current != nil {
 		// Damaged ones are replaced.
 		versions, _ := s.readDetails(path)
-		for _, v := range versions {
-			if v.ETag == current.ETag && v.ETag != d.ETag {
-				file.Versions = append(file.Versions, v)
-			}
+		// One that has none says so, or it might be taken for a copy of the next.
+		if old, _ := s.findDetails(versions, *current); current.ETag != d.ETag {
+			old.ETag = current.ETag
+			file.Versions = append(file.Versions, old)
 		}
 	}
 	data, err := json.Marshal(file)
@@ -89,10 +89,28 @@ func (s *Store) writeDetails(path objectstore.Path, d details, current *objectst
 	if err := s.root.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
+	if err := s.writeTimeMarker(); err != nil {
+		return err
+	}
 	if err := s.root.Rename(t.name, name); err != nil {
 		return err
 	}
 	return s.syncDirs([]string{dir})
+}
+
+// prepareDetails keeps d for a version that is about to be installed. Where sizes alone
+// tell versions apart, empty ones are kept too if the path has others.
+func (s *Store) prepareDetails(path objectstore.Path, d details, current *objectstore.ObjectMeta) error {
+	if d.empty() {
+		if !s.timesLost {
+			return nil
+		}
+		_, name := detailsName(path)
+		if _, err := s.root.Lstat(name); err != nil {
+			return nil
+		}
+	}
+	return s.writeDetails(path, d, current)
 }
 
 // removeDetails is best effort: details of a version that is gone are never

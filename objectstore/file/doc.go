@@ -13,6 +13,10 @@
 // whether attributes or tags are kept for this version. The new file keeps the
 // permissions of the one it replaces.
 //
+// A copy of the directory, with .stardust, is the same store with other ETags. Attributes
+// and tags belong to the file that has the size and time that they were stored with, or,
+// in a copy that did not keep times, the size.
+//
 // A path that is a directory of others cannot be an object as well: with "a/b" stored,
 // writing "a" fails with ErrUnsupported, and the other way round. Paths must be proper
 // ones (objectstore.ParsePath), with segments of at most 255 bytes; others are refused

@@ -86,20 +86,20 @@ func (s *Store) tryGet(path objectstore.Path, options *objectstore.GetOptions) (
 // details returns the attributes and tags of a version. stale says that another
 // version has taken its place meanwhile.
 func (s *Store) details(version objectstore.ObjectMeta) (details details, stale bool, err error) {
-	if isPlain(version.LastModified) {
+	if isPlain(version.LastModified) && !s.timesLost {
 		return details, false, nil
 	}
 	versions, err := s.readDetails(version.Path)
 	if err != nil {
 		return details, false, err
 	}
-	for _, v := range versions {
-		if v.ETag == version.ETag {
-			return v, false, nil
+	if found, ok := s.findDetails(versions, version); ok {
+		if found.ETag == version.ETag {
+			return found, false, nil
 		}
+		details = found // of a copy, unless they are those of a later version
 	}
-	// Either this version has none, or a writer has replaced it and dropped
-	// what was kept of it.
+	// A writer may have replaced this version and dropped what was kept of it.
 	current, err := s.stat(version.Path)
 	if err != nil {
 		return details, false, err

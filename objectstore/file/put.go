@@ -100,10 +100,8 @@ func (s *Store) commitLocked(t *temp, path objectstore.Path, c condition, d deta
 	}
 	// The details come first and stand beside those of the version that is
 	// still there, so that readers find the right ones at every moment.
-	if !d.empty() {
-		if err := s.writeDetails(path, d, current); err != nil {
-			return nil, err
-		}
+	if err := s.prepareDetails(path, d, current); err != nil {
+		return nil, err
 	}
 	changed, err := s.install(t.name, path, c.mode == objectstore.Create)
 	if err != nil {

@@ -59,6 +59,8 @@ type Store struct {
 	options Options
 	locks   locks
 	escapes error // what root says of names that lead out of it
+	// timesLost says that the directory is a copy whose files have new times.
+	timesLost bool
 	// lastTime is the latest modification time given out, in nanoseconds.
 	lastTime atomic.Int64
 	buffers  sync.Pool // of *[]byte
@@ -95,6 +97,7 @@ func Open(dir string, options *Options) (*Store, error) {
 	}
 	s.locks.root, s.escapes = s.root, escapeError(s.root)
 	s.buffers.New = func() any { b := make([]byte, 256<<10); return &b }
+	s.timesLost = s.lostTimes()
 	s.removeOldTemps()
 	return s, nil
 }
@@ -151,9 +154,12 @@ func check(ctx context.Context, paths ...objectstore.Path) error {
 	return objectstore.CheckPaths(ctx, checkPath, paths...)
 }
 
+// etagFormat joins an inode, a time in nanoseconds and a size.
+const etagFormat = "%x-%x-%x"
+
 // etag is unique to a version of a file, see the package comment.
 func etag(info fs.FileInfo) string {
-	return fmt.Sprintf("%x-%x-%x", inode(info), info.ModTime().UnixNano(), info.Size())
+	return fmt.Sprintf(etagFormat, inode(info), info.ModTime().UnixNano(), info.Size())
 }
 
 // The last digit of the nanoseconds of a file's modification time says whether
