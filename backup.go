@@ -14,10 +14,7 @@ type BackupOptions struct {
 }
 
 // BackupProgress reports the progress of a backup.
-type BackupProgress struct {
-	Chunks, TotalChunks int64
-	Bytes, TotalBytes   int64
-}
+type BackupProgress = CheckProgress
 
 // Backup copies the database, as it is when the call begins, to a new file while others
 // read and write. The copy has the same payloads, tree, revisions and history, an

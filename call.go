@@ -11,9 +11,10 @@ const PluginObjects = "objects"
 
 // Call runs an operation of a plugin by name (the spec's plugin_call), for callers that
 // have requests as documents, such as other languages or a server. The request's
-// members are all of the operation's parameters in lowerCamelCase, such as {entity 1
-// expectedRevision 0}; for create it is {nodes [...]} or the array itself. Digests may
-// be hexadecimal text or {#sha256 hex}. remove returns null.
+// members are the operation's parameters in lowerCamelCase, such as {entity 1
+// expectedRevision 2}; for create it is {nodes [...]} or the array itself. Digests may
+// be hexadecimal text or {#sha256 hex}. Optional members are expectedRevision (0),
+// replace (false), and the parent of lookup and children (0). remove returns null.
 //
 // It returns StatusInvalidArgument for an unknown plugin or operation, and for
 // a missing, unknown or wrong member, which the message names, and whatever the
@@ -85,10 +86,11 @@ func (v Objects) operation(name string, r *request.Request) func() (*Document, e
 		entity := r.NeedInteger("entity")
 		return func() (*Document, error) { return v.Get(entity) }
 	case "lookup":
-		parent, child := r.NeedInteger("parent"), r.NeedText("name")
+		parent, _ := r.Integer("parent")
+		child := r.NeedText("name")
 		return func() (*Document, error) { return v.Lookup(parent, child) }
 	case "children":
-		parent := r.NeedInteger("parent")
+		parent, _ := r.Integer("parent")
 		return func() (*Document, error) { return v.Children(parent) }
 	case "path":
 		entity := r.NeedInteger("entity")
@@ -100,14 +102,17 @@ func (v Objects) operation(name string, r *request.Request) func() (*Document, e
 		digest := r.NeedDigest("digest")
 		return func() (*Document, error) { return v.Manifest(digest.String()) }
 	case "update":
-		entity, digest, revision := r.NeedInteger("entity"), r.NeedDigest("digest"), r.NeedInteger("expectedRevision")
+		entity, digest := r.NeedInteger("entity"), r.NeedDigest("digest")
+		revision, _ := r.Integer("expectedRevision")
 		return func() (*Document, error) { return v.Update(entity, digest.String(), revision) }
 	case "move":
 		entity, parent, child := r.NeedInteger("entity"), r.NeedInteger("parent"), r.NeedText("name")
-		revision, replace := r.NeedInteger("expectedRevision"), r.NeedBoolean("replace")
+		revision, _ := r.Integer("expectedRevision")
+		replace, _ := r.Boolean("replace")
 		return func() (*Document, error) { return v.Move(entity, parent, child, revision, replace) }
 	case "remove":
-		entity, revision := r.NeedInteger("entity"), r.NeedInteger("expectedRevision")
+		entity := r.NeedInteger("entity")
+		revision, _ := r.Integer("expectedRevision")
 		return func() (*Document, error) { return nullDocument(v.Remove(entity, revision)) }
 	}
 	return nil

@@ -105,12 +105,6 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 		{"objects", "create", `{nodes [{name a} {name b digest 1}]}`, "nodes[1].digest"},
 		{"objects", "create", `{}`, "nodes"},
 		{"objects", "update", `{entity 2 expectedRevision 0}`, "digest"},
-		{"objects", "update", `{entity 2 digest ` + unknown + `}`, "expectedRevision: missing"},
-		{"objects", "move", `{entity 2 parent 0 name x expectedRevision 0}`, "replace: missing"},
-		{"objects", "move", `{entity 2 parent 0 name x replace false}`, "expectedRevision: missing"},
-		{"objects", "remove", `{entity 2}`, "expectedRevision: missing"},
-		{"objects", "children", `{}`, "parent: missing"},
-		{"objects", "lookup", `{name x}`, "parent: missing"},
 		{"objects", "create", `{nodes [{name 5}]}`, "nodes[0].name: the number 5, want a string"},
 		{"objects", "update", `{entity 2 digest ` + unknown[:63] + `}`, "digest"},
 		{"objects", "update", `{entity 2 digest "` + unknown + `" expected_revision 5}`, "expected_revision"},
@@ -244,4 +238,28 @@ func TestUnavailableAndClosedComeFirst(t *testing.T) {
 	defer readOnly.Close()
 	_, writes = bad(readOnly)
 	check("read-only", writes, stardust.StatusUnavailable)
+}
+
+func TestCallTakesOptionalMembersAsZero(t *testing.T) {
+	db := open(t)
+	first, second := upload(t, db, []byte("first")), upload(t, db, []byte("second"))
+	create(t, db, fmt.Sprintf(`[{name a digest {#sha256 "%v"}} {name taken digest {#sha256 "%[1]v"}}]`, first))
+	for _, c := range []struct{ operation, request, want string }{
+		{"lookup", `{name a}`, `"entity":1`},
+		{"children", `{}`, `"name":"taken"`},
+		{"update", fmt.Sprintf(`{entity 1 digest "%v"}`, second), second.String()},
+		{"move", `{entity 1 parent 0 name taken}`, stardust.CodeNameTaken},
+		{"move", `{entity 1 parent 0 name b}`, `"name":"b"`},
+		{"remove", `{entity 1}`, "null"},
+	} {
+		result, err := db.Call("objects", c.operation, parse(t, c.request))
+		got := fmt.Sprint(err)
+		if err == nil {
+			text, _ := result.MarshalJSON()
+			got = string(text)
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %s, want %s", c.operation, c.request, got, c.want)
+		}
+	}
 }

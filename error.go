@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"strconv"
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -15,67 +12,41 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // Status classifies why a call failed. A Status is an error, so that
-// errors.Is(err, stardust.StatusNotFound) works on an [Error].
-type Status int
+// errors.Is(err, stardust.StatusNotFound) works on an [Error]. Its String is the
+// spec's spelling, such as "not_found".
+type Status = status.Status
 
 // The statuses. The objects spec lists the ones that each operation may return.
 const (
 	// StatusInvalidArgument: the request is malformed or makes no sense.
-	StatusInvalidArgument Status = iota + 1
+	StatusInvalidArgument = status.InvalidArgument
 	// StatusNotFound: what the request names does not exist.
-	StatusNotFound
+	StatusNotFound = status.NotFound
 	// StatusConflict: another writer got there first, a name is taken, or writes are
 	// held. Read again, decide, and retry.
-	StatusConflict
+	StatusConflict = status.Conflict
 	// StatusEvaluationFailed: stored bytes are damaged. Nothing wrong was
 	// returned; restore the payload or the file from a copy.
-	StatusEvaluationFailed
+	StatusEvaluationFailed = status.EvaluationFailed
 	// StatusUnavailable: the database does not offer this, because a plugin
 	// is not enabled or the view is read-only.
-	StatusUnavailable
+	StatusUnavailable = status.Unavailable
 	// StatusClosed: the database, stream or document is closed.
-	StatusClosed
+	StatusClosed = status.Closed
 	// StatusOutOfMemory: the memory budget has no room for the call.
-	StatusOutOfMemory
+	StatusOutOfMemory = status.OutOfMemory
 	// StatusIO: the operating system failed a read or a write, or the disk is
 	// full. Error.Err has the cause.
-	StatusIO
+	StatusIO = status.IO
 	// StatusCanceled: the call's context ended first. Nothing was written
 	// unless the message says so.
-	StatusCanceled
+	StatusCanceled = status.Canceled
 )
-
-// String returns the status as the spec spells it, such as "not_found".
-func (s Status) String() string {
-	switch s {
-	case StatusInvalidArgument:
-		return "invalid_argument"
-	case StatusNotFound:
-		return "not_found"
-	case StatusConflict:
-		return "conflict"
-	case StatusEvaluationFailed:
-		return "evaluation_failed"
-	case StatusUnavailable:
-		return "unavailable"
-	case StatusClosed:
-		return "closed"
-	case StatusOutOfMemory:
-		return "out_of_memory"
-	case StatusIO:
-		return "io_error"
-	case StatusCanceled:
-		return "canceled"
-	}
-	return "status " + strconv.Itoa(int(s))
-}
-
-// Error implements error.
-func (s Status) Error() string { return s.String() }
 
 // The codes that tell errors of one status apart, where a program may want to
 // act on the difference. Other errors have an empty code.
@@ -83,9 +54,9 @@ const (
 	// CodePluginRequired: a write needs a plugin that is not enabled.
 	CodePluginRequired = "plugin_required"
 	// CodeNameTaken: the parent has another child of that name.
-	CodeNameTaken = "name_taken"
+	CodeNameTaken = status.CodeNameTaken
 	// CodeOtherKind: a file has the name of a directory, or the other way round.
-	CodeOtherKind = "other_kind"
+	CodeOtherKind = status.CodeOtherKind
 	// CodeStaleRevision: the node changed since the expected revision.
 	CodeStaleRevision = "stale_revision"
 	// CodeWritesHeld: the database holds writes (see DB.HoldWrites).
@@ -128,64 +99,18 @@ const (
 // matches its Status and, so that standard code works with it, the equivalent io/fs
 // errors: fs.ErrNotExist for StatusNotFound, fs.ErrExist for a taken name,
 // fs.ErrInvalid for StatusInvalidArgument and fs.ErrClosed for StatusClosed.
-type Error struct {
-	Status  Status
-	Code    string // one of the Code constants, or empty
-	Op      string // the operation, such as "objects.create"
-	Message string // what happened to which thing, and what to do
-	Err     error  // the cause, or nil
-}
-
-// Error implements error.
-func (e *Error) Error() string {
-	text := e.Op + ": " + e.Status.String()
-	if e.Op == "" {
-		text = e.Status.String()
-	}
-	if e.Code != "" {
-		text += " (" + e.Code + ")"
-	}
-	if e.Message != "" {
-		text += ": " + e.Message
-	}
-	if e.Err != nil {
-		text += ": " + e.Err.Error()
-	}
-	return text
-}
-
-// Unwrap returns the cause. An Error never matches io.EOF, even if a connection was closed
-// under a read: callers would take that for the end of the content.
-func (e *Error) Unwrap() error {
-	if errors.Is(e.Err, io.EOF) {
-		return notEOFError{e.Err}
-	}
-	return e.Err
-}
-
-// notEOFError matches what its error does, except io.EOF.
-type notEOFError struct{ error }
-
-func (n notEOFError) Is(target error) bool { return target != io.EOF && errors.Is(n.error, target) }
-func (n notEOFError) As(target any) bool   { return errors.As(n.error, target) }
-
-// Is reports whether target is equivalent to e; see [Error].
-func (e *Error) Is(target error) bool {
-	if s, ok := target.(Status); ok {
-		return e.Status == s
-	}
-	switch target {
-	case fs.ErrNotExist:
-		return e.Status == StatusNotFound
-	case fs.ErrExist:
-		return e.Code == CodeNameTaken || e.Code == CodeOtherKind
-	case fs.ErrInvalid:
-		return e.Status == StatusInvalidArgument
-	case fs.ErrClosed:
-		return e.Status == StatusClosed
-	}
-	return false
-}
+//
+// Its fields are:
+//
+//	Status  Status
+//	Code    string // one of the Code constants, or empty
+//	Op      string // the operation, such as "objects.create"
+//	Message string // what happened to which thing, and what to do
+//	Err     error  // the cause, or nil
+//
+// It unwraps to Err, but never matches io.EOF, even if a connection was closed under a
+// read: callers would take that for the end of the content.
+type Error = status.Error
 
 func invalid(format string, args ...any) error {
 	return tree.Refuse(tree.Invalid, format, args...)

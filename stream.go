@@ -23,7 +23,7 @@ type PluginStream struct {
 	// ctx ends when the request's context (from Objects.WithContext) ends or the
 	// database closes.
 	ctx    context.Context //nolint:containedctx // see above
-	cancel func()
+	cancel *func()         // a pointer keeps the type comparable
 	// request is the context of Objects.WithContext alone. A Finish that is under
 	// way when the database closes is waited for.
 	request context.Context //nolint:containedctx // see above

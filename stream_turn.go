@@ -63,7 +63,7 @@ func (s *PluginStream) stepIn() bool {
 // shut frees what the stream holds, once. It waits for a call under way, which
 // ends soon since its context has ended.
 func (s *PluginStream) shut() {
-	s.cancel()
+	(*s.cancel)()
 	select {
 	case s.turn.work <- struct{}{}:
 		s.free()
@@ -123,10 +123,10 @@ func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 	ctx, cancel := context.WithCancelCause(s.request)
 	stop := context.AfterFunc(db.ctx, func() { cancel(context.Cause(db.ctx)) })
 	s.ctx = ctx
-	s.cancel = func() {
+	s.cancel = new(func() {
 		stop()
 		cancel(payload.ErrClosed)
-	}
+	})
 	db.mu.Lock()
 	if !db.closed.Load() {
 		db.streams[s] = struct{}{}

@@ -70,6 +70,11 @@ type Counters struct {
 	ScanRemoved         int64 `json:"scanRemoved" metric:"scan_removed_total" help:"Local copies that remote scans removed."`
 	ScanFailures        int64 `json:"scanFailures" metric:"scan_failures_total" help:"Remote scans that failed."`
 	StaleEntriesDropped int64 `json:"staleEntriesDropped" metric:"stale_entries_dropped_total" help:"Local copies found missing or cut when read."`
+
+	// EvictionsCancelled equals EvictionsCanceled.
+	//
+	// Deprecated: Use EvictionsCanceled.
+	EvictionsCancelled int64 `json:"evictionsCancelled" metric:"evictions_cancelled_total" help:"Deprecated: use stardust_mirror_evictions_canceled_total."`
 }
 
 // ScanResult describes one remote scan.
@@ -105,5 +110,6 @@ func (c *counters) load() Counters {
 	for i := range from.NumField() {
 		to.Field(i).SetInt(atomic.LoadInt64(from.Field(i).Addr().Interface().(*int64)))
 	}
+	now.EvictionsCancelled = now.EvictionsCanceled
 	return now
 }

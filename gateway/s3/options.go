@@ -97,6 +97,10 @@ type Options struct {
 
 	// Now tells the time; the default is time.Now.
 	Now func() time.Time
+	// Clock tells the time if Now is nil.
+	//
+	// Deprecated: Use Now.
+	Clock func() time.Time
 	// Logger gets one debug record per request and an error for each that failed on our
 	// side. Nil discards.
 	Logger *slog.Logger
@@ -185,6 +189,9 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 	defaultTo(&o.StallTimeout, time.Minute)
 	if o.MaxConcurrentRequests < 0 || o.BufferSize < 0 || o.MaxBufferedBytes < 0 || o.MaxPutSize < 0 || o.MaxUploads < 0 {
 		return o, errors.New("s3: a limit in Options is negative")
+	}
+	if o.Now == nil {
+		o.Now = o.Clock
 	}
 	if o.Now == nil {
 		o.Now = time.Now //nolint:forbidigo // the default clock

@@ -66,6 +66,16 @@ type Options struct {
 	// unless they have their own; at level Debug every request and every call to the
 	// upstream. Nil discards them.
 	Logger *slog.Logger
+
+	// DownloadConcurrency, unless zero, overrides that of Mirror.
+	//
+	// Deprecated: Use Mirror.DownloadConcurrency.
+	DownloadConcurrency int
+	// RemoteScanInterval, unless zero, overrides that of Mirror. A negative one turns
+	// the scan off.
+	//
+	// Deprecated: Use Mirror.RemoteScanInterval and Mirror.WithoutRemoteScan.
+	RemoteScanInterval time.Duration
 }
 
 func (o *Options) check() error {
@@ -103,6 +113,7 @@ func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 // mirror returns the mirror's options.
 func (o *Options) mirror() *mirror.Options {
 	options := o.Mirror
+	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
 	if options.Logger == nil {
 		options.Logger = o.Logger

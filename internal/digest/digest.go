@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/stardustdb/stardust/internal/status"
 )
 
 // Digest is the SHA-256 of a payload's or a chunk's bytes. It is comparable.
@@ -62,13 +64,20 @@ func (d Digest) String() string {
 // MarshalText returns the digest as String does.
 func (d Digest) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, d[:]), nil }
 
-// UnmarshalText reads what Parse reads.
-func (d *Digest) UnmarshalText(text []byte) (err error) {
+// UnmarshalText reads what Parse reads. The error of anything else is a *stardust.Error
+// of StatusInvalidArgument.
+func (d *Digest) UnmarshalText(text []byte) error {
 	got, err := Parse(string(text))
-	if err == nil {
-		*d = got
+	if err != nil {
+		return invalid(err)
 	}
-	return err
+	*d = got
+	return nil
+}
+
+// invalid is the error of the methods that users call without the root package between.
+func invalid(cause error) error {
+	return &status.Error{Status: status.InvalidArgument, Op: "digest", Err: cause}
 }
 
 // MarshalJSON returns the digest as documents show it: {"#sha256": hex}.
@@ -77,12 +86,12 @@ func (d Digest) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON reads {"#sha256": hex} or a string of hexadecimal digits. The
-// error of anything else wraps [ErrMalformed].
+// error of anything else is like that of UnmarshalText.
 func (d *Digest) UnmarshalJSON(text []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	first, err := decoder.Token()
 	if err != nil {
-		return malformedError("a digest is malformed JSON: " + err.Error())
+		return invalid(malformedError("a digest is malformed JSON: " + err.Error()))
 	}
 	s, ok := first.(string)
 	if first == json.Delim('{') {
@@ -93,7 +102,7 @@ func (d *Digest) UnmarshalJSON(text []byte) error {
 		ok = ok && name == Member && end == json.Delim('}')
 	}
 	if !ok {
-		return malformedError(`a digest is {"` + Member + `": hex} or a string of 64 hexadecimal digits, not ` + shorten(string(text)))
+		return invalid(malformedError(`a digest is {"` + Member + `": hex} or a string of 64 hexadecimal digits, not ` + shorten(string(text))))
 	}
 	return d.UnmarshalText([]byte(s))
 }

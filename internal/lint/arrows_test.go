@@ -36,7 +36,8 @@ var rules = []rule{
 	{"internal/batch", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
-	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours"},
+	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
+	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours but its error"},
 	{"internal/ignore", []string{module + "/", "net/http"}, "patterns depend on nothing of ours"},
 	{"internal/parse", []string{module + "/", "net/http"}, "the readers of typed values depend on nothing of ours"},
 	{"history", []string{module + "/objectstore", module + "/gateway", module + "/bucketdb", "net/http"}, "the history is read through the root's API alone"},
@@ -129,6 +130,9 @@ func checkArrows(t *testing.T, p *listed) {
 		for _, dep := range p.Deps {
 			if dep == module+"/internal/crc" && applies("gateway/s3/internal", r.folder) {
 				continue // the arithmetic that the endpoint's checksums share with the mirror
+			}
+			if dep == module+"/internal/status" && r.folder == "internal/digest" {
+				continue
 			}
 			for _, banned := range r.banned {
 				if dep == strings.TrimSuffix(banned, "/") && dep != module || strings.HasPrefix(dep, banned) && !own(dep, folder) {

@@ -175,9 +175,6 @@ func needed[T any](r *Request, name string, take func(string) (T, bool)) T {
 // NeedInteger is Integer of a required member.
 func (r *Request) NeedInteger(name string) int64 { return needed(r, name, r.Integer) }
 
-// NeedBoolean is Boolean of a required member.
-func (r *Request) NeedBoolean(name string) bool { return needed(r, name, r.Boolean) }
-
 // NeedText is Text of a required member.
 func (r *Request) NeedText(name string) string { return needed(r, name, r.Text) }
 

@@ -8,16 +8,17 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storeurl"
+	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener opens URLs such as file:///directory or file:relative/directory. Their
-// parameters create and sync take precedence over the options, which may be nil.
-func Opener(options *Options) storeurl.Opener {
+// Opener returns the storeurl.Opener of URLs such as file:///directory or
+// file:relative/directory. Their parameters create and sync take precedence over the
+// options, which may be nil.
+func Opener(options *Options) opener.Opener {
 	if options == nil {
 		options = &Options{}
 	}
-	return func(_ context.Context, u *url.URL, params *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
+	return func(_ context.Context, u *url.URL, params *opener.Params) (objectstore.Store, io.Closer, string, error) {
 		o := *options
 		create, sync := !o.MustExist, !o.NoSync
 		params.Bool("create", &create)

@@ -7,16 +7,16 @@ import (
 	"net/url"
 
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storeurl"
+	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener opens URLs such as gs://bucket/prefix. Their parameters endpoint and
-// anonymous take precedence over the options, which may be nil.
-func Opener(options *Options) storeurl.Opener {
+// Opener returns the storeurl.Opener of URLs such as gs://bucket/prefix. Their
+// parameters endpoint and anonymous take precedence over the options, which may be nil.
+func Opener(options *Options) opener.Opener {
 	if options == nil {
 		options = &Options{}
 	}
-	return func(ctx context.Context, u *url.URL, params *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
+	return func(ctx context.Context, u *url.URL, params *opener.Params) (objectstore.Store, io.Closer, string, error) {
 		o := *options
 		params.String("endpoint", &o.Endpoint)
 		params.Bool("anonymous", &o.Anonymous)

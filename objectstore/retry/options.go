@@ -21,7 +21,8 @@ var ErrAmbiguous = errors.New("an earlier attempt may have succeeded")
 type Options struct {
 	// Backoff is the wait between attempts, unless the store asks for more.
 	Backoff objectstore.Backoff
-	// MaxRetries is how often a call is repeated; zero means 10.
+	// MaxRetries is how often a call is repeated; zero means 10. Negative numbers
+	// other than objectstore.NoRetries mean no bound.
 	MaxRetries objectstore.Retries
 	// Timeout bounds the time from the first attempt to the beginning of the
 	// last one; zero means 3 minutes, less than zero no bound.
@@ -48,6 +49,9 @@ func (o *Options) normalize() Options {
 	}
 	n := *o
 	n.MaxRetries = n.MaxRetries.Or(10)
+	if !n.MaxRetries.Valid() {
+		n.MaxRetries = objectstore.RetryForever
+	}
 	if n.Timeout == 0 {
 		n.Timeout = 3 * time.Minute
 	}

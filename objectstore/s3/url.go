@@ -7,16 +7,17 @@ import (
 	"net/url"
 
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/storeurl"
+	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener opens URLs such as s3://bucket/prefix. Their parameters endpoint,
-// region, path-style, profile and anonymous take precedence over the options, which may be nil.
-func Opener(options *Options) storeurl.Opener {
+// Opener returns the storeurl.Opener of URLs such as s3://bucket/prefix. Their
+// parameters endpoint, region, path-style, profile and anonymous take precedence over
+// the options, which may be nil.
+func Opener(options *Options) opener.Opener {
 	if options == nil {
 		options = &Options{}
 	}
-	return func(ctx context.Context, u *url.URL, params *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
+	return func(ctx context.Context, u *url.URL, params *opener.Params) (objectstore.Store, io.Closer, string, error) {
 		o := *options
 		params.String("endpoint", &o.Endpoint)
 		params.String("region", &o.Region)

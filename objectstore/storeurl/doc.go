@@ -1,9 +1,8 @@
 // Package storeurl opens object stores by URL.
 //
 // There are three nouns: a [Registry], which knows schemes; an [Opener], which
-// opens the stores of one scheme; and the [Params] of a URL. This package knows
-// no driver, so that a program links only those that it registers: each
-// driver's package has an Opener.
+// opens the stores of one scheme; and the [Params] of a URL. A program
+// registers the drivers that it wants: each driver's package has an Opener.
 //
 //	registry := &storeurl.Registry{}
 //	registry.Register("file", file.Opener(nil))

@@ -10,8 +10,12 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/file"
+	"github.com/stardustdb/stardust/objectstore/internal/opener"
+	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/prefix"
 	"github.com/stardustdb/stardust/objectstore/retry"
+	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
 // Options are how a [Registry] opens stores. The zero value will do.
@@ -19,6 +23,19 @@ type Options struct {
 	// Retry makes stores retry calls that failed for a transient reason; nil means that
 	// they do not.
 	Retry *retry.Options
+
+	// S3 are the options of the scheme s3 of [Default].
+	//
+	// Deprecated: Register [s3.Opener].
+	S3 s3.Options
+	// File are the options of the scheme file of [Default].
+	//
+	// Deprecated: Register [file.Opener].
+	File file.Options
+	// Memory are the options of the scheme memory of [Default].
+	//
+	// Deprecated: Register [memory.Opener].
+	Memory memory.Options
 }
 
 // An Opener opens the stores of one scheme. It takes the parameters that it
@@ -26,18 +43,29 @@ type Options struct {
 // closed. An Opener that makes things, such as a directory, calls params.Err
 // first. The closer may be nil. prefix is the part of the URL that names
 // objects.
-type Opener func(ctx context.Context, u *url.URL, params *Params) (store objectstore.Store, closer io.Closer, prefix string, err error)
+//
+//	func(ctx context.Context, u *url.URL, params *Params) (store objectstore.Store, closer io.Closer, prefix string, err error)
+type Opener = opener.Opener
+
+// Params are the parameters of a URL. An [Opener] asks for those that it knows:
+//
+//	String(name string, value *string) // sets *value when the URL has the parameter
+//	Bool(name string, value *bool)     // likewise; one without a value is true
+//	Err() error                        // ErrInvalidOption for invalid values, and names that nobody asked for
+type Params = opener.Params
 
 // Registry is the schemes that can be opened. The zero value knows none. It must
 // not be added to while it is used.
-type Registry struct{ schemes map[string]Opener }
+type Registry struct {
+	schemes map[string]func(*Options) Opener
+}
 
 // Register adds a scheme, replacing one of the same name.
 func (r *Registry) Register(scheme string, open Opener) {
 	if r.schemes == nil {
-		r.schemes = map[string]Opener{}
+		r.schemes = map[string]func(*Options) Opener{}
 	}
-	r.schemes[scheme] = open
+	r.schemes[scheme] = func(*Options) Opener { return open }
 }
 
 // Schemes returns the names of all schemes, sorted.
@@ -70,7 +98,10 @@ func (r *Registry) open(ctx context.Context, rawURL string, options Options) (ob
 	if err != nil {
 		return nil, nil, err
 	}
-	open := r.schemes[u.Scheme]
+	var open Opener
+	if scheme, known := r.schemes[u.Scheme]; known {
+		open = scheme(&options)
+	}
 	switch {
 	case open == nil:
 		return nil, nil, fmt.Errorf("%w: scheme %q; supported: %s", objectstore.ErrInvalidOption, u.Scheme, strings.Join(r.Schemes(), ", "))
@@ -79,7 +110,7 @@ func (r *Registry) open(ctx context.Context, rawURL string, options Options) (ob
 	case u.Fragment != "":
 		return nil, nil, fmt.Errorf("%w: %q after a #: write %%23 for a # in a name", objectstore.ErrInvalidOption, u.Fragment)
 	}
-	params, err := newParams(u.RawQuery)
+	params, err := opener.ParseParams(u.RawQuery)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,4 +1,4 @@
-package storeurl
+package opener
 
 import (
 	"errors"
@@ -18,7 +18,8 @@ type Params struct {
 	errs   []error
 }
 
-func newParams(query string) (*Params, error) {
+// ParseParams reads the query of a URL. Its error is ErrInvalidOption.
+func ParseParams(query string) (*Params, error) {
 	values, err := url.ParseQuery(query)
 	if err != nil {
 		return nil, fmt.Errorf("%w: parameters: %w", objectstore.ErrInvalidOption, err)

@@ -1,0 +1,120 @@
+// Package status defines the root package's Status and Error, which it documents. They lie
+// here so that the methods of digest.Digest, which it exports too, can return them.
+package status
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"strconv"
+)
+
+// Status classifies why a call failed.
+type Status int
+
+// The statuses.
+const (
+	InvalidArgument Status = iota + 1
+	NotFound
+	Conflict
+	EvaluationFailed
+	Unavailable
+	Closed
+	OutOfMemory
+	IO
+	Canceled
+)
+
+// String returns the status as the spec spells it, such as "not_found".
+func (s Status) String() string {
+	switch s {
+	case InvalidArgument:
+		return "invalid_argument"
+	case NotFound:
+		return "not_found"
+	case Conflict:
+		return "conflict"
+	case EvaluationFailed:
+		return "evaluation_failed"
+	case Unavailable:
+		return "unavailable"
+	case Closed:
+		return "closed"
+	case OutOfMemory:
+		return "out_of_memory"
+	case IO:
+		return "io_error"
+	case Canceled:
+		return "canceled"
+	}
+	return "status " + strconv.Itoa(int(s))
+}
+
+// Error implements error.
+func (s Status) Error() string { return s.String() }
+
+// The codes that match fs.ErrExist.
+const (
+	CodeNameTaken = "name_taken"
+	CodeOtherKind = "other_kind"
+)
+
+// Error is a failure with its status.
+type Error struct {
+	Status  Status
+	Code    string // one of the Code constants, or empty
+	Op      string // the operation, such as "objects.create"
+	Message string // what happened to which thing, and what to do
+	Err     error  // the cause, or nil
+}
+
+// Error implements error.
+func (e *Error) Error() string {
+	text := e.Op + ": " + e.Status.String()
+	if e.Op == "" {
+		text = e.Status.String()
+	}
+	if e.Code != "" {
+		text += " (" + e.Code + ")"
+	}
+	if e.Message != "" {
+		text += ": " + e.Message
+	}
+	if e.Err != nil {
+		text += ": " + e.Err.Error()
+	}
+	return text
+}
+
+// Unwrap returns the cause. An Error never matches io.EOF, even if a connection was closed
+// under a read: callers would take that for the end of the content.
+func (e *Error) Unwrap() error {
+	if errors.Is(e.Err, io.EOF) {
+		return notEOFError{e.Err}
+	}
+	return e.Err
+}
+
+// notEOFError matches what its error does, except io.EOF.
+type notEOFError struct{ error }
+
+func (n notEOFError) Is(target error) bool { return target != io.EOF && errors.Is(n.error, target) }
+func (n notEOFError) As(target any) bool   { return errors.As(n.error, target) }
+
+// Is reports whether target is equivalent to e.
+func (e *Error) Is(target error) bool {
+	if s, ok := target.(Status); ok {
+		return e.Status == s
+	}
+	switch target {
+	case fs.ErrNotExist:
+		return e.Status == NotFound
+	case fs.ErrExist:
+		return e.Code == CodeNameTaken || e.Code == CodeOtherKind
+	case fs.ErrInvalid:
+		return e.Status == InvalidArgument
+	case fs.ErrClosed:
+		return e.Status == Closed
+	}
+	return false
+}
