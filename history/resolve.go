@@ -1,0 +1,76 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// Latest names the newest revision.
+const Latest = "latest"
+
+// Resolve returns the revision that a name stands for. In this order, a name is
+//
+//   - a revision's number, which is returned without a look at the database;
+//   - [Latest];
+//   - a tag;
+//   - a time, such as 2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, yesterday, 36h or
+//     "2 days ago", for the last revision committed by then. A day, a minute or a second means
+//     its end. The argument now is the present, and its zone that of times without an offset.
+//
+// It returns StatusInvalidArgument for a name that is none of these or that has two readings,
+// such as 01/02/2026, and the errors of [stardust.DB.RevisionAt]. It is safe for concurrent use.
+func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
+	name = strings.TrimSpace(name)
+	if revision, ok := Number(name); ok {
+		return revision, nil
+	}
+	if name == Latest {
+		latest, err := db.Snapshot()
+		if err != nil {
+			return 0, err
+		}
+		return latest.Revision(), nil
+	}
+	revision, err := db.TagRevision(name)
+	if !errors.Is(err, stardust.StatusNotFound) {
+		return revision, err
+	}
+	when, err := parse.Time(name, now)
+	if err != nil {
+		what := "is neither a revision nor a tag, and"
+		if _, ambiguous := errors.AsType[*parse.AmbiguousError](err); ambiguous {
+			what = "is ambiguous: it"
+		}
+		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255q %s %v", name, what, err)}
+	}
+	return db.RevisionAt(when)
+}
+
+// Number returns the revision that a name stands for if it is a number, which takes no database.
+func Number(name string) (revision int64, ok bool) {
+	// Without a sign: a file may have a tag such as +3.
+	n, err := strconv.ParseUint(strings.TrimSpace(name), 10, 63)
+	if err != nil {
+		return 0, false
+	}
+	return int64(n), true
+}
+
+// Timestamp writes the time of a revision, in that time's zone, so that [Resolve] finds the
+// revision by it: to the second, with a fraction if another commit follows within that second,
+// and with an offset in an hour that the clocks repeat. Of commits that have the same time,
+// only the last can be found by it. It is safe for concurrent use.
+func Timestamp(db *stardust.DB, revision int64, committed time.Time) string {
+	var following time.Time
+	for next := range db.Transactions(revision + 1) { // a log that cannot be read costs only the fraction
+		following = next.Time
+		break
+	}
+	return parse.FormatTime(committed, following)
+}

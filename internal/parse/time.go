@@ -1,0 +1,137 @@
+package parse
+
+import (
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var errTime = errors.New(`is not a time such as 2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, yesterday or "2 days ago"`)
+
+// clock matches a text in lower case around a time of day.
+const clock = `^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
+	`(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d{1,9}))?)?(?: ?(?P<half>[ap])m)?` +
+	`(?: ?(?P<zone>[a-z]{1,5}))?` +
+	`(?: (?P<year>\d{4}))?` + // where date(1) and git print it
+	// In a URL, a plus sign that was not escaped arrives as a space.
+	`(?:(?: ?(?P<sign>[-+])| )(?P<east>\d\d):?(?P<eastMinutes>\d\d)?(?: \(?[a-z]{1,5}\)?)?)?$`
+
+// Time reads a point in time, and returns the last instant of what is named: of a month, a
+// day, a minute, a second or a second's last digit. It takes
+//
+//   - dates such as 2026-12-26, 2026/12/26, 26.12.2026, "26 Dec 2026", today and yesterday,
+//     and months such as 2026-12;
+//   - a time of day after those or alone, with or without an offset, and what date(1) prints;
+//   - now, @ with the seconds since 1970, and a [Duration] back from now, such as 36h or "2 days ago".
+//
+// Without an offset, the zone is that of now.
+func Time(text string, now time.Time) (time.Time, error) {
+	if len(text) > longestValue {
+		return time.Time{}, errTooLong
+	}
+	text = tidy(text)
+	lower := strings.ToLower(text)
+	switch lower {
+	case "":
+		return time.Time{}, errTime
+	case "now":
+		return now, nil
+	}
+	if digits, ok := strings.CutPrefix(lower, "@"); ok {
+		seconds, err := strconv.ParseUint(digits, 10, 36) // milliseconds would be more
+		if err != nil {
+			return time.Time{}, errTime
+		}
+		return time.Unix(int64(seconds)+1, -1).In(now.Location()), nil
+	}
+	pattern := regexp.MustCompile(clock)
+	if m := pattern.FindStringSubmatch(lower); m != nil {
+		return readClock(func(name string) string { return m[pattern.SubexpIndex(name)] }, now)
+	}
+	if first, err := time.Parse("2006-01", lower); err == nil {
+		return dayAfter(first.AddDate(0, 1, -1), now.Location()).Add(-1), nil
+	}
+	date, err := readDate(lower, now)
+	if err == nil {
+		return dayAfter(date, now.Location()).Add(-1), nil
+	}
+	if !errors.Is(err, errTime) {
+		return time.Time{}, err
+	}
+	return readAgo(text, now)
+}
+
+func readAgo(text string, now time.Time) (time.Time, error) {
+	if i := len(text) - len(" ago"); i > 0 && strings.EqualFold(text[i:], " ago") {
+		text = text[:i]
+	}
+	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	terms, err := readTerms(strings.TrimPrefix(text, "+"), true)
+	if errors.Is(err, errDuration) {
+		err = errTime
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	return ago(terms, now)
+}
+
+// readClock reads what the pattern clock matched; part returns its groups.
+func readClock(part func(string) string, now time.Time) (time.Time, error) {
+	date, err := readDate(strings.TrimSpace(strings.TrimSuffix(part("date"), ",")+" "+part("year")), now)
+	if err != nil {
+		return time.Time{}, err
+	}
+	hour, minute, second := atoi(part("hour")), atoi(part("minute")), atoi(part("second"))
+	if hour > 23 || minute > 59 || second > 59 || part("half") != "" && (hour < 1 || hour > 12) {
+		return time.Time{}, errTime
+	}
+	switch part("half") {
+	case "a":
+		hour %= 12
+	case "p":
+		hour = hour%12 + 12
+	}
+	if part("second") == "" {
+		second = 59
+	}
+	nanos := atoi((part("fraction") + "999999999")[:9])
+	wall := time.Date(date.Year(), date.Month(), date.Day(), hour, minute, second, nanos, time.UTC)
+
+	utc := part("zone") == "z" || part("zone") == "utc" || part("zone") == "gmt"
+	if part("east") == "" {
+		if utc {
+			return wall.In(now.Location()), nil
+		}
+		return inZone(wall, now.Location(), part("zone"))
+	}
+	hours, minutes := atoi(part("east")), atoi(part("eastMinutes"))
+	lostSign := part("sign") == ""
+	if hours > 23 || minutes > 59 || part("zone") != "" && !utc || lostSign && (hours > 14 || part("second") == "" || part("eastMinutes") == "") {
+		return time.Time{}, errTime
+	}
+	east := time.Duration(hours*60+minutes) * time.Minute
+	if part("sign") == "-" {
+		east = -east
+	}
+	return wall.Add(-east).In(now.Location()), nil
+}
+
+// FormatTime writes t, in its zone, so that [Time] reads it in that zone as an instant from t
+// up to, but without, next. That takes seconds, unless next is in the same second. If next
+// is not after t, it is ignored.
+func FormatTime(t, next time.Time) string {
+	layout := time.DateTime
+	for unit, digits := time.Second, ".000"; next.After(t) && next.Truncate(unit).Equal(t.Truncate(unit)); unit, digits = unit/1000, digits+"000" {
+		layout = time.DateTime + digits
+	}
+	_, offset := t.Zone()
+	if wall := t.UTC().Add(time.Duration(offset) * time.Second); len(instants(wall, t.Location())) != 1 {
+		layout += "-07:00"
+	}
+	return t.Format(layout)
+}
