@@ -25,6 +25,9 @@ type Encryption struct {
 	// AskPassphrase, if Passphrase is empty, is called when a passphrase is needed: to
 	// make a new file without recipients, or to open one that no identity opens.
 	AskPassphrase func(newFile bool) (string, error)
+	// AnotherPassphrase, if not nil, is called when a passphrase does not open a database,
+	// with the number that have failed. It returns the next one to try, or "" to give up.
+	AnotherPassphrase func(failed int) (string, error)
 	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the
 	// contents of a key file written by age-keygen. Post-quantum identities open nothing,
 	// and a new file is refused with one.
@@ -66,7 +69,7 @@ func (e *Encryption) credentials() (*seal.Credentials, error) {
 		return nil, nil
 	}
 	list, err := e.identities()
-	c := &seal.Credentials{Identities: list}
+	c := &seal.Credentials{Identities: list, Another: e.AnotherPassphrase}
 	if e.Passphrase != "" || e.AskPassphrase != nil {
 		c.Passphrase = func() (string, error) { return e.passphrase(false) }
 	}

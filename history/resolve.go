@@ -42,12 +42,11 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 		return revision, err
 	}
 	when, err := parse.Time(name, now)
+	if errors.Is(err, parse.ErrTime) {
+		err = errors.New("is neither a revision nor a tag nor a time such as " + parse.TimeExamples)
+	}
 	if err != nil {
-		what := "is neither a revision nor a tag, and"
-		if _, ambiguous := errors.AsType[*parse.AmbiguousError](err); ambiguous {
-			what = "is ambiguous: it"
-		}
-		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255q %s %v", name, what, err)}
+		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255s %v", name, err)}
 	}
 	return db.RevisionAt(when)
 }

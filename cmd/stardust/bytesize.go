@@ -1,10 +1,10 @@
 package main
 
 import (
-	"fmt"
-	"math"
+	"strconv"
+	"strings"
 
-	"github.com/dustin/go-humanize"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // byteSize is a flag with a number of bytes, such as 10GiB.
@@ -15,18 +15,40 @@ func (b *byteSize) String() string {
 	if *b == 0 {
 		return ""
 	}
-	return humanize.IBytes(uint64(*b))
+	return humanSize(int64(*b))
 }
 
 // Set implements pflag.Value.
 func (b *byteSize) Set(text string) error {
-	n, err := humanize.ParseBytes(text)
-	if err != nil || n > math.MaxInt64 {
-		return fmt.Errorf("%q is not a size such as 10GiB", text)
-	}
+	n, err := parse.Size(text, parse.Decimal)
 	*b = byteSize(n)
-	return nil
+	return err
 }
 
 // Type implements pflag.Value.
 func (b *byteSize) Type() string { return "size" }
+
+// byteRate is a flag with a number of bytes a second, such as 50MiB or 50MiB/s.
+type byteRate struct{ *byteSize }
+
+// Set implements pflag.Value.
+func (b byteRate) Set(text string) error { return b.byteSize.Set(strings.TrimSuffix(text, "/s")) }
+
+// byteCount is a flag with a size that may also be negative or hexadecimal.
+type byteCount int64
+
+// String implements pflag.Value.
+func (b *byteCount) String() string { return strconv.FormatInt(int64(*b), 10) }
+
+// Set implements pflag.Value.
+func (b *byteCount) Set(text string) error {
+	n, err := parse.Integer(text)
+	if err != nil {
+		n, err = parse.Size(text, parse.Decimal)
+	}
+	*b = byteCount(n)
+	return err
+}
+
+// Type implements pflag.Value.
+func (b *byteCount) Type() string { return "size" }

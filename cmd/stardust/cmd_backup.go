@@ -21,6 +21,11 @@ appears only when complete.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return e.read(ctx, args[0], nil, func(s *session) error {
+				if !s.db.Encrypted() {
+					if err := e.checkPlainCopy(args[1], ""); err != nil {
+						return err
+					}
+				}
 				b := e.newBar("backup", 0)
 				var last stardust.BackupProgress
 				err := s.db.Backup(ctx, args[1], &stardust.BackupOptions{
@@ -36,9 +41,6 @@ appears only when complete.`,
 				info, err := os.Stat(args[1])
 				if err != nil {
 					return err
-				}
-				if !s.db.Encrypted() {
-					e.warnPlain(args[1])
 				}
 				e.printf("Backed up %s of content to %s (%s).\n", humanSize(last.Bytes), e.name(args[1]), humanSize(info.Size()))
 				return nil

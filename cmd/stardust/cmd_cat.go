@@ -11,7 +11,7 @@ type reading struct{ offset, length int64 }
 
 func newCatCommand(e *env) *cobra.Command {
 	var at revision
-	var r reading
+	r := reading{length: -1}
 	cmd := &cobra.Command{
 		Use:   "cat FILE PATH...",
 		Short: "Print files to standard output",
@@ -38,8 +38,8 @@ verified against its digest before it is printed.`,
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
 	atFlag(cmd, &at)
-	cmd.Flags().Int64Var(&r.offset, "offset", 0, "start at this byte offset in each file")
-	cmd.Flags().Int64Var(&r.length, "length", -1, "print at most this many bytes of each file (-1: all)")
+	cmd.Flags().Var((*byteCount)(&r.offset), "offset", "start at this byte offset in each file")
+	cmd.Flags().Var((*byteCount)(&r.length), "length", "print at most this many bytes of each file (-1: all)")
 	return cmd
 }
 

@@ -52,7 +52,7 @@ encrypted one.`,
 			if options.Encryption, err = e.newEncryption(ctx); err != nil {
 				return err
 			}
-			if options.At, err = at.numeric(); err != nil {
+			if options.At, err = at.in(ctx, e, from, nil); err != nil {
 				return err
 			}
 			if options.URL, err = from.lasting(); err != nil {
@@ -63,7 +63,7 @@ encrypted one.`,
 		},
 		ValidArgsFunction: e.complete(completeLocal, completeFile),
 	}
-	cmd.Flags().Var(&at, "at", "stop at this revision")
+	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time")
 	cmd.Flags().BoolVar(&lazy, "lazy", false, "leave the content in the bucket until it is read")
 	keep.addFlag(cmd)
 	e.keys.addNewFlags(cmd.Flags())
@@ -78,7 +78,9 @@ func (e *env) clone(ctx context.Context, from place, file string, asJSON bool, o
 	if from.file != "" {
 		return from.inFile(ctx, e, false, func(other *stardust.DB) error {
 			if likeSource && !other.Encrypted() {
-				e.warnPlain(file)
+				if err := e.checkPlainCopy(file, "add --encrypt"); err != nil {
+					return err
+				}
 			}
 			return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
@@ -88,7 +90,9 @@ func (e *env) clone(ctx context.Context, from place, file string, asJSON bool, o
 	}
 	return from.inBucket(ctx, e, nil, func(store objectstore.Store) error {
 		if _, encrypted := store.(*bucketdb.EncryptedStore); likeSource && !encrypted && e.keys.given() && checkDatabase(ctx, store) == nil {
-			e.warnPlain(file)
+			if err := e.checkPlainCopy(file, "add --encrypt"); err != nil {
+				return err
+			}
 		}
 		return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress

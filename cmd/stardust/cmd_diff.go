@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"os"
 
@@ -17,8 +18,8 @@ func newDiffCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff FILE REVISION1 REVISION2 [PATH]",
 		Short: "Show what changed between two revisions, or in a local directory",
-		Long: `Show how PATH (the root by default) changed from REVISION1 to REVISION2, which may
-be the word latest: + created, - removed, > moved, ~ changed content, = changed
+		Long: `Show how PATH (the root by default) changed from REVISION1 to REVISION2, which is the
+latest if left out: + created, - removed, > moved, ~ changed content, = changed
 permissions or other attributes. The contents of a moved directory are not listed.
 
 With a local directory instead of both revisions, show what stardust import --delete
@@ -33,20 +34,20 @@ would change. Files unchanged since an import are not read.`,
 				local.delete, local.dryRun, local.json = true, true, asJSON
 				return local.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
 			}
-			if len(args) < 3 {
-				return usagef("%s is not a local directory; to compare the past, give two revisions", quote(args[1]))
-			}
-			if len(local.patterns) > 0 {
-				return usagef("--exclude, --include and --exclude-from apply only to a local directory, not to two revisions")
+			if len(local.patterns.list) > 0 || local.skipCaches || local.oneDevice {
+				return usagef("--exclude, --include and the other flags of an import apply only to a local directory, not to two revisions")
 			}
 			var from, to revision
-			for i, r := range []*revision{&from, &to} {
+			for i, r := range []*revision{&from, &to}[:min(2, len(args)-1)] {
 				if err := r.Set(args[1+i]); err != nil {
 					return &usageError{err}
 				}
 			}
 			ctx := cmd.Context()
 			return e.read(ctx, args[0], nil, func(s *session) error {
+				if _, err := from.of(s.db); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
+					return usagef("%s is not a local directory, and %s", quote(args[1]), explain(err))
+				}
 				differences, err := s.diff(ctx, &from, &to, cleanPath(argument(args, 3)))
 				if err != nil {
 					return err
@@ -62,7 +63,7 @@ would change. Files unchanged since an import are not read.`,
 		ValidArgsFunction: e.complete(completeFile, completeLocal, completeNothing, completePath),
 	}
 	jsonFlag(cmd, &asJSON)
-	local.patterns.addFlags(cmd)
+	local.addSelection(cmd)
 	cmd.Flags().BoolVar(&local.readAll, "read-all", false, "also read local files that seem unchanged")
 	size.addFlags(cmd)
 	return cmd

@@ -45,8 +45,10 @@ reported.`,
 			if len(args) == 3 {
 				path = cleanPath(args[1])
 			}
-			return e.read(cmd.Context(), args[0], &at, func(s *session) error {
-				options.Exclude = exclude
+			return e.read(cmd.Context(), args[0], &at, func(s *session) (err error) {
+				if options.Exclude, err = exclude.under(args[len(args)-1], path, s.has(path)); err != nil {
+					return err
+				}
 				options.Preserve = stardust.Preserve(keep)
 				return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
 			})
@@ -67,7 +69,7 @@ reported.`,
 
 func (t *transferFlags) runExport(ctx context.Context, e *env, s *session, path, to string, options *stardust.ExportOptions) error {
 	t.quiet = e.quiet
-	r, err := s.tree.Resolve(path)
+	r, err := s.resolve(path)
 	if err != nil {
 		return err
 	}

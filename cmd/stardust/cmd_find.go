@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 func newFindCommand(e *env) *cobra.Command {
@@ -21,9 +23,9 @@ func newFindCommand(e *env) *cobra.Command {
 		Long: `Print the paths under PATH (the root by default) that meet all conditions. Patterns
 support * ? [a-z] {a,b}, and --path also supports ** for any number of directories.
 
---size takes a number of bytes, optionally with K, M, G or T (powers of 1024): +10M
-means larger than, -10M smaller than, and 10M exactly that size. --digest uses an
-index to find the files that hold a payload.`,
+--size takes a size, in which K, M, G and T are powers of 1024 and KB, MB and so on
+powers of 1000: +10M means larger than, -10M smaller than, and 10M exactly that size.
+With all 64 digits, --digest uses an index to find the files that hold a payload.`,
 		Example: `  stardust find photos.stardust --name '*.jpg' --size +5M
   stardust find work.stardust --path '/src/**/*.go' --since 40
   stardust find photos.stardust --digest 95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb`,
@@ -57,7 +59,10 @@ func runFind(ctx context.Context, e *env, s *session, path string, c *conditions
 	if c.since.number, err = c.since.of(s.db); err != nil {
 		return err
 	}
-	if c.digest != "" {
+	if when, err := parse.Time(c.since.text, e.now()); err == nil && when.After(e.now()) {
+		e.notice("--since %s means after %s, which is still to come", c.since.text, when.Format(time.DateTime))
+	}
+	if c.top = path; len(c.digest) == wholeDigest {
 		return s.findDigest(e, path, c, l)
 	}
 	damaged := int64(0)
@@ -74,10 +79,11 @@ func runFind(ctx context.Context, e *env, s *session, path string, c *conditions
 		if err != nil {
 			return err
 		}
-		if p == "" || !c.match(p, &entry.Record) {
-			continue
+		ok, err := c.accept(s.tree, p, &entry.Record)
+		if ok && p != "" {
+			err = l.print(e, p, absolute(p), entry.Record)
 		}
-		if err := l.print(e, p, absolute(p), entry.Record); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -108,7 +114,11 @@ func (s *session) findDigest(e *env, path string, c *conditions, l *listing) err
 			return err
 		}
 		p = cleanPath(p)
-		if (path == "" || p == path || strings.HasPrefix(p, path+"/")) && c.match(p, &r) {
+		ok, err := c.accept(s.tree, p, &r)
+		if err != nil {
+			return err
+		}
+		if ok && (path == "" || p == path || strings.HasPrefix(p, path+"/")) {
 			found = append(found, stardust.Entry{Path: p, Record: r})
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 // forget holds the flags of the command.
 type forget struct {
 	stardust.ForgetOptions
-	within string
 	detach bool
 	json   bool
 	sizes
@@ -39,8 +37,8 @@ revisions.
 
 --keep-daily 7 keeps the newest revision from each of the last seven days that have
 one, in the local time zone. Hours, weeks, months and years work the same way, and
--1 means no limit. --keep-within takes a duration such as 36h, 30d, 8w or 2y,
-counted back from the latest revision.
+-1 means no limit. --keep-within takes a duration such as 90min, 36h, 30d, 8w, 6mo
+or 2y, counted back from the latest revision.
 
 Reading a forgotten revision returns an error, and a database with forgotten
 revisions can't be pushed to a bucket. Freed space is reused for new content;
@@ -70,9 +68,9 @@ forgotten.`,
 	flags.IntVar(&f.KeepWeekly, "keep-weekly", 0, "keep the newest revision of each of this many weeks")
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest revision of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest revision of each of this many years")
-	flags.StringVar(&f.within, "keep-within", "", "keep all revisions within this duration of the latest")
+	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep all revisions within this duration of the latest")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
-	flags.BoolVar(&f.DryRun, "dry-run", false, "only list what would be kept and forgotten")
+	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
 	flags.BoolVar(&f.detach, "detach", false, "forget even if the file is a clone, which can then no longer push or pull")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
@@ -81,13 +79,6 @@ forgotten.`,
 
 // parse completes the options.
 func (f *forget) parse() error {
-	if f.within != "" {
-		span, err := parseSpan(f.within)
-		if err != nil {
-			return err
-		}
-		f.KeepWithin = span
-	}
 	for _, rule := range []struct {
 		flag string
 		n    int
@@ -108,21 +99,6 @@ func (f *forget) parse() error {
 	}
 	f.Zone = time.Local
 	return nil
-}
-
-// parseSpan reads a time such as 30d: days, weeks and years besides Go's own units.
-func parseSpan(text string) (time.Duration, error) {
-	units := map[byte]int64{'d': 1, 'w': 7, 'y': 365}
-	last := len(text) - 1
-	if days, ok := units[text[last]]; ok {
-		n, err := strconv.ParseInt(text[:last], 10, 32)
-		if limit := int64(100 * 365); err == nil && n > 0 && n*days <= limit {
-			return time.Duration(n*days) * 24 * time.Hour, nil
-		}
-	} else if span, err := time.ParseDuration(text); err == nil && span > 0 {
-		return span, nil
-	}
-	return 0, usagef("--keep-within %s: must be a duration such as 36h, 30d, 8w or 2y", quote(text))
 }
 
 func (f *forget) run(ctx context.Context, e *env, s *session) error {
@@ -146,7 +122,7 @@ func (f *forget) run(ctx context.Context, e *env, s *session) error {
 			if r.Reasons != nil {
 				fate = "keep    " + e.name(strings.Join(r.Reasons, ", "))
 			}
-			e.printf("revision %-8d %s  %s\n", r.ID, timestamp(r.Time), fate)
+			e.printf("revision %-8d %s  %s\n", r.ID, s.timestamp(r.ID, r.Time), fate)
 		}
 	}
 	if report.Forgotten == 0 && report.Payloads == 0 {

@@ -104,7 +104,7 @@ func localPlace(local, name string) (directory, file string, err error) {
 // fileAt returns the record of a file.
 func (s *session) fileAt(path string) (stardust.Record, error) {
 	path = cleanPath(path)
-	r, err := s.tree.Resolve(path)
+	r, err := s.resolve(path)
 	if err == nil && isDirectory(r) {
 		err = about(absolute(path), errors.New("is a directory; stardust export copies what is in it"))
 	}

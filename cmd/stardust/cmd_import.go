@@ -18,6 +18,7 @@ type importing struct {
 	transferFlags
 	delete     bool
 	patterns   patterns
+	exclude    []string // the patterns, for one directory
 	skipCaches bool
 	oneDevice  bool
 	excluded   bool // removed, too
@@ -54,6 +55,7 @@ extended attributes, such as capabilities).`,
 		Args:    arguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			e.noteSecondSource(args[1], argument(args, 2))
 			return im.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
 		},
 		ValidArgsFunction: e.complete(completeFile, completeLocal, completePath),
@@ -68,6 +70,21 @@ extended attributes, such as capabilities).`,
 	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name, if nothing failed")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
 	return cmd
+}
+
+// noteSecondSource speaks up if PATH names a local directory besides DIR, as when both were
+// meant to be imported.
+func (e *env) noteSecondSource(dir, path string) {
+	source, err := os.Stat(dir)
+	other, missing := os.Stat(path)
+	if err != nil || missing != nil || !other.IsDir() || os.SameFile(source, other) || cleanPath(path) == "" {
+		return
+	}
+	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
+		return // it gets its own name
+	}
+	e.notice("%s is where %s goes in the database; the local directory %s is not imported, since an import has one source",
+		quote(absolute(cleanPath(path))), quote(dir), quote(path))
 }
 
 // addSelection adds the flags that select which files and metadata are imported.
@@ -91,6 +108,9 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 		return err
 	}
 	defer root.Close()
+	if im.exclude, err = im.patterns.under(from, into, nil); err != nil {
+		return err
+	}
 	if im.dryRun {
 		return im.plan(ctx, e, file, from, root, into)
 	}
@@ -157,7 +177,7 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	}
 	options := &stardust.ImportOptions{
 		Workers: im.workers, Progress: im.progress(b), Problem: im.problem(b),
-		Delete: im.delete, DeleteExcluded: im.excluded, Exclude: im.patterns, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
+		Delete: im.delete, DeleteExcluded: im.excluded, Exclude: im.exclude, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
 		ReadAll: im.readAll, DryRun: im.dryRun, Message: im.message,
 		Change:   im.change(e, func(path string) string { return absolute(join(into, path)) }, im.dryRun),
 		Preserve: stardust.Preserve(im.preserve),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,14 +11,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // logChanges is how many changes of a transaction log prints without --all.
 const logChanges = 8
 
-// history holds the flags of log.
-type history struct {
-	from int64
+// logFlags holds the flags of log.
+type logFlags struct {
+	from revision
 	last int
 	all  bool
 	json bool
@@ -27,7 +30,7 @@ type history struct {
 
 func newLogCommand(e *env) *cobra.Command {
 	var at revision
-	var h history
+	var h logFlags
 	cmd := &cobra.Command{
 		Use:   "log FILE [PATH]",
 		Short: "Show the history of the database, or of one file or directory",
@@ -42,10 +45,16 @@ to give a revision at which it existed.`,
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if h.from < 0 || h.last < 0 {
-				return usagef("--from and --last cannot be negative")
+			if h.last < 0 {
+				return usagef("--last cannot be negative")
 			}
 			return e.read(ctx, args[0], &at, func(s *session) error {
+				if cmd.Flags().Changed("from") {
+					var err error
+					if h.from.number, err = history.Resolve(s.db, cmp.Or(h.from.text, history.Latest), e.now()); err != nil {
+						return err
+					}
+				}
 				if len(args) == 2 {
 					return h.versions(ctx, e, s, cleanPath(args[1]))
 				}
@@ -55,7 +64,7 @@ to give a revision at which it existed.`,
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
 	atFlag(cmd, &at)
-	cmd.Flags().Int64Var(&h.from, "from", 0, "start at this revision")
+	cmd.Flags().Var(&h.from, "from", "start at this revision, tag or time")
 	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the most recent entries (0: all)")
 	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes in each transaction, not just the first few")
 	jsonFlag(cmd, &h.json)
@@ -64,7 +73,7 @@ to give a revision at which it existed.`,
 }
 
 // transactions prints the history of the whole database.
-func (h *history) transactions(ctx context.Context, e *env, s *session, at *revision) error {
+func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *revision) error {
 	tags, err := s.db.Tags()
 	if err != nil {
 		return err
@@ -73,34 +82,38 @@ func (h *history) transactions(ctx context.Context, e *env, s *session, at *revi
 	for _, tag := range tags {
 		h.tags[tag.Revision] = append(h.tags[tag.Revision], tag.Name)
 	}
-	var kept []stardust.Transaction // the last ones, when only those are wanted
-	for t, err := range s.db.Transactions(h.from) {
-		if err == nil {
-			err = ctx.Err()
+	var kept []stardust.Transaction // each waits for the time of the next, or to be among the last
+	var after time.Time             // of the transaction that follows them
+	flush := func() error {
+		for i := range kept {
+			next := after
+			if i+1 < len(kept) {
+				next = kept[i+1].Time
+			}
+			if err := h.transaction(e, s, &kept[i], next); err != nil {
+				return s.overtaken(kept[i].ID, err)
+			}
 		}
-		if err != nil {
+		kept = kept[:0]
+		return nil
+	}
+	for t, err := range s.db.Transactions(h.from.number) {
+		after = t.Time
+		if h.last == 0 {
+			err = cmp.Or(flush(), err)
+		}
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 		if at.set && t.ID > at.number {
 			break
 		}
-		if h.last == 0 {
-			if err := h.transaction(e, s, &t); err != nil {
-				return s.overtaken(t.ID, err)
-			}
-			continue
-		}
-		if len(kept) == h.last {
+		if h.last > 0 && len(kept) == h.last {
 			kept = append(kept[:0], kept[1:]...)
 		}
-		kept = append(kept, t)
+		kept, after = append(kept, t), time.Time{}
 	}
-	for i := range kept {
-		if err := h.transaction(e, s, &kept[i]); err != nil {
-			return s.overtaken(kept[i].ID, err)
-		}
-	}
-	return nil
+	return flush()
 }
 
 // overtaken explains why a node that a revision changed is missing, if a forget has removed it
@@ -118,7 +131,8 @@ func (s *session) overtaken(revision int64, err error) error {
 	return err
 }
 
-func (h *history) transaction(e *env, s *session, t *stardust.Transaction) error {
+// transaction prints a transaction; next is the time of the following one, if there is any.
+func (h *logFlags) transaction(e *env, s *session, t *stardust.Transaction, next time.Time) error {
 	changes := changesOf(t)
 	if err := findBirths(s, t.ID, changes); err != nil {
 		return err
@@ -142,7 +156,7 @@ func (h *history) transaction(e *env, s *session, t *stardust.Transaction) error
 			Gone     bool      `json:"forgotten,omitempty"`
 		}{t.ID, t.Time, t.Message(), h.tags[t.ID], changes, t.Forgotten})
 	}
-	e.printf("revision %-8d %s  %s\n", t.ID, timestamp(t.Time), h.headline(t, changes))
+	e.printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes))
 	for line := range strings.Lines(t.Message()) {
 		e.println("    " + e.name(strings.TrimSuffix(line, "\n")))
 	}
@@ -160,7 +174,7 @@ func (h *history) transaction(e *env, s *session, t *stardust.Transaction) error
 }
 
 // headline says in one line what a transaction did, and which tags name it.
-func (h *history) headline(t *stardust.Transaction, changes []change) string {
+func (h *logFlags) headline(t *stardust.Transaction, changes []change) string {
 	parts := []string{}
 	if text := summarize(changes); text != "" {
 		parts = append(parts, text)
@@ -202,8 +216,8 @@ type version struct {
 }
 
 // versions prints the history of one node.
-func (h *history) versions(ctx context.Context, e *env, s *session, path string) error {
-	r, err := s.tree.Resolve(path)
+func (h *logFlags) versions(ctx context.Context, e *env, s *session, path string) error {
+	r, err := s.resolve(path)
 	if err != nil {
 		return err
 	}
@@ -219,7 +233,7 @@ func (h *history) versions(ctx context.Context, e *env, s *session, path string)
 		versions = versions[max(0, len(versions)-h.last):]
 	}
 	for i := range versions {
-		if versions[i].Revision < h.from {
+		if versions[i].Revision < h.from.number {
 			continue
 		}
 		if err := h.version(e, s, &versions[i]); err != nil {
@@ -229,7 +243,7 @@ func (h *history) versions(ctx context.Context, e *env, s *session, path string)
 	return nil
 }
 
-func (h *history) version(e *env, s *session, v *stardust.Version) error {
+func (h *logFlags) version(e *env, s *session, v *stardust.Version) error {
 	view, err := s.db.KeptFrom(v.Revision)
 	if err != nil {
 		return err
@@ -253,6 +267,6 @@ func (h *history) version(e *env, s *session, v *stardust.Version) error {
 	if v.Removed {
 		end = fmt.Sprintf("  (removed by revision %d)", v.Until)
 	}
-	e.printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Revision, timestamp(when), size, digest, e.name(path), end)
+	e.printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Revision, s.timestamp(v.Revision, when), size, digest, e.name(path), end)
 	return nil
 }

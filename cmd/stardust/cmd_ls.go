@@ -63,7 +63,7 @@ func (l *listing) list(e *env, s *session, paths []string) error {
 	var inside []stardust.Entry
 	for _, path := range paths {
 		path = cleanPath(path)
-		r, err := s.tree.Resolve(path)
+		r, err := s.resolve(path)
 		if err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ active requests and exits.`,
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
 	flags.IntVar(&f.calls, "upstream-calls", 0, "maximum concurrent upstream calls, for reads and writes separately (0: no limit)")
-	flags.Var(&f.bandwidth, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
+	flags.Var(byteRate{&f.bandwidth}, "upstream-bandwidth", "maximum bytes per second to and from the upstream, such as 50MiB (default: no limit)")
 	return cmd
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // maxPatch bounds the text of a patch, in bytes.
@@ -58,7 +59,11 @@ func (e *env) readPatch(ctx context.Context, text string) (*stardust.Document, e
 		}
 		text = string(data)
 	}
-	return stardust.Parse([]byte(text), stardust.DUST)
+	decoded, err := parse.Text([]byte(text))
+	if err != nil {
+		return nil, about("the patch", err)
+	}
+	return stardust.Parse(decoded, stardust.DUST)
 }
 
 func (s *session) patch(ctx context.Context, e *env, path string, patch *stardust.Document, expected int64) error {

@@ -41,7 +41,7 @@ have diverged, nothing is changed and the error says where they diverged.
 				if from.file != "" && options.Keep != 0 {
 					return usagef("--keep is for a bucket; %s is a file", quote(from.text))
 				}
-				if options.At, err = at.numeric(); err != nil {
+				if options.At, err = at.in(ctx, e, from, s.db); err != nil {
 					return err
 				}
 				if len(args) > 1 {
@@ -56,7 +56,7 @@ have diverged, nothing is changed and the error says where they diverged.
 		ValidArgsFunction: e.complete(completeFile, completeLocal),
 	}
 	keep.addFlag(cmd)
-	cmd.Flags().Var(&at, "at", "stop at this revision")
+	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time")
 	cmd.Flags().BoolVar(&plain, "plain", false, "pull from an encrypted file into an unencrypted one")
 	jsonFlag(cmd, &asJSON)
 	return cmd

@@ -104,7 +104,10 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 		}
 		return p.toFile(ctx, file, db, to)
 	}
-	return to.inStore(ctx, p.env, true, func(store objectstore.Store) error {
+	return to.inStore(ctx, p.env, !p.env.noCreate, func(store objectstore.Store) error {
+		if p.env.noCreate && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+			return p.env.mayCreate(redacted(to.text))
+		}
 		if p.toOrigin && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here, but the database is gone; name the URL to start a new one")
 		}
@@ -113,7 +116,6 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 			if err := p.env.refusePlain(redacted(to.text), "add --encrypt, or --plain"); err != nil {
 				return err
 			}
-			p.env.warnPlain(redacted(to.text))
 		}
 		store, err := p.env.unlockNew(ctx, store, db)
 		if err != nil {
@@ -134,8 +136,13 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to p
 		return usagef("--follow pushes to a bucket; %s is a file", quote(to.text))
 	}
 	if _, err := os.Stat(to.file); isMissing(err) {
+		if err := p.env.mayCreate(to.text); err != nil {
+			return err
+		}
 		if !db.Encrypted() && !p.plain {
-			p.env.warnPlain(to.text)
+			if err := p.env.checkPlainCopy(to.text, ""); err != nil {
+				return err
+			}
 		}
 		return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			origin, err := place{file, file}.lasting()

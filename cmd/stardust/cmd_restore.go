@@ -12,8 +12,10 @@ func newRestoreCommand(e *env) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "restore FILE PATH --at REVISION",
-		Short: "Restore an old version of a file or directory",
-		Long: `Restore the file or directory PATH to its state at a revision, as a new commit.
+		Short: "Restore an old version of a file or directory within the database",
+		Long: `Restore the file or directory PATH to its state at a revision, as a new commit in
+the database. To write old files to the local disk, use stardust export --at.
+
 Changed files get a new version with their old content, and removed files and
 directories are recreated. Entries added since then are kept. No content is read or
 stored, so restoring is fast and needs no space for content.`,
@@ -37,7 +39,7 @@ stored, so restoring is fast and needs no space for content.`,
 		ValidArgsFunction: e.complete(completeFile, completePath),
 	}
 	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
-	cmd.Flags().StringVar(&to, "to", "", "restore it at this path instead")
+	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
 	return cmd
 }
 
@@ -69,6 +71,7 @@ func (s *session) restore(ctx context.Context, e *env, path string, at *revision
 	}
 	e.printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
 		e.name(absolute(to)), at.number, g.created, g.changed.Load(), g.unchanged.Load())
+	e.notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", shellWord(absolute(path)), at.number)
 	if len(g.problems) > 0 {
 		return errors.New(plural(int64(len(g.problems)), "thing", "things") + " could not be restored; the others were")
 	}

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -61,10 +63,10 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 	if err != nil {
 		return err
 	}
-	if e.keys.given() {
-		if db, err := stardust.Open(to, e.options(true)); err == nil { // without a key
-			_ = db.Close() // it was only read
-			e.warnPlain(to)
+	// Only now is it known whether the damaged file was encrypted.
+	if e.keys.given() && e.opensWithoutKey(to) {
+		if err := e.checkPlainCopy(to, "add --encrypt"); err != nil {
+			return cmp.Or(os.Remove(to), err)
 		}
 	}
 	return e.reportSalvage(report, to, asJSON)

@@ -43,7 +43,7 @@ and versions they have, and, in the latest state, their attributes.`,
 						if i > 0 {
 							e.println("")
 						}
-						d.print(e, &size)
+						d.print(e, s, &size)
 					}
 					if err != nil {
 						return err
@@ -62,7 +62,7 @@ and versions they have, and, in the latest state, their attributes.`,
 
 // details collects what there is to know about a node.
 func (s *session) details(path string, latest bool) (details, error) {
-	r, err := s.tree.Resolve(path)
+	r, err := s.resolve(path)
 	if err != nil {
 		return details{}, err
 	}
@@ -109,7 +109,7 @@ func (s *session) timeOf(revision int64) (time.Time, error) {
 	return time.Time{}, nil
 }
 
-func (d *details) print(e *env, size *sizes) {
+func (d *details) print(e *env, s *session, size *sizes) {
 	e.printf("path        %s\n", e.name(d.Path))
 	e.printf("kind        %s\n", d.Kind)
 	e.printf("entity      %d\n", d.Entity)
@@ -118,7 +118,7 @@ func (d *details) print(e *env, size *sizes) {
 	}
 	e.printf("parent      %d\n", d.Parent)
 	e.printf("revision    %d\n", d.Revision)
-	e.printf("changed     %s\n", timestamp(d.Time))
+	e.printf("changed     %s\n", s.timestamp(d.Revision, d.Time))
 	if d.Kind == stardust.KindFile {
 		e.printf("size        %s\n", size.format(e, *d.Size))
 		e.printf("digest      %s\n", *d.Digest)
@@ -128,12 +128,4 @@ func (d *details) print(e *env, size *sizes) {
 	if d.Attributes != nil {
 		e.printf("attributes  %s\n", d.Attributes)
 	}
-}
-
-// timestamp returns a transaction's time for people, in their zone.
-func timestamp(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.Local().Format(time.DateTime)
 }

@@ -71,7 +71,7 @@ func (s *session) listTags(e *env, asJSON bool) error {
 			}
 			continue
 		}
-		e.printf("%-24s revision %-8d %s\n", tag.Name, tag.Revision, timestamp(when))
+		e.printf("%-24s revision %-8d %s\n", tag.Name, tag.Revision, s.timestamp(tag.Revision, when))
 	}
 	return nil
 }

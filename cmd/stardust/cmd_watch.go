@@ -107,8 +107,11 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
+	if w.exclude, err = w.patterns.under(w.from, w.into, nil); err != nil {
+		return err
+	}
 	rules := new(ignore.Rules)
-	for _, pattern := range w.patterns {
+	for _, pattern := range w.exclude {
 		if err := rules.Add(pattern); err != nil {
 			return err
 		}
@@ -250,7 +253,7 @@ func (w *watching) replaced(revision int64) (bool, error) {
 // options are those of a batch's import.
 func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
 	o := &stardust.ImportOptions{
-		Workers: w.workers, Delete: w.delete, Exclude: w.patterns, SkipCaches: w.skipCaches,
+		Workers: w.workers, Delete: w.delete, Exclude: w.exclude, SkipCaches: w.skipCaches,
 		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve),
 	}
 	if !b.All {

@@ -2,13 +2,19 @@ package main
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// The digits of a digest that --digest takes; ls -l prints 12.
+const (
+	shortestDigest = 8
+	wholeDigest    = 64
 )
 
 // conditions are what find looks for.
@@ -18,6 +24,7 @@ type conditions struct {
 	size              string
 	digest            string
 	since             revision
+	top               string // the directory that is searched
 
 	// Derived by check.
 	lower string // iname in lower case
@@ -28,10 +35,10 @@ type conditions struct {
 func (c *conditions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.name, "name", "", "match names against this pattern")
 	cmd.Flags().StringVar(&c.iname, "iname", "", "match names against this pattern, ignoring case")
-	cmd.Flags().StringVar(&c.path, "path", "", "match full paths against this pattern")
-	cmd.Flags().StringVar(&c.kind, "type", "", "only files (f) or directories (d)")
+	cmd.Flags().StringVar(&c.path, "path", "", "match paths, from the root or from PATH, against this pattern")
+	cmd.Flags().StringVar(&c.kind, "type", "", "only files (f), directories (d) or symbolic links (l)")
 	cmd.Flags().StringVar(&c.size, "size", "", "only files of this size; + larger, - smaller")
-	cmd.Flags().StringVar(&c.digest, "digest", "", "only files that hold the payload with this SHA-256")
+	cmd.Flags().StringVar(&c.digest, "digest", "", "only files that hold the payload with this SHA-256, or its first digits")
 	cmd.Flags().Var(&c.since, "since", "only entries changed after this revision, tag or time")
 }
 
@@ -43,45 +50,42 @@ func (c *conditions) check() error {
 			return usagef("%q is not a pattern", pattern)
 		}
 	}
+	for _, pattern := range []string{c.name, c.iname} {
+		if strings.Contains(strings.TrimPrefix(pattern, "**/"), "/") && !strings.ContainsAny(pattern, "[{") {
+			return usagef("%s matches no name, since names have no slash; --path matches paths", quote(pattern))
+		}
+	}
 	switch c.kind {
-	case "", "f", "d", "file", "directory":
+	case "", "f", "d", "l", "file", "directory", "link":
 	default:
-		return usagef("--type %s: must be f or d", c.kind)
+		return usagef("--type %s: must be f, d or l", c.kind)
 	}
 	if c.digest != "" {
-		if _, err := stardust.ParseDigest(c.digest); err != nil {
-			return usagef("--digest %s: it must be 64 hexadecimal digits", c.digest)
+		c.digest = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(c.digest)), "sha256:")
+		if n := len(c.digest); n < shortestDigest || n > wholeDigest || strings.Trim(c.digest, "0123456789abcdef") != "" {
+			return usagef("--digest %s: it must be %d to %d hexadecimal digits", c.digest, shortestDigest, wholeDigest)
 		}
 	}
 	return c.parseSize()
 }
 
-func (c *conditions) parseSize() error {
-	number := c.size
-	if number == "" {
+func (c *conditions) parseSize() (err error) {
+	if c.size == "" {
 		return nil
 	}
-	switch number[0] {
-	case '+':
-		c.order, number = 1, number[1:]
-	case '-':
-		c.order, number = -1, number[1:]
+	number := strings.TrimSpace(c.size)
+	if rest, ok := strings.CutPrefix(number, "+"); ok {
+		c.order, number = 1, rest
+	} else if rest, ok := strings.CutPrefix(number, "-"); ok {
+		c.order, number = -1, rest
 	}
-	shift := 0
-	if len(number) > 0 {
-		if unit := strings.IndexByte("KMGT", number[len(number)-1]&^0x20); unit >= 0 {
-			shift, number = 10*(unit+1), number[:len(number)-1]
-		}
+	if c.bytes, err = parse.Size(number, parse.Binary); err != nil {
+		return usagef("--size %s: %w", quote(c.size), err)
 	}
-	n, err := strconv.ParseUint(number, 10, 63)
-	if err != nil || n > uint64(1<<63-1)>>shift {
-		return usagef("--size %s: give a number such as 100, +10M or -2K", c.size)
-	}
-	c.bytes = int64(n << shift)
 	return nil
 }
 
-// match reports whether a node at a path meets the conditions.
+// match reports whether a node at a path meets the conditions that its record decides.
 func (c *conditions) match(path string, r *stardust.Record) bool {
 	if c.kind != "" && (c.kind[0] == 'd') != isDirectory(*r) || r.Revision <= c.since.number {
 		return false
@@ -89,8 +93,29 @@ func (c *conditions) match(path string, r *stardust.Record) bool {
 	if c.size != "" && (isDirectory(*r) || cmp.Compare(r.Size, c.bytes) != c.order) {
 		return false
 	}
-	return matches(c.name, r.Name) && matches(c.lower, strings.ToLower(r.Name)) &&
-		(c.path == "" || matches(c.path, absolute(path)))
+	if c.digest != "" && (isDirectory(*r) || !strings.HasPrefix(r.Digest.String(), c.digest)) {
+		return false
+	}
+	return matches(c.name, r.Name) && matches(c.lower, strings.ToLower(r.Name)) && c.matchPath(path)
+}
+
+// matchPath reports whether a path matches --path, which may begin at the root or, without a
+// slash in front, also at the directory that is searched.
+func (c *conditions) matchPath(path string) bool {
+	pattern := c.path
+	if len(pattern) > 1 {
+		pattern = strings.TrimSuffix(strings.TrimPrefix(pattern, "./"), "/")
+	}
+	return matches(pattern, absolute(path)) || matches(pattern, path) || matches(pattern, strings.TrimPrefix(path, c.top+"/"))
+}
+
+// accept reports whether a node at a path meets all conditions.
+func (c *conditions) accept(tree stardust.Tree, path string, r *stardust.Record) (bool, error) {
+	if ok := c.match(path, r); !ok || !strings.HasPrefix(c.kind, "l") {
+		return ok, nil
+	}
+	known, err := tree.FileAttributes(r.Entity)
+	return known.Symlink, err
 }
 
 // matches reports whether a text matches a pattern that was found valid; the

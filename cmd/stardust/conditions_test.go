@@ -28,10 +28,10 @@ func TestSizesOfFind(t *testing.T) {
 		{text: "K", bad: true},
 		{text: "-K", bad: true},
 		{text: "--1", bad: true},
-		{text: "1.5M", bad: true},
-		{text: "1KB", bad: true},
-		{text: "1k ", bad: true},
-		{text: "1\x0b", bad: true},
+		{text: "+1.5M", order: 1, bytes: 3 << 19},
+		{text: "1KB", bytes: 1000},
+		{text: "1k ", bytes: 1024},
+		{text: "1,500", bad: true},
 	} {
 		c := conditions{size: test.text}
 		err := c.check()

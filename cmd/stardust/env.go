@@ -36,6 +36,7 @@ type env struct {
 	// upstream is the URL of the bucket that has every commit, or empty.
 	upstream string
 	keys     keySources
+	noCreate bool // a missing database is an error
 	quiet    bool
 	verbose  bool
 }
@@ -50,6 +51,7 @@ func newEnv() *env {
 		errTerminal: term.IsTerminal(int(os.Stderr.Fd())),
 		now:         time.Now,
 		indexes:     indexDir(),
+		keys:        keySources{variable: os.Getenv(passphraseVariable)},
 	}
 }
 

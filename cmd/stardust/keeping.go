@@ -2,10 +2,12 @@ package main
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // keeping is the flag --keep.
@@ -33,7 +35,7 @@ func (k *keeping) String() string {
 
 // Set implements pflag.Value.
 func (k *keeping) Set(text string) error {
-	switch text {
+	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "all":
 		k.Keep = bucketdb.KeepAll
 	case "read":
@@ -42,7 +44,11 @@ func (k *keeping) Set(text string) error {
 		k.Keep = bucketdb.KeepPacks
 	default:
 		var size byteSize
-		if err := size.Set(text); err != nil || size <= 0 {
+		err := size.Set(text)
+		if _, ambiguous := errors.AsType[*parse.AmbiguousError](err); ambiguous {
+			return err
+		}
+		if err != nil || size <= 0 {
 			return errors.New("must be all, read, packs, or a size such as 20GB")
 		}
 		k.Keep = bucketdb.Keep(size)

@@ -1,12 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/pflag"
 
@@ -19,17 +14,19 @@ const passphraseVariable = "STARDUST_PASSPHRASE"
 // newPassphraseFlag names a file with a passphrase that opens nothing yet.
 const newPassphraseFlag = "new-passphrase-file"
 
-// longestSecret bounds what is read of a file with a passphrase or identities.
-const longestSecret = 1 << 20
-
 // keySources say where the keys of encrypted databases come from.
 type keySources struct {
 	passphraseFile string
 	identityFiles  []string
+	variable       string // the value of passphraseVariable
 	// What follows is for a new database.
 	encrypt    bool
 	recipients []string
 	newFile    string // with its passphrase
+
+	// What was read from those.
+	passphrase *passphrase
+	identities []string
 
 	asked  string // the passphrase that was typed
 	other  string // the file that it did not open, while that one's is asked for
@@ -37,6 +34,7 @@ type keySources struct {
 }
 
 func (k *keySources) addFlags(flags *pflag.FlagSet) {
+	k.passphrase, k.identities = nil, nil // the demo runs several command lines
 	flags.StringVar(&k.passphraseFile, "passphrase-file", "", "file with the passphrase of an encrypted database; otherwise "+passphraseVariable+" or the terminal")
 	flags.StringArrayVar(&k.identityFiles, "identity", nil, "file with age identities that open an encrypted database; may be repeated")
 }
@@ -69,14 +67,7 @@ func (e *env) newEncryption(ctx context.Context) (*stardust.Encryption, error) {
 	case !e.keys.encrypt:
 		return nil, nil
 	case len(e.keys.recipients) == 0 && e.keys.newFile == "":
-		o, err := e.encryption(ctx)
-		if o != nil {
-			o.Optional = false
-			if len(o.Identities) > 0 {
-				o.Passphrase, o.AskPassphrase = "", nil
-			}
-		}
-		return o, err
+		return e.newFromGivenKeys(ctx)
 	}
 	o := &stardust.Encryption{Recipients: e.keys.recipients}
 	var err error
@@ -86,92 +77,58 @@ func (e *env) newEncryption(ctx context.Context) (*stardust.Encryption, error) {
 	return o, err
 }
 
-// encryption returns the keys for existing databases, encrypted or not.
-func (e *env) encryption(ctx context.Context) (*stardust.Encryption, error) {
-	k := &e.keys
-	o := &stardust.Encryption{Optional: true}
-	for _, file := range k.identityFiles {
-		text, err := readSecret(file)
-		if err != nil {
-			return nil, err
-		}
-		o.Identities = append(o.Identities, text)
+// newFromGivenKeys returns the keys that open databases as those of a new one: the identities,
+// or else the passphrase.
+func (e *env) newFromGivenKeys(ctx context.Context) (*stardust.Encryption, error) {
+	o, err := e.encryption(ctx)
+	if err != nil {
+		return nil, err
 	}
-	var err error
+	o.Optional = false
 	switch {
-	case k.passphraseFile != "":
-		o.Passphrase, err = readPassphrase(k.passphraseFile)
-	case os.Getenv(passphraseVariable) != "":
-		o.Passphrase = os.Getenv(passphraseVariable)
-	case !k.silent:
-		o.AskPassphrase = func(fresh bool) (string, error) { return e.askPassphrase(ctx, fresh) }
+	case len(o.Identities) > 0:
+		o.Passphrase, o.AskPassphrase = "", nil
+	case e.keys.passphrase != nil:
+		o.Passphrase, err = e.keys.passphrase.forNewKey()
 	}
 	return o, err
 }
 
-func readSecret(file string) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", errors.New("the key cannot be read: " + explain(err)) // it is not the database that is missing
+// encryption returns the keys for existing databases, encrypted or not.
+func (e *env) encryption(ctx context.Context) (*stardust.Encryption, error) {
+	k := &e.keys
+	if err := k.read(); err != nil {
+		return nil, err
 	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, longestSecret+1))
-	if err == nil && len(text) > longestSecret {
-		err = fmt.Errorf("%s: too large to be a key file", quote(file))
+	o := &stardust.Encryption{Optional: true, Identities: k.identities}
+	switch {
+	case k.passphrase != nil:
+		k.passphrase.give(o)
+	case !k.silent:
+		e.giveTyped(ctx, o)
 	}
-	return string(text), err
+	return o, nil
 }
 
-// readPassphrase reads the first line of a file.
-func readPassphrase(file string) (string, error) {
-	text, err := readSecret(file)
-	line, _, _ := bytes.Cut([]byte(text), []byte("\n"))
-	line = bytes.TrimSuffix(line, []byte("\r"))
-	if err == nil && len(line) == 0 {
-		err = fmt.Errorf("%s: its first line, the passphrase, is empty", quote(file))
-	}
-	return string(line), err
-}
-
-var errNobodyToAsk = errors.New("the database is encrypted, and there is no terminal to ask for its passphrase: " +
-	"give --passphrase-file, --identity or " + passphraseVariable)
-
-// askPassphrase asks at the terminal, whatever standard input is. A new passphrase is
-// asked for twice; one for an existing database is kept for the others of the command.
-func (e *env) askPassphrase(ctx context.Context, fresh bool) (string, error) {
-	if e.keys.asked != "" && !fresh {
-		return e.keys.asked, nil
-	}
-	tty, err := openTerminal()
-	if err != nil {
-		return "", errNobodyToAsk
-	}
-	defer tty.Close()
-	ask := func(prompt string) (string, error) {
-		typed, err := readHidden(ctx, tty, tty, prompt)
-		return typed, about("the terminal", err)
-	}
-	if !fresh {
-		prompt := "Passphrase: "
-		if e.keys.other != "" {
-			prompt = "Passphrase of " + quote(e.keys.other) + ": "
+// read reads the keys that the flags name, once: a file may be a pipe.
+func (k *keySources) read() error {
+	for _, file := range k.identityFiles[len(k.identities):] {
+		text, err := readKeyFile(file)
+		if err != nil {
+			return err
 		}
-		e.keys.asked, err = ask(prompt)
-		return e.keys.asked, err
+		k.identities = append(k.identities, text)
 	}
-	first, err := ask("New passphrase: ")
-	if err != nil {
-		return "", err
+	switch {
+	case k.passphrase != nil:
+	case k.passphraseFile != "":
+		p, err := passphraseIn(k.passphraseFile)
+		if err != nil {
+			return err
+		}
+		k.passphrase = &p
+	case k.variable != "":
+		k.passphrase = new(passphraseOf(passphraseVariable, k.variable))
 	}
-	if first == "" {
-		return "", errors.New("the passphrase is empty; nothing was changed")
-	}
-	second, err := ask("The same again: ")
-	if err == nil && first != second {
-		err = errors.New("the two entries do not match; nothing was changed")
-	}
-	if err == nil {
-		e.keys.asked = first
-	}
-	return first, err
+	return nil
 }

@@ -20,5 +20,6 @@ import (
 )
 
 func main() {
+	setLocalZone(os.Stderr)
 	os.Exit(run(context.Background(), newEnv(), os.Args[1:]))
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/mirror"
@@ -34,6 +36,13 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 			return usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
 		}
 	}
+	// The paths of objects have no slash in front.
+	p.prefix = fromTop(p.prefix)
+	for i, glob := range p.rules {
+		if p.rules[i] = fromTop(glob); p.rules[i] == "" || strings.HasSuffix(glob, "/") {
+			p.rules[i] += "**"
+		}
+	}
 	switch p.name {
 	case "slatedb", "all":
 	case "rules":
@@ -49,6 +58,9 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 	}
 	return nil
 }
+
+// fromTop removes the / or ./ that a path may begin with.
+func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
 
 // slateRoot returns the root of the SlateDB, nil when it was not given.
 func (p *policyFlags) slateRoot() (*objectstore.Path, error) {

@@ -1,55 +1,119 @@
 package main
 
 import (
-	"bufio"
+	"errors"
+	"fmt"
+	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
+// longestPatternFile bounds a file of patterns, in bytes.
+const longestPatternFile = 64 << 20
+
 // patterns are the gitignore patterns of the command line, in its order.
-type patterns []string
+type patterns struct {
+	list     []pattern
+	excludes bool // a flag that excludes has been seen
+}
+
+// pattern is a line of a gitignore file, as it was given.
+type pattern struct {
+	text  string
+	where string // its file and line; empty for a flag
+}
 
 func (p *patterns) addFlags(cmd *cobra.Command) {
-	flags := cmd.Flags()
-	flags.Var(patternFlag{p, p.exclude, "pattern"}, "exclude", "exclude paths that match this gitignore pattern; may be repeated")
-	flags.Var(patternFlag{p, p.include, "pattern"}, "include", "re-include paths that match this pattern; may be repeated")
-	flags.Var(patternFlag{p, p.read, "file"}, "exclude-from", "read exclude patterns from this file; may be repeated")
-}
-
-func (p *patterns) exclude(pattern string) error {
-	if strings.HasPrefix(pattern, "#") {
-		pattern = `\` + pattern // only a file has comments
+	read := func(path string) error {
+		if path == "-" {
+			return p.read("standard input", interruptible(cmd.Context(), cmd.InOrStdin()))
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = file.Close() }() // only read from
+		return p.read(quote(path), file)
 	}
-	*p = append(*p, pattern)
+	flags := cmd.Flags()
+	flags.Var(patternFlag{p.exclude, "pattern"}, "exclude", "exclude paths that match this gitignore pattern, or this path in DIR; may be repeated")
+	flags.Var(patternFlag{p.include, "pattern"}, "include", "re-include excluded paths that match this pattern; may be repeated")
+	flags.Var(patternFlag{read, "file"}, "exclude-from", "read exclude patterns from this file, or - for standard input; may be repeated")
+}
+
+func (p *patterns) exclude(text string) error {
+	if strings.HasPrefix(text, "!") {
+		return p.include(text)
+	}
+	if strings.HasPrefix(text, "#") {
+		text = `\` + text // only a file has comments
+	}
+	p.list, p.excludes = append(p.list, pattern{text: text}), true
 	return nil
 }
 
-func (p *patterns) include(pattern string) error {
-	*p = append(*p, "!"+strings.TrimPrefix(pattern, "!"))
+func (p *patterns) include(text string) error {
+	if !p.excludes {
+		return &parse.AmbiguousError{
+			One:   "nothing but this (write --exclude '/*' before it, or name it as PATH or DIR)",
+			Other: "an exception to an exclusion, but none comes before it",
+		}
+	}
+	p.list = append(p.list, pattern{text: "!" + strings.TrimPrefix(text, "!")})
 	return nil
 }
 
-func (p *patterns) read(path string) error {
-	file, err := os.Open(path)
+func (p *patterns) read(name string, from io.Reader) error {
+	data, err := io.ReadAll(io.LimitReader(from, longestPatternFile+1))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // only read from
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		*p = append(*p, strings.TrimPrefix(lines.Text(), "\ufeff")) // some editors begin a file with it
+	if len(data) > longestPatternFile {
+		return errors.New("is longer than " + humanSize(longestPatternFile))
 	}
-	return lines.Err()
+	lines, err := ignore.Lines(data)
+	for i, line := range lines {
+		p.list = append(p.list, pattern{line, fmt.Sprintf("%s, line %d", name, i+1)})
+	}
+	p.excludes = true
+	return err
+}
+
+// under returns the patterns for a transfer between a local directory and a path of the
+// database, with those that are written as paths made relative. stored, if not nil, tells
+// whether the database has a path below that one.
+func (p *patterns) under(dir, path string, stored func(string) bool) ([]string, error) {
+	working, err := os.Getwd()
+	if err != nil && len(p.list) > 0 && !filepath.IsAbs(dir) {
+		return nil, err
+	}
+	home, _ := os.UserHomeDir() // without one, ~ is a name like others
+	top := ignore.Top{Dir: dir, Path: path, Working: working, Home: home, Stored: stored}
+	var all []string
+	for _, one := range p.list {
+		lines, err := top.Patterns(one.text, one.where == "")
+		if err != nil && one.where != "" {
+			err = about(one.where, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, lines...)
+	}
+	return all, nil
 }
 
 // patternFlag is one of several flags that add to the same patterns, so that
 // their order counts. It is a pflag.Value.
 type patternFlag struct {
-	patterns *patterns
-	add      func(string) error
-	kind     string
+	add  func(string) error
+	kind string
 }
 
 func (f patternFlag) Set(text string) error { return f.add(text) }

@@ -26,6 +26,9 @@ func findPlace(text string) (place, error) {
 			return place{text: text}, nil
 		}
 	}
+	if err := checkLocal(text); err != nil {
+		return place{}, err
+	}
 	info, err := os.Stat(text)
 	switch {
 	case err == nil && info.IsDir():

@@ -1,18 +1,25 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"strconv"
+	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
-// revision is a point of the history on the command line: a number, a time, a
-// tag, or "latest", which is what a nil pointer and the zero value mean. It is a
-// pflag.Value. Number is known once a view was taken.
+// revision is a point of the history on the command line, as history.Resolve takes it. A nil
+// pointer and the zero value mean the latest. It is a pflag.Value. The number of a tag or time
+// is known once a view was taken.
 type revision struct {
 	set    bool
 	text   string
@@ -21,47 +28,77 @@ type revision struct {
 
 func (r *revision) Set(text string) error {
 	*r = revision{}
-	if text == "latest" {
+	if text = strings.TrimSpace(text); text == history.Latest {
 		return nil
 	}
 	if text == "" || text[0] == '-' {
 		return fmt.Errorf("%q is not a revision; give a number from stardust log, a time, a tag, or latest", text)
 	}
 	r.set, r.text = true, text
-	// Older versions allowed tags such as +3.
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && text[0] != '+' {
-		r.number, r.text = n, ""
-	}
+	r.number, _ = history.Number(text)
 	return nil
 }
 
-func (r *revision) String() string {
-	switch {
-	case !r.set:
-		return ""
-	case r.text != "":
-		return r.text
-	}
-	return strconv.FormatInt(r.number, 10)
-}
+func (r *revision) String() string { return r.text }
 
 func (r *revision) Type() string { return "revision" }
 
-// numeric returns the number of a revision that was given as one; zero when none
-// was.
-func (r *revision) numeric() (int64, error) {
-	if r.text != "" {
-		return 0, usagef("--at %s: it must be a number here", r.text)
+func (r *revision) reading(now time.Time) string {
+	if age := int64(now.Year()) - r.number; 0 <= age && age < 10 {
+		return fmt.Sprintf("%s is read as a revision, not as a year (write %d-12-31)", r.text, r.number)
 	}
-	return r.number, nil
+	return minutesReading(r.text)
 }
 
 // of returns the number of a revision of a database; zero when none was given.
 func (r *revision) of(db *stardust.DB) (int64, error) {
-	if r.text == "" {
+	if !r.set {
+		return 0, nil
+	}
+	return history.Resolve(db, r.text, time.Now())
+}
+
+// in is of for the database at another place. db, if not nil, may have the key to it.
+func (r *revision) in(ctx context.Context, e *env, from place, db *stardust.DB) (number int64, err error) {
+	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
-	return revisionOf(db, r.text)
+	resolve := func(other *stardust.DB) (err error) {
+		number, err = r.of(other)
+		return err
+	}
+	if from.file != "" {
+		err = from.inFile(ctx, e, false, resolve)
+	} else {
+		err = from.inBucket(ctx, e, db, func(store objectstore.Store) error { return withTables(ctx, store, resolve) })
+	}
+	return number, err
+}
+
+// withTables calls fn with a temporary clone, without content, of the database in a store:
+// a bucket has no other index of tags and times. It is encrypted if the bucket is.
+func withTables(ctx context.Context, store objectstore.Store, fn func(*stardust.DB) error) error {
+	dir, err := os.MkdirTemp("", "stardust-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, "tables")
+	if _, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{Keep: bucketdb.KeepRead}); err != nil {
+		return err
+	}
+	options := &stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+	if encrypted, ok := store.(*bucketdb.EncryptedStore); ok {
+		options.Encryption = &stardust.Encryption{Like: encrypted}
+	}
+	db, err := stardust.Open(file, options)
+	if err != nil {
+		return err
+	}
+	if err := fn(db); err != nil {
+		return errors.Join(err, db.Close())
+	}
+	return db.Close()
 }
 
 // view returns the database as it was at the revision.
@@ -77,62 +114,15 @@ func (r *revision) view(db *stardust.DB) (*stardust.Snapshot, error) {
 	return db.AsOf(number)
 }
 
-// revisionOf finds a tag, or else the last revision at or before a time.
-func revisionOf(db *stardust.DB, text string) (int64, error) {
-	number, err := db.TagRevision(text)
-	if !isMissing(err) {
-		return number, err
-	}
-	when, ok := parseTime(text, time.Now())
-	if !ok {
-		return 0, fmt.Errorf("%s is neither a revision nor a tag nor a time; stardust log and stardust tag list them", quote(text))
-	}
-	return db.RevisionAt(when)
-}
-
-// parseTime reads a time as people write it, in the local zone. A day alone
-// means its end.
-func parseTime(text string, now time.Time) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04"} {
-		if when, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return when, true
-		}
-	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return dayAfter(day, now.Location()).Add(-1), true
-	}
-	if text == "yesterday" {
-		return now.AddDate(0, 0, -1), true
-	}
-	if n := len(text) - 1; n > 0 && (text[n] == 'd' || text[n] == 'w') {
-		days, err := strconv.Atoi(text[:n])
-		if text[n] == 'w' {
-			days *= 7
-		}
-		return now.AddDate(0, 0, -days), err == nil && days >= 0
-	}
-	ago, err := time.ParseDuration(text)
-	return now.Add(-ago), err == nil && ago >= 0
-}
-
-// dayAfter returns when the day after a date, given in UTC, begins in a zone. time.Date cannot
-// tell: where clocks change at midnight, there may be no midnight, or two.
-func dayAfter(date time.Time, zone *time.Location) time.Time {
-	for from := date.In(zone); ; { // which is earlier than that in every zone
-		_, offset := from.Zone()
-		_, change := from.ZoneBounds()
-		midnight := date.Add(24*time.Hour - time.Duration(offset)*time.Second).In(zone)
-		switch {
-		case midnight.Before(from): // the clocks jumped over it
-			return from
-		case midnight.Before(change), !change.After(from): // they do not change until then
-			return midnight
-		}
-		from = change
-	}
-}
-
 // atFlag adds --at to a command that reads.
 func atFlag(cmd *cobra.Command, at *revision) {
 	cmd.Flags().Var(at, "at", "read the tree as it was at this revision, tag or time (see stardust log)")
+}
+
+// timestamp returns the time of a revision for people, in their zone. --at finds the revision by it.
+func (s *session) timestamp(revision int64, committed time.Time) string {
+	if committed.IsZero() {
+		return "-"
+	}
+	return history.Timestamp(s.db, revision, committed.Local())
 }

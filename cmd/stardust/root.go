@@ -62,7 +62,9 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 	for _, newCommand := range append(commands(), manCommands()...) {
 		root.AddCommand(newCommand(e))
 	}
-	markFlagErrors(root)
+	e.addNoCreate(root)
+	useReaders(root)
+	e.checkBeforeRunning(root)
 	return root
 }
 
@@ -94,6 +96,9 @@ func runGroup(cmd *cobra.Command, args []string) error {
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
 		return usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
 	}
+	if instead := otherName(cmd, args[0]); instead != "" {
+		return usagef("%s; did you mean %s?", text, instead)
+	}
 	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
 		text += "; did you mean " + strings.Join(similar, " or ") + "?"
@@ -101,20 +106,38 @@ func runGroup(cmd *cobra.Command, args []string) error {
 	return usagef("%s", text)
 }
 
-// markFlagErrors turns flags that exclude each other into usage errors, in words.
-func markFlagErrors(root *cobra.Command) {
-	for _, cmd := range root.Commands() {
-		cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-			if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
-				return usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
+// otherName returns the commands of a group that do what other backup programs call name.
+func otherName(group *cobra.Command, name string) string {
+	return map[string]string{
+		"stardust init": "create", "stardust snapshots": "log or tag", "stardust history": "log", "stardust list": "ls or log",
+		"stardust prune": "forget, and then compact", "stardust extract": "export or get", "stardust verify": "check or fsck",
+		"stardust key passwd": "add, and then remove", "stardust key change-passphrase": "add, and then remove",
+	}[group.CommandPath()+" "+name]
+}
+
+// checkBeforeRunning gives the commands of a group the checks that all command lines share.
+func (e *env) checkBeforeRunning(group *cobra.Command) {
+	for _, cmd := range group.Commands() {
+		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+			if err := checkFlagGroups(cmd); err != nil {
+				return err
 			}
-			if cmd.ValidateFlagGroups() == nil {
-				return nil
-			}
-			var given []string
-			cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, "--"+f.Name) })
-			return usagef("%s cannot be used together", strings.Join(given, " and "))
+			e.sayReadings(cmd)
+			return checkNewPaths(cmd, args)
 		}
-		markFlagErrors(cmd)
+		e.checkBeforeRunning(cmd)
 	}
+}
+
+// checkFlagGroups turns flags that exclude each other into usage errors, in words.
+func checkFlagGroups(cmd *cobra.Command) error {
+	if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
+		return usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
+	}
+	if cmd.ValidateFlagGroups() == nil {
+		return nil
+	}
+	var given []string
+	cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, "--"+f.Name) })
+	return usagef("%s cannot be used together", strings.Join(given, " and "))
 }

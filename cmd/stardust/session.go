@@ -50,7 +50,7 @@ func (e *env) readOrNothing(ctx context.Context, file string, fn func(*session) 
 	}
 	defer os.RemoveAll(dir)
 	quiet := *e
-	quiet.quiet, quiet.upstream, quiet.keys = true, "", keySources{}
+	quiet.quiet, quiet.noCreate, quiet.upstream, quiet.keys = true, false, "", keySources{}
 	return quiet.write(ctx, filepath.Join(dir, "empty"), true, fn)
 }
 

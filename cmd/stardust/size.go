@@ -14,7 +14,12 @@ type sizes struct{ bytes, human bool }
 
 func (s *sizes) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&s.bytes, "bytes", false, "print sizes in bytes (the default in a pipe)")
-	cmd.Flags().BoolVar(&s.human, "human", false, "print sizes as KiB, MiB and so on (the default on a terminal)")
+	short := ""
+	if cmd.GroupID == groupLook { // as in ls -lh; where a command changes things, -h must stay help
+		short = "h"
+		cmd.Flags().Bool("help", false, "help for "+cmd.Name())
+	}
+	cmd.Flags().BoolVarP(&s.human, "human", short, false, "print sizes as KiB, MiB and so on (the default on a terminal)")
 	cmd.MarkFlagsMutuallyExclusive("bytes", "human")
 }
 

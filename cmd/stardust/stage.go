@@ -21,7 +21,8 @@ func newStage(e *env, dir, source string) *stage {
 	shown.outTerminal = true // people watch, even through a pipe
 	shown.errTerminal = false
 	shown.quiet = true
-	shown.indexes = "" // what it imports is removed with its directory
+	shown.indexes = ""       // what it imports is removed with its directory
+	shown.keys.variable = "" // its databases are plain
 	return &stage{env: &shown, dir: dir, source: source}
 }
 

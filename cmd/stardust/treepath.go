@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"strings"
 
@@ -31,6 +32,42 @@ func splitPath(p string) (directory, name string) {
 }
 
 func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirectory }
+
+// resolve returns the record at a path. If only earlier revisions have one, the error says which.
+func (s *session) resolve(p string) (stardust.Record, error) {
+	r, err := s.tree.Resolve(p)
+	if !isMissing(err) {
+		return r, err
+	}
+	past, failed := s.tree.PathHistory(0, p)
+	if versions := past.Versions(); failed == nil && len(versions) > 0 {
+		last := versions[len(versions)-1]
+		if view, failed := s.db.KeptFrom(last.Since); failed == nil && last.Until > 0 {
+			return r, &removedError{err, last.Until, view.Revision()}
+		}
+	}
+	return r, err
+}
+
+// removedError says that the history has a path that does not exist.
+type removedError struct {
+	err          error
+	until, since int64
+}
+
+func (r *removedError) Unwrap() error { return r.err }
+
+func (r *removedError) Error() string {
+	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it", explain(r.err), r.until, r.since)
+}
+
+// has returns a function that reports whether something is at a path below a directory.
+func (s *session) has(directory string) func(string) bool {
+	return func(p string) bool {
+		_, err := s.tree.Resolve(cleanPath(join(directory, p)))
+		return err == nil
+	}
+}
 
 // directoryAt returns the record of a directory.
 func (s *session) directoryAt(p string) (stardust.Record, error) {

@@ -246,17 +246,18 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 	if err := e.giveKeys(ctx, options); err != nil {
 		return nil, err
 	}
+	isNew := !options.MustExist && !exists(file)
+	if err := cmp.Or(checkNewPath(file), e.mayCreate(file)); isNew && err != nil {
+		return nil, err
+	}
+	options.MustExist = options.MustExist || e.noCreate
 	if e.upstream == "" {
-		newAndPlain := !options.MustExist && !exists(file) && !options.Encryption.Required()
-		if err := e.refusePlainFile(file); newAndPlain && err != nil {
+		if err := e.refusePlainFile(file); isNew && !options.Encryption.Required() && err != nil {
 			return nil, err
 		}
 		db, err := e.openFile(file, options)
 		if err != nil {
 			return nil, err
-		}
-		if newAndPlain {
-			e.warnPlain(file)
 		}
 		if err := e.fetchFor(ctx, db); err != nil {
 			return nil, errors.Join(err, db.close())
@@ -270,7 +271,7 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 	if err != nil {
 		return nil, err
 	}
-	store, end, err := openPrefix(ctx, e.upstream, filestore.Options{}, upstreamRetries)
+	store, end, err := openPrefix(ctx, e.upstream, filestore.Options{MustExist: e.noCreate}, upstreamRetries)
 	if err != nil {
 		return nil, err
 	}
@@ -289,11 +290,14 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 	case !isKeyError(err) || !exists(file): // the file may have the bucket's key
 		return nil, aboutStore(e.upstream, err)
 	}
-	made := "" // the file or the bucket, if one of them is new
 	if !exists(file) {
-		made = file
-		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && options.Encryption.Required() && checkDatabase(ctx, store) == nil {
-			return nil, aboutStore(e.upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
+		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && (e.keys.given() || options.Encryption.Required()) && checkDatabase(ctx, store) == nil {
+			if options.Encryption.Required() {
+				return nil, aboutStore(e.upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
+			}
+			if err := e.checkPlainCopy(file, ""); err != nil {
+				return nil, err
+			}
 		}
 		// Writing one file should not wait for all the others to download.
 		_, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{URL: url, Keep: bucketdb.KeepRead, Problem: e.problem})
@@ -307,8 +311,15 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 				return nil, err
 			}
 		}
-	} else if e.keys.given() && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-		made = redacted(e.upstream)
+	} else if (e.keys.given() || e.noCreate) && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		if err := e.mayCreate(redacted(e.upstream)); err != nil {
+			return nil, err
+		}
+		if e.opensWithoutKey(file) {
+			if err := e.checkPlainCopy(redacted(e.upstream), "stardust push --encrypt makes an encrypted bucket"); err != nil {
+				return nil, err
+			}
+		}
 	}
 	log := e.serviceLogger()
 	db, err := bucketdb.Open(ctx, store, file, &bucketdb.LiveOptions{
@@ -320,9 +331,6 @@ func (e *env) openLive(ctx context.Context, store objectstore.Store, file, url s
 	}
 	if _, own := errors.AsType[*stardust.Error](err); own {
 		return nil, openFailure(file, err)
-	}
-	if err == nil && made != "" && !db.Encrypted() {
-		e.warnPlain(made)
 	}
 	return db, aboutStore(e.upstream, err)
 }

@@ -38,7 +38,7 @@ var rules = []rule{
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
 	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
 	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours but its error"},
-	{"internal/ignore", []string{module + "/", "net/http"}, "patterns depend on nothing of ours"},
+	{"internal/ignore", []string{module + "/internal/transfer", module + "/internal/catalog", "net/http"}, "patterns know neither transfers nor the database"},
 	{"internal/parse", []string{module + "/", "net/http"}, "the readers of typed values depend on nothing of ours"},
 	{"history", []string{module + "/objectstore", module + "/gateway", module + "/bucketdb", "net/http"}, "the history is read through the root's API alone"},
 	{"internal/crc", []string{module + "/", "net/http"}, "checksums depend on nothing of ours"},

@@ -33,7 +33,7 @@ func readDate(text string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, errTime
+	return time.Time{}, ErrTime
 }
 
 // eitherOrder reads a date whose day and month only their values tell apart.
@@ -42,7 +42,7 @@ func eitherOrder(first, second, year string) (time.Time, error) {
 	other, notOther := time.Parse("2 1 2006", first+" "+second+" "+year)
 	switch {
 	case notOne != nil && notOther != nil:
-		return time.Time{}, errTime
+		return time.Time{}, ErrTime
 	case notOne != nil:
 		return other, nil
 	case notOther != nil || one.Equal(other):

@@ -14,7 +14,7 @@ const (
 	Binary  Kilo = 1024
 )
 
-var errSize = errors.New("is not a size such as 4096, 1.5GB or 10GiB")
+var errSize = errors.New("is not a size such as 10GiB, 1.5GB or 4096")
 
 // Size reads a number of bytes such as 4096, 1.5GB, 1,5 G or 10 GiB, in upper or lower case.
 // It is not negative; a fraction of a byte that a unit leaves is dropped.

@@ -8,7 +8,11 @@ import (
 	"time"
 )
 
-var errTime = errors.New(`is not a time such as 2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, yesterday or "2 days ago"`)
+// TimeExamples shows what [Time] takes.
+const TimeExamples = `2026-12-26, "2026-12-26 14:30:05", 2026-12-26T14:30:05Z, yesterday or "2 days ago"`
+
+// ErrTime says that a text has none of the forms of a time.
+var ErrTime = errors.New("is not a time such as " + TimeExamples)
 
 // clock matches a text in lower case around a time of day.
 const clock = `^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
@@ -35,14 +39,14 @@ func Time(text string, now time.Time) (time.Time, error) {
 	lower := strings.ToLower(text)
 	switch lower {
 	case "":
-		return time.Time{}, errTime
+		return time.Time{}, ErrTime
 	case "now":
 		return now, nil
 	}
 	if digits, ok := strings.CutPrefix(lower, "@"); ok {
 		seconds, err := strconv.ParseUint(digits, 10, 36) // milliseconds would be more
 		if err != nil {
-			return time.Time{}, errTime
+			return time.Time{}, ErrTime
 		}
 		return time.Unix(int64(seconds)+1, -1).In(now.Location()), nil
 	}
@@ -57,7 +61,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 	if err == nil {
 		return dayAfter(date, now.Location()).Add(-1), nil
 	}
-	if !errors.Is(err, errTime) {
+	if !errors.Is(err, ErrTime) {
 		return time.Time{}, err
 	}
 	return readAgo(text, now)
@@ -72,7 +76,7 @@ func readAgo(text string, now time.Time) (time.Time, error) {
 	}
 	terms, err := readTerms(strings.TrimPrefix(text, "+"), true)
 	if errors.Is(err, errDuration) {
-		err = errTime
+		err = ErrTime
 	}
 	if err != nil {
 		return time.Time{}, err
@@ -88,7 +92,7 @@ func readClock(part func(string) string, now time.Time) (time.Time, error) {
 	}
 	hour, minute, second := atoi(part("hour")), atoi(part("minute")), atoi(part("second"))
 	if hour > 23 || minute > 59 || second > 59 || part("half") != "" && (hour < 1 || hour > 12) {
-		return time.Time{}, errTime
+		return time.Time{}, ErrTime
 	}
 	switch part("half") {
 	case "a":
@@ -112,7 +116,7 @@ func readClock(part func(string) string, now time.Time) (time.Time, error) {
 	hours, minutes := atoi(part("east")), atoi(part("eastMinutes"))
 	lostSign := part("sign") == ""
 	if hours > 23 || minutes > 59 || part("zone") != "" && !utc || lostSign && (hours > 14 || part("second") == "" || part("eastMinutes") == "") {
-		return time.Time{}, errTime
+		return time.Time{}, ErrTime
 	}
 	east := time.Duration(hours*60+minutes) * time.Minute
 	if part("sign") == "-" {

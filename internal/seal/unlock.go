@@ -17,6 +17,9 @@ type Credentials struct {
 	// Passphrase, if not nil, is called when a passphrase could open the file and no
 	// identity does.
 	Passphrase func() (string, error)
+	// Another, if not nil, is called after each passphrase that fails, with their number,
+	// until it returns "".
+	Another func(failed int) (string, error)
 }
 
 // ParseIdentities reads age's identities, as in a file that age-keygen made: one per
@@ -30,7 +33,7 @@ func ParseIdentities(text string) ([]age.Identity, error) {
 }
 
 // Open returns the key of a file with the given slots. The error wraps ErrNoKey or
-// ErrWrongKey, or is that of the Passphrase function. A nil c has no credentials.
+// ErrWrongKey, or is that of Passphrase or Another. A nil c has no credentials.
 func (c *Credentials) Open(slots []Slot) (Key, error) {
 	if c == nil {
 		c = new(Credentials)
@@ -56,19 +59,28 @@ func (c *Credentials) Open(slots []Slot) (Key, error) {
 		}
 		return Key{}, fmt.Errorf("%w: %s", ErrNoKey, opens(slots))
 	}
+	return c.openWithPassphrase(slots)
+}
+
+func (c *Credentials) openWithPassphrase(slots []Slot) (Key, error) {
 	passphrase, err := c.Passphrase()
-	if err != nil {
-		return Key{}, err
-	}
-	for i := range slots {
-		if slots[i].Kind != Passphrase {
-			continue
+	for failed := 1; err == nil; failed++ {
+		for i := range slots {
+			if slots[i].Kind != Passphrase {
+				continue
+			}
+			if key, ok := slots[i].open(slots[i].cost().key(passphrase, slots[i].salt[:])); ok {
+				return key, nil
+			}
 		}
-		if key, ok := slots[i].open(slots[i].cost().key(passphrase, slots[i].salt[:])); ok {
-			return key, nil
+		if passphrase = ""; c.Another != nil {
+			passphrase, err = c.Another(failed)
+		}
+		if passphrase == "" && err == nil {
+			err = fmt.Errorf("wrong passphrase: %w", ErrWrongKey)
 		}
 	}
-	return Key{}, fmt.Errorf("%w: %s", ErrWrongKey, opens(slots))
+	return Key{}, err
 }
 
 // opens describes the kinds of keys that open a file.

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// longestSecret bounds what is read of a file with a passphrase or keys.
+const longestSecret = 1 << 20
+
+// passphraseTries is how often the terminal is asked for the passphrase of one database.
+const passphraseTries = 3
+
+// passphrase is a passphrase from a file, a variable or the terminal.
+type passphrase struct {
+	from string // for messages
+	text string // as it would be typed; empty if it cannot be decoded
+	raw  string // the bytes as they were saved, which an existing key may be made of
+}
+
+func readSecret(file string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, errors.New("the key cannot be read: " + explain(err)) // it is not the database that is missing
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, longestSecret+1))
+	if err == nil && len(data) > longestSecret {
+		err = fmt.Errorf("%s: too large to be a key file", quote(file))
+	}
+	return data, err
+}
+
+// readKeyFile reads a text file with keys, in UTF-8 and with line feeds.
+func readKeyFile(file string) (string, error) {
+	data, err := readSecret(file)
+	if err != nil {
+		return "", err
+	}
+	text, err := parse.Text(data)
+	lines := parse.Lines(string(text))
+	for i := range lines {
+		lines[i] = strings.TrimSpace(lines[i])
+	}
+	return strings.Join(lines, "\n") + "\n", about(quote(file), err)
+}
+
+// passphraseIn returns the first line of a file.
+func passphraseIn(file string) (passphrase, error) {
+	data, err := readSecret(file)
+	if err != nil {
+		return passphrase{}, err
+	}
+	raw, _, _ := strings.Cut(string(data), "\n")
+	p := passphrase{from: quote(file), raw: strings.TrimSuffix(raw, "\r")}
+	if text, err := parse.Text(data); err == nil {
+		p.text = parse.Lines(string(text))[0]
+	}
+	if p.raw == "" {
+		return p, fmt.Errorf("%s: its first line, the passphrase, is empty", quote(file))
+	}
+	return p, nil
+}
+
+// passphraseOf returns a passphrase that was typed or put into a variable, perhaps by
+// $(cat FILE), which leaves the file's mark and carriage return.
+func passphraseOf(from, raw string) passphrase {
+	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.Mark), "\r\n"), raw}
+}
+
+// forNewKey returns the text, unless nobody could type it once its file is lost.
+func (p passphrase) forNewKey() (string, error) {
+	switch {
+	case !utf8.ValidString(p.text), strings.ContainsRune(p.text, 0), p.text == "" && !utf8.ValidString(p.raw):
+		return "", fmt.Errorf("%s: the passphrase is not text in UTF-8 or UTF-16, so typing it would not open the database; nothing was changed", p.from)
+	case p.text == "":
+		return "", fmt.Errorf("%s: the passphrase is empty; nothing was changed", p.from)
+	}
+	return p.text, nil
+}
+
+// readPassphrase reads the passphrase of a new key from the first line of a file.
+func readPassphrase(file string) (string, error) {
+	p, err := passphraseIn(file)
+	if err != nil {
+		return "", err
+	}
+	return p.forNewKey()
+}
+
+// spellings returns the bytes that a key with this passphrase may be made of, the likeliest
+// first. Systems differ in whether ä is one character or two.
+func (p passphrase) spellings() []string {
+	text := cmp.Or(p.text, p.raw)
+	var all []string
+	for _, one := range []string{text, p.raw, norm.NFC.String(text), norm.NFD.String(text), parse.Mark + text} {
+		if !slices.Contains(all, one) {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// give puts the passphrase into the keys that open databases.
+func (p passphrase) give(o *stardust.Encryption) {
+	all := p.spellings()
+	o.Passphrase = all[0]
+	o.AnotherPassphrase = func(failed int) (string, error) { return argument(all, failed), nil }
+}
+
+// giveTyped lets the keys ask the terminal for a passphrase, and again after a wrong one.
+func (e *env) giveTyped(ctx context.Context, o *stardust.Encryption) {
+	var left []string // spellings of the last answer
+	var prompts int   // that are left
+	o.AskPassphrase = func(fresh bool) (string, error) {
+		prompts = passphraseTries - 1
+		if e.keys.asked != "" {
+			prompts = 0 // it was typed for another database, so it is not mistyped
+		}
+		typed, err := e.askPassphrase(ctx, fresh)
+		left = passphraseOf("", typed).spellings()
+		return left[0], err
+	}
+	o.AnotherPassphrase = func(int) (string, error) {
+		if left = left[1:]; len(left) == 0 && prompts > 0 {
+			prompts--
+			typed, err := askTerminal(ctx, "Wrong passphrase. Try again: ")
+			if err != nil {
+				return "", err
+			}
+			e.keys.asked, left = typed, passphraseOf("", typed).spellings()
+		}
+		return argument(left, 0), nil
+	}
+}
+
+var errNobodyToAsk = errors.New("the database is encrypted, and there is no terminal to ask for its passphrase: " +
+	"give --passphrase-file, --identity or " + passphraseVariable)
+
+// askTerminal asks for a secret at the terminal, whatever standard input is.
+func askTerminal(ctx context.Context, prompt string) (string, error) {
+	tty, err := openTerminal()
+	if err != nil {
+		return "", errNobodyToAsk
+	}
+	defer tty.Close()
+	typed, err := readHidden(ctx, tty, tty, prompt)
+	return typed, about("the terminal", err)
+}
+
+// askPassphrase asks at the terminal. A new passphrase is asked for twice; one for an
+// existing database is kept for the others of the command.
+func (e *env) askPassphrase(ctx context.Context, fresh bool) (_ string, err error) {
+	if !fresh {
+		prompt := "Passphrase: "
+		if e.keys.other != "" {
+			prompt = "Passphrase of " + quote(e.keys.other) + ": "
+		}
+		if e.keys.asked == "" {
+			e.keys.asked, err = askTerminal(ctx, prompt)
+		}
+		return e.keys.asked, err
+	}
+	first, err := askTerminal(ctx, "New passphrase: ")
+	if err != nil {
+		return "", err
+	}
+	text, err := passphraseOf("the terminal", first).forNewKey()
+	if err != nil {
+		return "", err
+	}
+	second, err := askTerminal(ctx, "The same again: ")
+	if err == nil && first != second {
+		err = errors.New("the two entries do not match; nothing was changed")
+	}
+	if err == nil {
+		e.keys.asked = text
+	}
+	return text, err
+}

@@ -1,0 +1,35 @@
+package ignore
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// Lines returns the lines of a file of patterns, in any encoding that [parse.Text] knows and
+// with any line ends. It refuses a pattern that is not text, since that would match nothing.
+func Lines(data []byte) ([]string, error) {
+	decoded, err := parse.Text(data)
+	if err != nil {
+		return nil, err
+	}
+	// A carriage return that ends a class is no line end: macOS has files that Icon[\r] matches.
+	text := regexp.MustCompile(`\r+\n|\r\]?`).ReplaceAllStringFunc(string(decoded), func(end string) string {
+		if end == "\r]" {
+			return end
+		}
+		return "\n"
+	})
+	lines := strings.Split(text, "\n")
+	for i := range lines {
+		line := strings.TrimLeft(lines[i], parse.Mark) // of files that were joined
+		if !strings.HasPrefix(line, "#") && (!utf8.ValidString(line) || strings.ContainsRune(line, 0)) {
+			return nil, fmt.Errorf("line %d is not text in UTF-8 or UTF-16; save the file as UTF-8, or write ? for a byte of a name that is not", i+1)
+		}
+		lines[i] = line
+	}
+	return lines, nil
+}
