@@ -152,6 +152,8 @@ func asError(err error) error {
 		return openError(open.Path, open.Err)
 	case errors.As(err, &exists):
 		return conflict("", "%v", exists)
+	case errors.Is(err, engine.ErrPartial):
+		return &Error{Status: StatusUnavailable, Code: CodeNotLocal, Message: "the file " + err.Error()}
 	case errors.Is(err, engine.ErrOvertaken):
 		return conflict(CodeForgotten, "%v", err)
 	case errors.Is(err, engine.ErrNothingLeft):

@@ -391,6 +391,9 @@ func earlier(t *testing.T, name string) (path string, data []byte) {
 // TestAFileOfVersion1IsUpgraded opens a file that the first version made.
 func TestAFileOfVersion1IsUpgraded(t *testing.T) {
 	path, data := earlier(t, "version1")
+	var upgrades []stardust.Upgrade
+	writing := withObjects()
+	writing.Upgraded = func(u stardust.Upgrade) { upgrades = append(upgrades, u) }
 	read := func(options *stardust.Options) {
 		t.Helper()
 		db := openAt(t, path, options)
@@ -415,7 +418,24 @@ func TestAFileOfVersion1IsUpgraded(t *testing.T) {
 	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, data) {
 		t.Errorf("reading changed the file: %v", err)
 	}
-	read(withObjects())
+	idle := openAt(t, path, writing)
+	if _, err := tryCreate(t, idle, `[{name a.txt}]`); statusOf(err) != stardust.StatusConflict {
+		t.Errorf("a name that is taken: %v", err)
+	}
+	read(readOnly())
+	if _, err := idle.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: -1}); err != nil {
+		t.Error(err)
+	}
+	if err := idle.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, data) || upgrades != nil {
+		t.Errorf("a writer that committed nothing changed the file: %v, %v", upgrades, err)
+	}
+	read(writing)
+	if want := []stardust.Upgrade{{Format: "file", From: 1, To: 2}, {Format: "tables", From: 1, To: 2}}; !slices.Equal(upgrades, want) {
+		t.Errorf("announced %v, want %v", upgrades, want)
+	}
 	read(readOnly())
 	if now, err := os.ReadFile(path); err != nil || now[16] != 2 || now[4096+16] != 2 {
 		t.Errorf("the file is still of version %d: %v", now[16], err)

@@ -22,6 +22,7 @@ import (
 // the holder, when another has the file open for writing after Options.LockTimeout.
 // Opening read-only works meanwhile, but under the same name only: with a second hard
 // link, or after a rename, whichever of a reader and a writer comes later gets CodeInUse.
+// So does a writer while another process still has the file open that this one replaced.
 // It returns StatusInvalidArgument with
 // CodeNotDatabase for a file that is not a Stardust database and with CodeNewerFormat
 // for one of a newer version, and StatusEvaluationFailed for a damaged or truncated
@@ -47,7 +48,8 @@ func Open(path string, options *Options) (*DB, error) {
 	}
 	e, err := engine.Open(c, engine.Options{
 		ReadOnly: o.ReadOnly, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
-		Logger: o.Logger, Now: o.Now,
+		Logger: o.Logger, Now: o.Now, Upgraded: o.announce(path, "tables"),
+		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
 	})
 	if err != nil {
 		return nil, withOp(op, openError(path, err))
@@ -74,7 +76,7 @@ func openContainer(path string, o *Options) (*container.Container, error) {
 		Credentials: credentials, Seal: sealing, Watch: o.watch,
 		LockTimeout: o.LockTimeout, Logger: o.Logger,
 		Tentative: true, AcceptMissingLog: o.AcceptMissingLog,
-		Hook: o.hook,
+		Upgraded: o.announce(path, "file"), Hook: o.hook,
 	})
 	if err != nil {
 		return nil, err

@@ -34,6 +34,10 @@ type Options struct {
 	// was copied. The file opens in its state before those commits. What is left of a
 	// log is kept under another name.
 	AcceptMissingLog bool
+	// AcceptMissingContent opens a copy that was made during a write and lacks content of its
+	// last commits, so that [DB.Check] can list that content and [DB.Heal] restore it.
+	// AcceptMissingLog implies it.
+	AcceptMissingContent bool
 	// Compression sets how new chunks are stored, in this and later sessions. Empty
 	// keeps the current setting: CompressionZstd for a new file, and CompressionNone
 	// for one that predates the setting. It is ignored when read-only.
@@ -49,6 +53,11 @@ type Options struct {
 	// Now is the clock for transactions' informational timestamps. Nil means time.Now.
 	// Nothing is ordered by it.
 	Now func() time.Time
+	// Upgraded, if not nil, is told when a commit has raised a format of a file that an
+	// earlier release made. That release refuses the file from then on. Nothing is raised
+	// in a session that commits nothing. It is called during the commit, and must not call
+	// the database. The Logger gets a warning in any case.
+	Upgraded func(Upgrade)
 
 	// hook, for tests, sees every change on its way to the disk.
 	hook container.Hook
@@ -56,6 +65,22 @@ type Options struct {
 	watch seal.Watch
 	// cheapKeys, for tests, makes passphrases quick to try.
 	cheapKeys bool
+}
+
+// Upgrade says that one of a file's formats was raised to a newer version.
+type Upgrade struct {
+	Format   string // "file" or "tables"
+	From, To int
+}
+
+// announce returns the function that is told of an upgrade of one format.
+func (o *Options) announce(path, format string) func(from, to int) {
+	return func(from, to int) {
+		o.Logger.Warn("upgraded a format; earlier releases refuse the file", "path", path, "format", format, "from", from, "to", to)
+		if o.Upgraded != nil {
+			o.Upgraded(Upgrade{format, from, to})
+		}
+	}
 }
 
 // Plugins select the plugins of a database. A nil member is not enabled.

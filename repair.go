@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/salvage"
 )
@@ -183,6 +184,50 @@ func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*Sa
 		return nil, withOp(op, err)
 	}
 	return newSalvageReport(found, plan), nil
+}
+
+// RepairOptions are the options of [Repair]. A nil pointer means the zero value.
+type RepairOptions struct {
+	// Progress, if not nil, is called now and then, one call at a time.
+	Progress func(SalvageProgress)
+	// Logger, if not nil, receives messages for operators.
+	Logger *slog.Logger
+	// Encryption has the keys of an encrypted file.
+	Encryption *Encryption
+
+	// hook, for tests, sees every change on its way to the disk.
+	hook container.Hook
+}
+
+// RepairReport says what a repaired database has, and what it lacks.
+type RepairReport struct {
+	SalvageReport
+	// Original is the absolute path at which the damaged file is kept, with its log.
+	Original string
+}
+
+// Repair replaces a damaged database with what [Salvage] makes of it, with the same owner,
+// permissions and keys. The damaged file stays, under its name with ".damaged" added. A
+// symbolic link is followed. No writer gets in from the first read to the end, and after a
+// crash the name leads to the damaged database or to the repaired one.
+//
+// It returns the errors of Salvage; StatusConflict when the name for the damaged file is
+// taken; and StatusUnavailable with CodeNotLocal for a file that left content to its bucket.
+func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairReport, error) {
+	const op = "repair"
+	o := orZero(options)
+	credentials, err := o.Encryption.credentials()
+	if err != nil {
+		return nil, withOp(op, err)
+	}
+	done, err := engine.Repair(ctx, path, engine.RepairOptions{
+		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.hook,
+		Progress: callback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
+	})
+	if err != nil {
+		return nil, withOp(op, err)
+	}
+	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.Aside}, nil
 }
 
 func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {

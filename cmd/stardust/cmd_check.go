@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,12 +44,13 @@ FILE.damaged.`,
 				return &usageError{errors.New("--repair and --json: choose one of them")}
 			}
 			damaged := false
+			e.acceptMissingContent = true
 			err := e.read(cmd.Context(), args[0], nil, func(s *session) (err error) {
 				damaged, err = runCheck(cmd.Context(), e, s, asJSON)
 				return err
 			})
-			if mend && (damaged || errors.Is(err, stardust.StatusEvaluationFailed)) {
-				e.notice("%v", err)
+			if mend && (damaged || errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)) {
+				e.notice("%s", diagnosis(err))
 				return repair(cmd.Context(), e, args[0])
 			}
 			return err
@@ -58,6 +60,15 @@ FILE.damaged.`,
 	jsonFlag(cmd, &asJSON)
 	cmd.Flags().BoolVar(&mend, "repair", false, "replace a damaged database with a salvaged copy")
 	return cmd
+}
+
+// diagnosis says what is wrong with a database, without the advice that a repair makes needless.
+func diagnosis(err error) string {
+	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Err != nil {
+		return explain(e.Err)
+	}
+	text, _, _ := strings.Cut(explain(err), "; ")
+	return text
 }
 
 // runCheck reports what is damaged, and whether anything is.

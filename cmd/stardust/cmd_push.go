@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,9 +96,37 @@ type pushing struct {
 	plain   bool
 	// toOrigin says that nobody named the place, so it must have the database already.
 	toOrigin bool
+	// record notes the place in the file, once.
+	record func()
+}
+
+// carry runs a push. The place is recorded as soon as it has anything, since a push may be killed.
+func (p *pushing) carry(to place, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+	return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		report, err := push(func(done bucketdb.Progress) {
+			p.record()
+			progress(done)
+		})
+		if err == nil {
+			p.record()
+		}
+		return report, err
+	})
+}
+
+// recordPush notes a place in the file, so that forget can ask before it ends the pushes.
+func (e *env) recordPush(db *stardust.DB, to place) {
+	name, err := to.lasting()
+	if err == nil {
+		err = bucketdb.RecordPush(db, name)
+	}
+	if err != nil {
+		e.notice("the file does not record this push, so forget will not warn that it ends pushing: %s", explain(err))
+	}
 }
 
 func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to place) error {
+	p.record = sync.OnceFunc(func() { p.env.recordPush(db, to) })
 	if to.file != "" {
 		if p.env.keys.encrypt {
 			return usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", quote(file), quote(to.text))
@@ -122,9 +151,10 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 			return err
 		}
 		if p.follow {
+			p.record()
 			return p.following(ctx, db, store, to)
 		}
-		return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Plain: p.plain, Progress: progress, Now: p.env.now, Problem: p.env.problem})
 		})
 	})
@@ -144,7 +174,7 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to p
 				return err
 			}
 		}
-		return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			origin, err := place{file, file}.lasting()
 			if err != nil {
 				return new(bucketdb.Report), err
@@ -153,7 +183,7 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to p
 		})
 	}
 	return to.inFile(ctx, p.env, true, func(other *stardust.DB) error {
-		return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			return bucketdb.Copy(ctx, db, other, &bucketdb.PullOptions{At: p.at, Plain: p.plain, Progress: progress})
 		})
 	})

@@ -84,13 +84,16 @@ func (e *env) salvage(ctx context.Context, from, to string) (*stardust.SalvageRe
 	b := e.newBar("salvage", 0)
 	report, err := stardust.Salvage(ctx, from, to, &stardust.SalvageOptions{
 		Encryption: keys, NewEncryption: newKeys,
-		Progress: func(p stardust.SalvageProgress) {
-			b.setTotal(p.Size + p.Total)
-			b.set(p.Read + p.Saved)
-		},
+		Progress: b.salvage,
 	})
 	b.done(0)
 	return report, stopped(ctx, err, "no new database was made")
+}
+
+// salvage shows the progress of a salvage or repair.
+func (b *bar) salvage(p stardust.SalvageProgress) {
+	b.setTotal(p.Size + p.Total)
+	b.set(p.Read + p.Saved)
 }
 
 // reportSalvage prints a report, and returns an error if anything was lost.

@@ -31,6 +31,8 @@ type env struct {
 	lockTimeout time.Duration
 	// acceptMissingLog opens a database in the state before its lost log.
 	acceptMissingLog bool
+	// acceptMissingContent lets check and heal into a torn copy.
+	acceptMissingContent bool
 	// compression is that of a database from now on, or empty.
 	compression stardust.Compression
 	// upstream is the URL of the bucket that has every commit, or empty.

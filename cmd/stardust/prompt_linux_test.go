@@ -85,7 +85,7 @@ func TestInterruptEndsAPrompt(t *testing.T) {
 			}
 		})
 	}
-	if isThere(filepath.Join(dir, "new")) {
+	if exists(filepath.Join(dir, "new")) {
 		t.Error("the interrupted create left a database")
 	}
 }

@@ -11,16 +11,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
-	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/objectstore"
 )
-
-// repairedName is what check --repair calls the new file until it replaces the
-// damaged one, which is damagedName from then on.
-func repairedName(file string) string { return file + ".repaired" }
-
-func damagedName(file string) string { return file + ".damaged" }
 
 // repair puts what is left of a damaged database in its place, and keeps the
 // damaged one beside it.
@@ -31,59 +23,26 @@ func repair(ctx context.Context, e *env, file string) error {
 		e.printf("%s is repaired from its bucket; nothing was lost.\n", e.name(file))
 		return nil
 	}
-	if _, err := os.Readlink(file); err == nil { // the file is replaced, not the link
-		if file, err = filepath.EvalSymlinks(file); err != nil {
-			return err
-		}
-	}
-	aside := damagedName(file)
-	for _, suffix := range append(container.SideSuffixes(file), "") {
-		if path := aside + suffix; isThere(path) {
-			return fmt.Errorf("%s already exists, and that name is needed for the damaged database: move it away", path)
-		}
-	}
-	report, err := e.salvage(ctx, file, repairedName(file))
+	keys, err := e.encryption(ctx)
 	if err != nil {
 		return err
 	}
-	if report.MissingChunks > 0 {
-		return errors.Join(os.Remove(repairedName(file)), fmt.Errorf(
-			"%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", quote(file)))
+	b := e.newBar("repair", 0)
+	report, err := stardust.Repair(ctx, file, &stardust.RepairOptions{Encryption: keys, Logger: e.logger(), Progress: b.salvage})
+	b.done(0)
+	if hasCode(err, stardust.CodeNotLocal) {
+		return fmt.Errorf("%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", quote(file))
 	}
-	if err := takeAccess(repairedName(file), file); err != nil {
-		return errors.Join(err, os.Remove(repairedName(file)))
+	if err != nil {
+		return stopped(ctx, err, "the database was left as it is")
 	}
-	lost := e.reportSalvage(report, repairedName(file), false)
-	if err := swap(file, aside, repairedName(file)); err != nil {
-		return err
+	lost := e.reportSalvage(&report.SalvageReport, file, false)
+	aside := report.Original
+	if _, err := os.Readlink(file); err != nil { // as it was typed
+		aside = filepath.Join(filepath.Dir(file), filepath.Base(aside))
 	}
 	e.printf("%s is repaired; the damaged one is %s.\n", e.name(file), e.name(aside))
 	return lost
-}
-
-// takeAccess gives a new, private file the owner, permissions and access list of the one
-// beside it that it will replace, so that a repair by root does not lock a service out.
-func takeAccess(fresh, old string) error {
-	dir, name := filepath.Split(old)
-	root, err := os.OpenRoot(dir + ".") // no link may lead the new owner elsewhere
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	info, err := root.Stat(name)
-	if err != nil {
-		return err
-	}
-	f, err := root.OpenFile(filepath.Base(fresh), os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	mode, err := newfile.TakeOver(f, root, name, info)
-	if err == nil {
-		_ = f.Chmod(mode) // some file systems refuse; the file then stays private
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
 }
 
 // refetch reads the damaged content of a clone with its bucket, which replaces the damaged

@@ -27,9 +27,10 @@ type Options struct {
 	// Placed, when not nil, returns an error while the file is not at its path. That
 	// explains a failed write or open better than SQLite does.
 	Placed func() error
-	// Begin, when not nil, is called before the tables of a new file are made, and
-	// tables of an older version are left for Upgrade.
+	// Begin, when not nil, is called before the tables of a new file are made.
 	Begin func() error
+	// Upgraded, when not nil, is told when a commit has raised the tables' version.
+	Upgraded func(from, to int)
 }
 
 // busyTimeout bounds the wait for locks that other processes hold briefly.
@@ -43,6 +44,7 @@ type Catalog struct {
 	readers chan *conn // nil stands for a connection not made yet
 	writer  chan *conn
 	packer  *packer
+	oldest  bool // the tables were of version 1 when they were opened
 }
 
 // Open opens the tables behind a SQLite URI, and makes them when the database
@@ -92,10 +94,9 @@ func (c *Catalog) prepare() error {
 		return CheckVersion(version)
 	case version < 1:
 		return corrupt("tables of version %d, want 1 to %d", version, newestVersion)
-	case c.options.ReadOnly || c.options.Begin != nil:
-		return nil
 	}
-	return c.Upgrade()
+	c.oldest = version < removedVersion
+	return nil
 }
 
 // CheckVersion returns an error that wraps ErrNewer for tables that this software cannot read.
@@ -104,17 +105,6 @@ func CheckVersion(version int64) error {
 		return fmt.Errorf("%w: tables of version %d, this software knows %d; use a newer one", ErrNewer, version, newestVersion)
 	}
 	return nil
-}
-
-// Upgrade brings tables of an older version to this one.
-func (c *Catalog) Upgrade() error {
-	return c.Write(context.Background(), func(t *Tx) error {
-		version, _, err := schemaOf(t.conn)
-		if err != nil || version >= removedVersion {
-			return err
-		}
-		return translate(t.conn.sq.Exec(schemaSince1 + setRemovedVersion))
-	})
 }
 
 // schemaOf returns the tables' version and how many tables and indexes there are.
@@ -241,20 +231,31 @@ func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 		return err
 	}
 	defer func() { c.writer <- got }()
-	return got.transact(fn)
+	return c.transact(got, fn)
 }
 
-// transact runs fn in one transaction, which is durable when it returns nil.
-func (c *conn) transact(fn func(*Tx) error) error {
-	if err := c.exec(`BEGIN IMMEDIATE`); err != nil {
+// transact runs fn in one transaction, which is durable when it returns nil. Tables of
+// version 1 are raised only along with a change.
+func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
+	if err := conn.exec(`BEGIN IMMEDIATE`); err != nil {
 		return err
 	}
-	err := fn(&Tx{View: View{c, Live}})
-	if err == nil {
-		err = c.exec(`COMMIT`)
+	t := &Tx{View: View{conn, Live}}
+	var err error
+	if c.oldest {
+		err = t.raise(removedVersion, schemaSince1+setRemovedVersion)
 	}
-	if err != nil && !c.sq.GetAutocommit() {
-		if undo := c.sq.Exec(`ROLLBACK`); undo != nil {
+	changes := conn.sq.TotalChanges()
+	if err == nil {
+		err = fn(t)
+	}
+	if err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes) {
+		if err = conn.exec(`COMMIT`); err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
+			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
+		}
+	}
+	if !conn.sq.GetAutocommit() {
+		if undo := conn.sq.Exec(`ROLLBACK`); undo != nil {
 			err = errors.Join(err, translate(undo))
 		}
 	}
@@ -264,14 +265,16 @@ func (c *conn) transact(fn func(*Tx) error) error {
 // Close waits for the calls under way and closes every connection. The
 // catalog must not be used afterwards.
 func (c *Catalog) Close() error {
-	var errs []error
-	// The writer last: it folds the log into the file.
+	var conns []*conn
 	for range c.options.Readers {
-		if got := <-c.readers; got != nil {
-			errs = append(errs, got.close())
-		}
+		conns = append(conns, <-c.readers)
 	}
-	if got := <-c.writer; got != nil {
+	conns = slices.DeleteFunc(append(conns, <-c.writer), func(c *conn) bool { return c == nil })
+	var errs []error
+	for i, got := range conns {
+		if i == len(conns)-1 && !c.options.ReadOnly && c.options.Placed != nil {
+			got.emptyLog()
+		}
 		errs = append(errs, got.close())
 	}
 	return errors.Join(errs...)

@@ -22,14 +22,14 @@ type conn struct {
 // translate is the function translate, but names the damaged page or the moved file
 // where SQLite only reports an I/O error.
 func (c *conn) translate(err error) error {
+	if errors.Is(err, sqlite3.IOERR) && c.placed != nil {
+		if moved := c.placed(); moved != nil {
+			return moved
+		}
+	}
 	if errors.Is(err, sqlite3.IOERR_DATA) && c.damage != nil {
 		if page := c.damage(); page != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, page)
-		}
-	}
-	if errors.Is(err, sqlite3.IOERR_WRITE) && c.placed != nil {
-		if moved := c.placed(); moved != nil {
-			return moved
 		}
 	}
 	return translate(err)
@@ -114,6 +114,15 @@ func bind(s *sqlite3.Stmt, args []any) error {
 		}
 	}
 	return nil
+}
+
+// emptyLog folds the log into the file, through descriptors that are open. SQLite does so
+// when its last connection closes, but not for a file that was moved, which would be left
+// without its latest commits. The file's owner finds and reports a log that stays.
+func (c *conn) emptyLog() {
+	if c.sq.BusyTimeout(0) == nil { // a reader elsewhere may keep the log for long
+		_, _, _ = c.sq.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE)
+	}
 }
 
 func (c *conn) close() error {

@@ -119,7 +119,7 @@ func (c *Catalog) LoadImage(ctx context.Context, path string, check func(*Tx) er
 	if err := got.execAll(`ATTACH ` + sqlite3.Quote(ImageDSN(path)) + ` AS image`); err != nil {
 		return err
 	}
-	err = got.transact(func(tx *Tx) error {
+	err = c.transact(got, func(tx *Tx) error {
 		if err := tx.loadImage(); err != nil {
 			return err
 		}

@@ -1,7 +1,7 @@
 package catalog
 
 // The tables' version is kept in SQLite's user_version. New tables have denseVersion.
-// Older ones are raised: to removedVersion by the next writer; to compressedVersion by
+// Older ones are raised: to removedVersion by the next commit; to compressedVersion by
 // the first Forget, since earlier software would read a past that no longer exists, and
 // by the first compressed chunk, which it could not read; and to denseVersion by
 // Shorten. While a file may lack chunks, it has partialVersion in place of shortVersion.

@@ -1,12 +1,18 @@
 package catalog
 
-import "github.com/stardustdb/stardust/internal/digest"
+import (
+	"cmp"
+
+	"github.com/stardustdb/stardust/internal/digest"
+)
 
 // Tx is a View of the live state that also writes. It belongs to the one writer
 // and is valid only within the call that received it.
 type Tx struct {
 	View
 	tables int64 // their version, zero while not looked up
+	// raisedFrom and raisedTo are the versions before and after this Tx, if it raised them.
+	raisedFrom, raisedTo int64
 	// last is the newest transaction, or an id after it; zero while that is not known.
 	last int64
 	// rows are the largest ids that rows of each kind ever had, zero while not looked up.
@@ -32,7 +38,7 @@ func (t *Tx) raise(to int64, set string) error {
 	if err != nil || version >= to {
 		return err
 	}
-	t.tables = 0
+	t.tables, t.raisedFrom, t.raisedTo = 0, cmp.Or(t.raisedFrom, version), to
 	return translate(t.conn.sq.Exec(set))
 }
 

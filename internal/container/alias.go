@@ -57,8 +57,11 @@ func (c *Container) nameNumber() (int64, error) {
 }
 
 // isCalled reports whether a name in the file's directory leads to the file.
-func (c *Container) isCalled(name string) bool {
-	at, err := os.Lstat(filepath.Join(c.dir(), name))
+func (c *Container) isCalled(name string) bool { return c.isAt(filepath.Join(c.dir(), name)) }
+
+// isAt reports whether a path leads to the file.
+func (c *Container) isAt(path string) bool {
+	at, err := os.Lstat(path)
 	open, openErr := c.Stat()
 	return err == nil && openErr == nil && os.SameFile(at, open)
 }

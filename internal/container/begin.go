@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"os"
 )
@@ -9,7 +10,7 @@ import (
 const newMode = 0o600
 
 // Begin allows changes to the file, once the caller knows that it is good: it
-// tidies the files beside it, heals a damaged slot, upgrades an older version,
+// tidies the files beside it, heals a damaged slot,
 // and notes who has the file. Without Options.Tentative, Open does this.
 func (c *Container) Begin() error {
 	c.mu.Lock()
@@ -21,6 +22,9 @@ func (c *Container) Begin() error {
 		return ErrReadOnly
 	case c.begun.Load():
 		return nil
+	}
+	if err := cmp.Or(c.Placed(), c.sameSuperblock()); err != nil {
+		return err
 	}
 	if err := c.setAside(); err != nil {
 		return err
@@ -44,7 +48,7 @@ func (c *Container) Begin() error {
 			return err
 		}
 	}
-	if c.super.trailer == 0 {
+	if c.side.names != usualNames { // which a note of version 1 cannot say
 		if err := c.upgrade(); err != nil {
 			return err
 		}
@@ -71,27 +75,18 @@ func (c *Container) beginNotes() error {
 	if at == 0 {
 		return nil
 	}
+	c.disk.holder.Store(c.log0.holder.PID)
 	c.behind = c.log0.log
 	return c.writeNote(at)
 }
 
 // makeLog makes an empty log, which tells readers that there is a writer.
 func (c *Container) makeLog() error {
-	f, err := os.OpenFile(c.logPath(), os.O_RDWR|os.O_CREATE, c.mode)
+	f, err := c.openLog(os.O_RDWR | os.O_CREATE)
 	if err != nil {
 		return err
 	}
 	return f.Close()
-}
-
-// upgrade brings a file of version 1 to version 2, which has a trailer.
-// c.mu is held.
-func (c *Container) upgrade() error {
-	c.tail = align(c.tail, PageSize)
-	at := c.tail
-	c.tail += trailerSize
-	c.log.Info("upgrading file format", "path", c.path, "from", c.super.version, "to", paddedVersion)
-	return c.moveTrailer(c.super.extents, at, func() { c.tail = at })
 }
 
 // moveTrailer writes a new trailer at the given place, and then puts it and the
@@ -107,8 +102,13 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 	defer c.notes.Unlock()
 	copied := next
 	copied.generation++
-	c.log0.sequence++
-	err = c.disk.write(at, c.encodeSuper(&copied), notePage(c.encodeNote(&c.log0)))
+	if c.isOld() {
+		err = c.upgradeNote()
+	}
+	if err == nil {
+		c.log0.sequence++
+		err = c.disk.write(at, c.encodeSuper(&copied), notePage(c.encodeNote(&c.log0)))
+	}
 	if err == nil {
 		err = c.disk.sync(SyncExtent)
 	}
@@ -126,6 +126,7 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 	c.behind = c.log0.log
 	old := c.trailerNote.Swap(next.noteOffset())
 	if old == 0 {
+		c.upgraded(oldestVersion, paddedVersion)
 		return err
 	}
 	// A program that is copying the file has read the old superblock, and learns

@@ -30,6 +30,7 @@ type Container struct {
 	keys      *seal.Keys // nil in a plain one
 	hook      Hook
 	log       *slog.Logger
+	upgraded  func(from, to int)
 
 	mode    os.FileMode // of the file, and so of its side files
 	damaged bool        // one slot was damaged when the file was opened
@@ -39,6 +40,8 @@ type Container struct {
 	side side
 	// begun says that the file may be changed.
 	begun atomic.Bool
+	// ownLog is the log that a writer has opened, nil while there is none.
+	ownLog atomic.Pointer[fs.FileInfo]
 
 	notes       sync.Mutex // guards log0 and behind, and the writing of notes
 	log0        note       // the note as it is at the head
@@ -152,12 +155,14 @@ func (c *Container) settle() error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
 	c.log0.holder = Holder{}
-	return c.writeNote(holderOff)
+	err = c.writeNote(holderOff)
+	c.disk.holder.Store(0)
+	return err
 }
 
 // leave removes what SQLite left beside the file, if nobody else has it open.
 func (c *Container) leave() error {
-	if c.immutable {
+	if c.immutable || c.Placed() != nil {
 		return nil
 	}
 	if err := c.locks.set(presentByte, true); err != nil {
@@ -168,20 +173,29 @@ func (c *Container) leave() error {
 	case err == nil && info.Size() > 0:
 		return nil // needs the recovery of the next writer
 	case err == nil:
-		err = c.remove(c.logPath())
+		err = c.removeLog(os.Remove)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	gone := os.Remove(c.memoryPath())
-	if errors.Is(gone, fs.ErrNotExist) {
-		gone = nil
+	if c.Placed() != nil {
+		return err
 	}
-	return errors.Join(err, gone)
+	return errors.Join(err, removeAny(c.memoryPath()))
 }
 
-func (c *Container) remove(path string) error {
-	return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error { return os.Remove(path) })
+// removeLog removes the log by its name, unless that is another's by now.
+func (c *Container) removeLog(remove func(path string) error) error {
+	return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
+		if c.Placed() != nil {
+			return nil
+		}
+		err := remove(c.logPath())
+		if !c.lies(c.logPath()) {
+			c.ownLog.Store(nil)
+		}
+		return err
+	})
 }
 
 func (c *Container) dir() string { return filepath.Dir(c.path) }

@@ -18,6 +18,10 @@ type disk struct {
 	// forgiving reads bad sectors as zeros, for a Wreck.
 	forgiving bool
 
+	// holder is the process that the first note must name; zero when it is not checked.
+	holder      atomic.Int64
+	overwritten atomic.Bool
+
 	pages    atomic.Uint64 // writes of pages that were begun
 	failures atomic.Uint64 // of syncs
 
@@ -66,11 +70,16 @@ func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
 // write writes the pieces one after the other. A failed write may have written
 // some of them.
 func (d *disk) write(off int64, pieces ...[]byte) error {
-	if d.hook == nil {
-		return writePieces(d.file, off, pieces)
-	}
-	return d.hook(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error {
-		return writePieces(d.file, off, pieces)
+	return d.change(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error { return writePieces(d.file, off, pieces) })
+}
+
+// change runs an operation, unless the file has become another one.
+func (d *disk) change(op Op, do func() error) error {
+	return d.hook.run(op, func() error {
+		if err := d.unchanged(); err != nil {
+			return err
+		}
+		return do()
 	})
 }
 
@@ -111,11 +120,11 @@ func (d *disk) sync(why SyncReason) error {
 }
 
 func (d *disk) truncate(size int64) error {
-	return d.hook.run(Op{Kind: OpTruncate, Offset: size}, func() error { return d.file.Truncate(size) })
+	return d.change(Op{Kind: OpTruncate, Offset: size}, func() error { return d.file.Truncate(size) })
 }
 
 func (d *disk) punch(off, n int64) (done bool, err error) {
-	err = d.hook.run(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
+	err = d.change(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
 		done, err = punchFile(d.file, off, n)
 		return err
 	})

@@ -18,9 +18,22 @@ var ErrNotDraft = errors.New("it is not an abandoned draft")
 // The file ends being a draft only once it has the name, and stays locked until then: so
 // whatever a kill leaves under the old name is a draft, which RemoveDraft removes.
 func (c *Container) CloseAs(path string) error {
+	return c.closeDraft(func() error { return c.finish(path) })
+}
+
+// closeDraft is Close, and calls name when the draft is at rest and still locked.
+func (c *Container) closeDraft(name func() error) error {
 	err := ErrClosed
-	c.closing.Do(func() { err = c.close(func() error { return c.finish(path) }) })
+	c.closing.Do(func() { err = c.close(name) })
 	return err
+}
+
+// endDraft notes that the file is complete.
+func (c *Container) endDraft() error {
+	c.notes.Lock()
+	defer c.notes.Unlock()
+	c.log0.draft = false
+	return c.writeBothNotes(SyncFinished)
 }
 
 // finish names a draft that is at rest.
@@ -33,10 +46,7 @@ func (c *Container) finish(path string) error {
 	}
 	err := syncDir(c.dir(), c.hook)
 	if err == nil {
-		c.notes.Lock()
-		defer c.notes.Unlock()
-		c.log0.draft = false
-		err = c.writeBothNotes(SyncFinished)
+		err = c.endDraft()
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
@@ -77,6 +87,8 @@ func RemoveDraft(path string) error {
 	switch {
 	case err != nil:
 		return err
+	case c.super.version == oldestVersion && kind == noteOld:
+		// That version did not mark drafts, but one that it left was never closed.
 	case kind != noteWhole || !n.draft:
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}

@@ -1,7 +1,9 @@
 package container
 
 import (
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"testing"
@@ -67,5 +69,28 @@ func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
 	}
 	if err := RemoveDraft(path); !errors.Is(err, ErrNotDraft) {
 		t.Errorf("got %v, want it kept", err)
+	}
+}
+
+// Version 1 did not mark drafts. One that it left unfinished has the note of its killed writer.
+func TestADraftOfVersion1IsRemoved(t *testing.T) {
+	for _, killed := range []bool{true, false} {
+		path := filepath.Join(t.TempDir(), "db.partial")
+		c := openTest(t, path, Options{Create: true, Tentative: true})
+		old := c.super
+		old.version, old.trailer = oldestVersion, 0
+		first := make([]byte, noteSize)
+		if killed {
+			first = (&note{holder: thisProcess()}).encode()
+			clear(first[noteMagic:])
+			binary.LittleEndian.PutUint32(first, crc32.Checksum(first[notePID:], castagnoli()))
+		}
+		if err := c.disk.write(0, old.encode(), old.encode(), first); err != nil || c.Close() != nil {
+			t.Fatal(err)
+		}
+		err := RemoveDraft(path)
+		if _, there := os.Stat(path); (err == nil) != killed || (there != nil) != killed {
+			t.Errorf("killed %v: %v", killed, err)
+		}
 	}
 }

@@ -68,6 +68,12 @@ func (c *Container) enterReader(o Options) error {
 		}
 		fate := c.side.fate
 		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
+		if err := c.waitForSide(0); err != nil {
+			if fate == logOurs {
+				return &atOnceError{err}
+			}
+			pinned = true
+		}
 		there := c.lies(c.logPath()) && c.lies(c.memoryPath())
 		writable := writableDir(c.dir())
 		// A log on a full disk is left to SQLite, which may yet find room. A reader that may not

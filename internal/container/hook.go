@@ -52,6 +52,7 @@ const (
 	SyncLogEnd     SyncReason = "the notes that a log has ended, before it is removed"
 	SyncErased     SyncReason = "the zeros over old copies of the key slots, before a key is removed"
 	SyncFinished   SyncReason = "the notes that a draft is one no more, before it is reported as made"
+	SyncPushes     SyncReason = "the list of places, before the file is pushed to a new one"
 	SyncSize       SyncReason = "the file's size, before the superblock promises it"
 )
 

@@ -10,7 +10,7 @@ const (
 	// EncryptedVersion is the version of an encrypted file.
 	EncryptedVersion = 3
 
-	// Earlier plain files keep paddedVersion, or are raised to it by the next writer.
+	// Earlier plain files keep paddedVersion, or are raised to it by their next commit.
 	paddedVersion = 2
 	oldestVersion = 1
 

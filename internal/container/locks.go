@@ -21,6 +21,8 @@ const (
 	// readyByte is held exclusively by a writer that has found out which log is
 	// the file's own: readers wait for that.
 	readyByte = lockBase + 3
+	// pushesByte is held exclusively by whoever changes the list of pushes.
+	pushesByte = lockBase + 4
 
 	// The writer and the readers each have a range of nameBytes, in which they share the
 	// byte that stands for the name under which they opened the file.
@@ -78,4 +80,8 @@ func retry(timeout time.Duration, ready func() bool, try func() error) error {
 	}
 }
 
-func (l *locks) close() error { return l.file.Close() }
+// close releases the locks first: a forked child shares the descriptor, and would keep them.
+func (l *locks) close() error {
+	l.releaseAll()
+	return l.file.Close()
+}

@@ -57,6 +57,11 @@ func (l *locks) set(at int64, exclusive bool) error {
 	}
 }
 
+// releaseAll ends every lock of the descriptor. Should it fail, closing does the same.
+func (l *locks) releaseAll() {
+	_ = unix.FcntlFlock(l.file.Fd(), setLock, &unix.Flock_t{Type: unix.F_UNLCK})
+}
+
 // fileNumbers returns the device and the inode of a file.
 func fileNumbers(info fs.FileInfo) [2]uint64 {
 	s, ok := info.Sys().(*syscall.Stat_t)

@@ -13,4 +13,6 @@ func (l *locks) taken(int64) (bool, error) { return false, ErrUnsupported }
 
 func (l *locks) free(int64, int64) error { return ErrUnsupported }
 
+func (l *locks) releaseAll() {}
+
 func fileNumbers(fs.FileInfo) [2]uint64 { return [2]uint64{} }

@@ -80,6 +80,9 @@ func (f *logFile) changing(p []byte, off int64) error {
 		if err := f.c.Placed(); err != nil {
 			return writeError(err)
 		}
+		if err := f.c.Upgrade(); err != nil {
+			return writeError(err)
+		}
 		f.placed = true
 	}
 	if off == 0 && len(p) >= logHeader {

@@ -262,14 +262,15 @@ func (f *mainFile) Close() error {
 	return errors.Join(err, f.File.Close())
 }
 
-// HasMoved implements vfs.FileHasMoved.
-func (f *mainFile) HasMoved() (bool, error) { return vfsutil.WrapHasMoved(f.File) }
+// HasMoved implements vfs.FileHasMoved. SQLite then leaves the log alone when it closes.
+func (f *mainFile) HasMoved() (bool, error) { return f.c.Placed() != nil, nil }
 
 // LockState implements vfs.FileLockState.
 func (f *mainFile) LockState() vfs.LockLevel { return vfsutil.WrapLockState(f.File) }
 
-// PersistWAL implements vfs.FilePersistWAL.
-func (f *mainFile) PersistWAL() bool { return vfsutil.WrapPersistWAL(f.File) }
+// PersistWAL implements vfs.FilePersistWAL. SQLite asks just before it removes the side
+// files by their names.
+func (f *mainFile) PersistWAL() bool { return f.c.Placed() != nil || vfsutil.WrapPersistWAL(f.File) }
 
 // SetPersistWAL implements vfs.FilePersistWAL.
 func (f *mainFile) SetPersistWAL(keep bool) { vfsutil.WrapSetPersistWAL(f.File, keep) }

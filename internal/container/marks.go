@@ -81,6 +81,9 @@ func (c *Container) writeBothNotes(why SyncReason) error {
 
 // writeNote writes the note to one of its places. c.notes is held.
 func (c *Container) writeNote(at int64) error {
+	if c.isOld() {
+		return c.writeOldNote()
+	}
 	c.log0.sequence++
 	return c.disk.write(at, c.encodeNote(&c.log0))
 }

@@ -38,6 +38,9 @@ func Open(path string, o Options) (*Container, error) {
 		}
 	}
 	c, err := open(resolved, o, made)
+	if errors.Is(err, ErrMoved) { // while it waited for the lock, as during a repair
+		c, err = open(resolved, o, false)
+	}
 	if err != nil {
 		if _, ok := errors.AsType[*LockedError](err); ok {
 			return nil, err // names the file itself
@@ -85,7 +88,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook}, hook: o.Hook, log: o.logger(), mode: mode,
+		disk: &disk{file: f, hook: o.Hook}, hook: o.Hook, log: o.logger(), upgraded: o.upgraded, mode: mode,
 	}
 	defer func() {
 		if err != nil {
@@ -110,6 +113,9 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err := c.enter(o); err != nil {
 		return nil, err
 	}
+	if err := c.Placed(); err != nil {
+		return nil, err
+	}
 	var size int64
 	if c.damaged, size, err = c.load(); err != nil {
 		return nil, err
@@ -119,7 +125,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 		c.settled = c.side.closed && size == c.super.tail
 		return c, nil
 	}
-	if err := c.examine(o.AcceptMissingLog); err != nil {
+	if err := c.examineAlone(o); err != nil {
 		return nil, err
 	}
 	c.log0.draft = c.log0.draft && o.Draft
@@ -131,6 +137,18 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 		err = c.Begin()
 	}
 	return c, err
+}
+
+// examineAlone is examine for a writer, once no other file's process uses the side files.
+func (c *Container) examineAlone(o Options) error {
+	err := c.examine(o.AcceptMissingLog)
+	if c.waitForSide(0) == nil {
+		return err
+	}
+	if err := c.waitForSide(o.LockTimeout); err != nil {
+		return err
+	}
+	return c.examine(o.AcceptMissingLog)
 }
 
 // openFile opens the database's file. It checks the type first: opening a pipe may wait

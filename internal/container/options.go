@@ -36,8 +36,17 @@ type Options struct {
 	LockTimeout time.Duration
 	// Logger receives informational messages; nil discards them.
 	Logger *slog.Logger
+	// Upgraded, if not nil, is told when the file is raised to a newer version. It must
+	// not call the Container.
+	Upgraded func(from, to int)
 	// Hook, for tests, sees every change on its way to the disk.
 	Hook Hook
+}
+
+func (o Options) upgraded(from, to int) {
+	if o.Upgraded != nil {
+		o.Upgraded(from, to)
+	}
 }
 
 func (o Options) logger() *slog.Logger {

@@ -1,23 +1,135 @@
 package container
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 )
 
-// Placed returns ErrMoved when the file that is open is not the one at its path. Later
-// writes would be lost with it, or its log would be left behind. Other failures, such
-// as a directory that is no longer searchable, are ignored.
+// Locks belong to a file, but the log and the shared memory to its name. So a Container
+// uses those names only while its file is at its path, and does not begin while another
+// file's process still uses them.
+
+// Placed returns ErrMoved when the file that is open is not the one at its path, a
+// writer's log is not the one beside it, or another file was copied over it. Later writes
+// would be lost. Other failures, such as a directory that is no longer searchable, are
+// ignored.
 func (c *Container) Placed() error {
-	at, err := os.Lstat(c.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := c.filePlaced(); err != nil {
+		return err
+	}
+	if own := c.ownLog.Load(); own != nil && isGone(*own, c.logPath()) {
+		return fmt.Errorf("%w: its log %s was removed or replaced; close the database and open it again", ErrMoved, c.logPath())
+	}
+	return c.disk.unchanged()
+}
+
+func (c *Container) filePlaced() error {
+	open, err := c.Stat()
+	if err == nil && isGone(open, c.path) {
+		err = fmt.Errorf("%w: put it back at %s, or close the database and open it again", ErrMoved, c.path)
+	}
+	return err
+}
+
+// isGone reports whether a path is known not to lead to a file.
+func isGone(file fs.FileInfo, path string) bool {
+	at, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(at, file)
+}
+
+// openLog opens the log by its name. A writer keeps to the first one that it opens.
+func (c *Container) openLog(flag int) (*os.File, error) {
+	if flag&os.O_CREATE != 0 {
+		if err := c.Placed(); err != nil {
+			return nil, err
+		}
+	}
+	f, err := os.OpenFile(c.logPath(), flag, c.mode)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil {
+		err = c.Placed()
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	if !c.readOnly {
+		c.ownLog.CompareAndSwap(nil, &info)
+	}
+	return f, nil
+}
+
+// unchanged returns ErrMoved once another file was copied over a writer's: the first note
+// then names another process, or none. A note that is merely damaged proves nothing.
+func (d *disk) unchanged() error {
+	pid := d.holder.Load()
+	if pid == 0 {
 		return nil
 	}
-	open, openErr := c.disk.file.Stat()
-	if openErr != nil || err == nil && os.SameFile(at, open) {
-		return openErr
+	if !d.overwritten.Load() {
+		var p [noteSize]byte
+		n, err := d.file.ReadAt(p[:], holderOff)
+		if n == noteSize && int64(binary.LittleEndian.Uint64(p[notePID:])) == pid || n < noteSize && !isEOF(err) {
+			return nil
+		}
+		if _, kind := decodeNote(p[:]); kind == noteDamaged || kind == noteGone {
+			return nil
+		}
+		d.overwritten.Store(true)
 	}
-	return fmt.Errorf("%w: put it back at %s", ErrMoved, c.path)
+	return d.errOverwritten()
+}
+
+func (d *disk) errOverwritten() error {
+	return fmt.Errorf("%w: another file was copied over %s; close the database and open it again", ErrMoved, d.file.Name())
+}
+
+// sameSuperblock is unchanged for a writer that has not put its name into the note yet.
+// c.mu is held.
+func (c *Container) sameSuperblock() error {
+	s, _, _, err := readSuperblock(c.disk.readAt, nil)
+	if err == nil && s.identity != c.identity {
+		err = c.disk.errOverwritten()
+	}
+	return err
+}
+
+// SQLite's own locks: every connection shares a range of the database before it opens the
+// shared memory, and a byte of the shared memory for as long as it has that open.
+const (
+	sqliteLocks, sqliteLockBytes = 1 << 30, 512
+	sqliteMemoryByte             = 128
+)
+
+// errSideTaken says that the side files are another file's.
+var errSideTaken = fmt.Errorf("%w: another process still has the file open that had this name before it was replaced, "+
+	"and uses the log beside it; stop that process first", ErrLocked)
+
+// waitForSide returns errSideTaken when, after the timeout, the shared memory is still in
+// use by the connections of another file. It goes by SQLite's locks, so it notices
+// processes of any release.
+func (c *Container) waitForSide(timeout time.Duration) error {
+	// A connection to this file may come and go between two of the questions.
+	err := retry(max(timeout, 5*lockPoll), nil, func() error {
+		f, err := os.Open(c.memoryPath())
+		if err != nil {
+			return nil // nobody's, or not ours to use either
+		}
+		defer f.Close()
+		connected := func() bool { return c.locks.free(sqliteLocks, sqliteLockBytes) != nil }
+		if !connected() && errors.Is((&locks{f}).free(sqliteMemoryByte, 1), errLockTaken) && !connected() {
+			return errLockTaken
+		}
+		return nil
+	})
+	if err != nil {
+		return errSideTaken
+	}
+	return nil
 }

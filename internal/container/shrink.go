@@ -38,6 +38,9 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err := c.mayChange(); err != nil {
 		return nil, err
 	}
+	if err := c.upgrade(); err != nil {
+		return nil, err
+	}
 	list := c.super.extents
 	size, err := c.databaseSize(make([]byte, PageSize))
 	if err != nil {
@@ -94,7 +97,7 @@ func (c *Container) LowerTrailer(at int64) (Extent, error) {
 		return old, err
 	}
 	for _, e := range c.super.extents {
-		if at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
+		if c.isOld() || at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
 			return old, fmt.Errorf("%s: invalid trailer offset %d", c.path, at)
 		}
 	}

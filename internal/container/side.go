@@ -20,6 +20,9 @@ type side struct {
 	accepted error  // what is missing, if the caller accepted the older state
 	memory   []byte // the shared memory as it was, nil when there was none
 	recalled bool   // memory is known
+
+	// How many frames of the file's own log its first and its second note record.
+	acknowledged, checkpointed uint64
 }
 
 func (c *Container) logPath() string    { return c.path + c.side.names.log() }
@@ -128,6 +131,7 @@ func (c *Container) examine(accept bool) error {
 	}
 	if c.side.fate == logOurs {
 		c.log0.log = mark{e.log.salts, e.log.commits, e.log.sum}
+		c.side.acknowledged, c.side.checkpointed = e.reached(&e.head), e.reached(&e.trailer)
 	}
 	if known.log.exists() && c.side.fate == logSpent {
 		known.log = mark{} // it never began: nothing was ever written to it
@@ -230,7 +234,7 @@ func (c *Container) recall() error {
 
 // restore undoes what SQLite did to the shared memory.
 func (c *Container) restore() error {
-	if !c.side.recalled || c.locks.set(presentByte, true) != nil {
+	if !c.side.recalled || c.Placed() != nil || c.locks.set(presentByte, true) != nil {
 		return nil // somebody uses it
 	}
 	if c.side.memory == nil {
@@ -261,13 +265,17 @@ func (c *Container) setAside() error {
 	case c.side.fate == logForeign:
 		to := c.logPath() + ".foreign-" + randomHex()
 		c.log.Warn("setting aside write-ahead log that does not belong to this database", "path", c.path, "log", to)
-		return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error { return newfile.Name(c.logPath(), to) })
+		return c.removeLog(func(path string) error { return newfile.Name(path, to) })
 	case c.side.fate == logOurs && c.side.accepted != nil:
 		to := c.logPath() + ".damaged-" + randomHex()
 		c.log.Warn("write-ahead log is damaged; setting aside a copy", "path", c.path, "log", to)
 		return copyNew(c.logPath(), to)
 	case c.side.fate == logSpent, c.side.fate == logAbsent:
-		return c.hook.run(Op{Kind: OpTruncate, WAL: true}, func() error { return os.Truncate(c.logPath(), 0) })
+		f, err := c.openLog(os.O_RDWR)
+		if err != nil {
+			return err
+		}
+		return errors.Join(c.hook.run(Op{Kind: OpTruncate, WAL: true}, func() error { return f.Truncate(0) }), f.Close())
 	}
 	return nil
 }

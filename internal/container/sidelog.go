@@ -5,7 +5,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/vfs"
@@ -32,7 +31,7 @@ func (l *sideLog) open(create bool) (*os.File, error) {
 	if create {
 		flag |= os.O_CREATE
 	}
-	f, err := os.OpenFile(l.c.logPath(), flag, l.c.mode)
+	f, err := l.c.openLog(flag)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -128,14 +127,10 @@ func (l *sideLog) Sync(vfs.SyncFlag) error {
 	if f == nil || err != nil {
 		return err
 	}
-	if err := syncFile(f); err != nil || l.named {
+	if err := syncFile(f); err != nil || l.named || l.c.Placed() != nil {
 		return err
 	}
-	d, err := os.Open(filepath.Dir(f.Name()))
-	if err != nil {
-		return err
-	}
-	err = errors.Join(d.Sync(), d.Close())
+	err = syncDir(l.c.dir(), nil)
 	l.named = err == nil
 	return err
 }

@@ -23,16 +23,6 @@ func (n logNames) memory() string { return [...]string{"-shm", "-stardust-shm"}[
 // journal is what SQLite calls a rollback journal, which no database here has.
 const journal = "-journal"
 
-// SideSuffixes returns the suffixes of the names that the log and the shared memory of
-// the file at path have, when nobody has it open.
-func SideSuffixes(path string) []string {
-	names := usualNames
-	if isThere(path+otherNames.log()) || isThere(path+otherNames.memory()) {
-		names = otherNames
-	}
-	return []string{names.log(), names.memory()}
-}
-
 // AllSideSuffixes returns every suffix that a database's side files may have.
 func AllSideSuffixes() []string {
 	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal}

@@ -42,6 +42,14 @@ func Pragmas() []string {
 // checkpoint writes a leftover log back into the file. SQLite does so itself when the
 // last connection to close may write and no other process reads.
 func (c *Container) checkpoint() error {
+	if moved := c.Placed(); moved != nil {
+		c.notes.Lock()
+		defer c.notes.Unlock()
+		if c.log0.log.frames == 0 {
+			return nil
+		}
+		return fmt.Errorf("the latest commits are only in the log, %s: %w", c.logPath(), moved)
+	}
 	info, err := os.Stat(c.logPath())
 	if err != nil || info.Size() == 0 {
 		return nil

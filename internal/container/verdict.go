@@ -56,6 +56,16 @@ func (e *evidence) judge() (logFate, error) {
 	return e.weigh(head, need, unsure)
 }
 
+// reached returns how many frames of the log a note records.
+func (e *evidence) reached(n *note) uint64 {
+	for _, m := range []mark{n.log, n.spent} {
+		if m.salts == e.log.salts {
+			return min(m.frames, e.log.commits)
+		}
+	}
+	return 0
+}
+
 // judgeOld is for files of version 1, whose note says only whether somebody had
 // the file open.
 func (e *evidence) judgeOld() (logFate, error) {

@@ -49,9 +49,7 @@ func (d *database) Delete(name string, sync bool) error {
 	if err := d.c.endLog(); err != nil {
 		return vfs.SystemError(err, sqlite3.IOERR_DELETE)
 	}
-	return d.c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
-		return d.system().Delete(d.c.logPath(), sync)
-	})
+	return d.c.removeLog(func(path string) error { return d.system().Delete(path, sync) })
 }
 
 // Open implements vfs.VFS; SQLite calls OpenFilename instead.
@@ -89,6 +87,10 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	file, flags, err := vfsutil.WrapOpenFilename(d.system(), name, flags)
 	if err != nil {
 		return nil, flags, err
+	}
+	// SQLite's locks would be on another file, and the side files that one's.
+	if err := d.c.Placed(); err != nil {
+		return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 	}
 	m := &mainFile{File: file, c: d.c, memory: vfsutil.WrapSharedMemory(file)}
 	if d.c.immutable {

@@ -1,10 +1,8 @@
 package container
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/seal"
@@ -14,12 +12,11 @@ import (
 // and no writer gets the file meanwhile. All methods but Close may be called
 // concurrently.
 type Wreck struct {
-	c      *Container
-	log    *os.File        // nil when it adds nothing
-	plain  io.ReaderAt     // the log as SQLite sees it
-	frames map[int64]int64 // the newest frame of each page that the log has, from 0
-	doubt  error
-	whole  bool // the superblock was found
+	pageImage
+	logFile *os.File // nil when it adds nothing
+	doubt   error
+	whole   bool // the superblock was found
+	known   bool // or at least its magic
 }
 
 // OpenWreck opens what is left of a file. The error wraps ErrNotDatabase for a
@@ -34,7 +31,7 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	w := &Wreck{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true}}, frames: make(map[int64]int64)}
+	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true}}}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -57,6 +54,7 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 // survey looks for the superblock, in the slots and in trailers, and for the log.
 func (w *Wreck) survey(with *seal.Credentials) error {
 	s, _, _, err := readSuperblock(w.c.disk.readAt, nil)
+	w.known = !errors.Is(err, ErrNotDatabase)
 	if err != nil {
 		if errors.Is(err, ErrNewer) {
 			return err
@@ -69,7 +67,7 @@ func (w *Wreck) survey(with *seal.Credentials) error {
 		w.doubt = errors.New("no copy of the superblock is left: names are lost")
 		return nil
 	}
-	w.whole = true
+	w.whole, w.known = true, true
 	w.c.super, w.c.identity = *s, s.identity
 	if err := w.c.unlock(with, nil); err != nil {
 		return err
@@ -117,59 +115,20 @@ func (w *Wreck) readLog() error {
 	if err != nil {
 		return err
 	}
-	w.log, w.plain = f, f
-	if w.c.keys != nil {
-		w.plain = &logReader{f, w.c.keys}
-	}
-	var number [4]byte
-	for n := range int64(w.c.log0.log.frames) {
-		if _, err := w.plain.ReadAt(number[:], logHeader+n*frameSize); err != nil {
-			return fmt.Errorf("read the log: %w", err)
-		}
-		w.frames[int64(binary.BigEndian.Uint32(number[:]))] = n
-	}
-	return nil
+	w.logFile, w.pageImage = f, w.c.newPageImage(f)
+	w.frames, err = w.newestFrames(0, w.c.log0.log.frames)
+	return err
 }
+
+// Recognized reports whether the file is known to be a database, and does not merely
+// have records of one in it, as an archive may.
+func (w *Wreck) Recognized() bool { return w.known }
+
+// Path returns the absolute path of the file, without symbolic links.
+func (w *Wreck) Path() string { return w.c.path }
 
 // Doubt says why the latest commits may not be there, nil when all are.
 func (w *Wreck) Doubt() error { return w.doubt }
-
-// Pages returns how many pages the file and its log may have.
-func (w *Wreck) Pages() int64 {
-	n := int64(0)
-	if w.whole {
-		n = w.c.super.extents.capacity() / PageSize
-	}
-	for page := range w.frames {
-		n = max(n, page)
-	}
-	return n
-}
-
-// Page fills p with a page of SQLite's database, counted from 1, and reports whether it
-// is intact.
-func (w *Wreck) Page(number int64, p []byte) (bool, error) {
-	if frame, ok := w.frames[number]; ok {
-		_, err := w.plain.ReadAt(p[:PageSize], logHeader+frame*frameSize+frameHeader)
-		return err == nil, err
-	}
-	if !w.whole {
-		return false, nil
-	}
-	off := (number - 1) * PageSize
-	at, ok := w.c.super.extents.locate(off)
-	if !ok {
-		return false, nil
-	}
-	n, err := w.c.disk.readAt(p[:PageSize], at)
-	if n < PageSize {
-		if isEOF(err) {
-			err = nil
-		}
-		return false, err
-	}
-	return w.c.sums.check(p, off), nil
-}
 
 // ReservedBytes returns how many bytes at the end of each page are not SQLite's.
 func (w *Wreck) ReservedBytes() int { return w.c.reserved }
@@ -224,8 +183,8 @@ func (w *Wreck) Sync() error { return ErrReadOnly }
 // Close releases the file.
 func (w *Wreck) Close() error {
 	err := w.c.disk.file.Close()
-	if w.log != nil {
-		err = errors.Join(err, w.log.Close())
+	if w.logFile != nil {
+		err = errors.Join(err, w.logFile.Close())
 	}
 	if w.c.locks != nil {
 		err = errors.Join(err, w.c.locks.close())

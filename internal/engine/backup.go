@@ -50,6 +50,13 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
+	pushes, err := b.engine.Container.Pushes()
+	if err == nil {
+		err = target.Container.SetPushes(pushes)
+	}
+	if err != nil {
+		return err
+	}
 	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas()})
 	if err != nil {
 		return err

@@ -27,6 +27,17 @@ func checkNew(path, what string) error {
 // After an error it is gone, and after a kill the next call removes it. It is encrypted
 // unless sealing is nil.
 func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
+	return fillDraft(path, container.Options{Logger: log, Seal: sealing}, fill, func(c *container.Container) error {
+		err := c.CloseAs(path)
+		if errors.Is(err, fs.ErrExist) {
+			err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
+		}
+		return err
+	})
+}
+
+// fillDraft is writeDraft with finish to close and name the file.
+func fillDraft(path string, o container.Options, fill func(*File) error, finish func(*container.Container) error) error {
 	partial := path + ".partial"
 	const advice = "its name is needed for the copy: move it away, or choose another name"
 	switch err := container.RemoveDraft(partial); {
@@ -37,15 +48,16 @@ func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill 
 	case err != nil:
 		return &OpenError{partial, fmt.Errorf("%w; %s", err, advice)}
 	}
-	c, err := container.Open(partial, container.Options{Create: true, Draft: true, Logger: log, Seal: sealing})
+	o.Create, o.Draft = true, true
+	c, err := container.Open(partial, o)
 	if err != nil {
 		return &OpenError{partial, err}
 	}
 	draft := newFile(c)
 	if err = fill(draft); err != nil {
 		_ = draft.close() // what matters is why it failed
-	} else if err = draft.closeAs(path); errors.Is(err, fs.ErrExist) {
-		err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
+	} else {
+		err = draft.closeWith(finish)
 	}
 	if err != nil {
 		err = errors.Join(err, container.RemoveDraft(partial))
@@ -53,11 +65,11 @@ func writeDraft(path string, log *slog.Logger, sealing *container.Sealing, fill 
 	return err
 }
 
-// closeAs is close for a draft that is complete, and gives it its name.
-func (f *File) closeAs(path string) error {
+// closeWith is close for a draft that is complete.
+func (f *File) closeWith(finish func(*container.Container) error) error {
 	f.Heap.Close()
 	if err := f.Heap.CutEnd(); err != nil {
 		return errors.Join(err, f.Container.Close())
 	}
-	return f.Container.CloseAs(path)
+	return finish(f.Container)
 }

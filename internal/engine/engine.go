@@ -21,6 +21,10 @@ type Options struct {
 	Compression  string // of new chunks; empty keeps the file's setting
 	Logger       *slog.Logger
 	Now          func() time.Time
+	// AcceptMissingChunks opens a file that looks like a torn copy because it lacks chunks.
+	AcceptMissingChunks bool
+	// Upgraded, if not nil, is told when a commit has raised the tables' version.
+	Upgraded func(from, to int)
 }
 
 // Engine is an open database.
@@ -43,7 +47,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, Placed: c.Placed,
+		Damage: c.Damage, Placed: c.Placed, Upgraded: o.Upgraded,
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
@@ -84,9 +88,6 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	if err := e.Container.Begin(); err != nil {
-		return err
-	}
-	if err := e.Catalog.Upgrade(); err != nil {
 		return err
 	}
 	if err := e.compress(ctx, compression); err != nil {

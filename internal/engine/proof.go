@@ -21,14 +21,14 @@ const (
 
 // proof checks a file that was not closed cleanly for missing chunks of its last
 // commits, and, where the log is missing, tables from different points in time.
-func (f *File) proof(ctx context.Context, v *catalog.View) error {
-	if lacking := f.Container.Accepted(); lacking != nil {
+func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
+	if lacking := e.Container.Accepted(); lacking != nil {
 		if err := v.FirstProblem(ctx); err != nil {
 			return fmt.Errorf("its tables are from different points in time (%w); salvage what is left: %w", lacking, err)
 		}
 		return nil
 	}
-	if !f.Container.Recovered() {
+	if !e.Container.Unacknowledged() || e.options.AcceptMissingChunks {
 		return nil
 	}
 	chunks, bytes := 0, int64(0)
@@ -39,12 +39,34 @@ func (f *File) proof(ctx context.Context, v *catalog.View) error {
 		}
 		chunks++
 		bytes += min(c.Size, heap.BlockSize)
-		err := f.Heap.Probe(payload.Place(c), c.Digest)
-		if err != nil && payload.IsDamage(err) {
-			missing = fmt.Errorf("%w: chunk %v of its last commits is not there: %w", container.ErrTornCopy, c.Digest, err)
-			return false
+		err := e.Heap.Probe(payload.Place(c), c.Digest)
+		if err == nil || !payload.IsDamage(err) {
+			return chunks < proofChunks && bytes < proofBytes
 		}
-		return chunks < proofChunks && bytes < proofBytes
+		// This chunk and all older ones were durable before any copy began: it is plain damage.
+		if c.ID > e.lastAcknowledgedChunk(ctx) {
+			missing = fmt.Errorf("%w: chunk %v of its last commits is not there: %w", container.ErrTornCopy, c.Digest, err)
+		}
+		return false
 	})
 	return errors.Join(err, missing)
+}
+
+// lastAcknowledgedChunk returns the id of the newest chunk of the commits that the file
+// itself records, or zero when that cannot be told.
+func (f *File) lastAcknowledgedChunk(ctx context.Context) (id int64) {
+	_ = f.Container.Acknowledged(func(dsn string) error { // unreadable tables vouch for no chunk
+		tables, err := catalog.Open(dsn, catalog.Options{ReadOnly: true, Readers: 1})
+		if err != nil {
+			return err
+		}
+		defer tables.Close()
+		return tables.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
+			return v.NewestChunks(func(c *catalog.Chunk) bool {
+				id = c.ID
+				return false
+			})
+		})
+	})
+	return id
 }

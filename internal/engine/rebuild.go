@@ -26,6 +26,8 @@ type rebuild struct {
 	found *salvage.Found
 	plan  *salvage.Plan
 	old   *heap.Heap
+	// pushes are the places of the old file, if the new one continues it there.
+	pushes []string
 
 	copied map[digest.Digest]bool // chunks that are in the new file
 	buffer []byte
@@ -42,6 +44,9 @@ func (b *rebuild) step() {
 
 // fill makes the tables of a new file, and writes the plan to it.
 func (b *rebuild) fill(ctx context.Context, target *File) error {
+	if err := target.Container.SetPushes(b.pushes); err != nil {
+		return err
+	}
 	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), Made: setCompression(defaultCompression)})
 	if err != nil {
 		return err

@@ -39,26 +39,38 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 		return nil, nil, &OpenError{from, err}
 	}
 	defer wreck.Close()
-	b := rebuild{report: o.Progress, old: heap.New(wreck)}
+	b, err := planRebuild(ctx, from, wreck, o.Progress)
+	if err != nil {
+		return nil, nil, err
+	}
+	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error { return b.fill(ctx, target) })
+	return b.found, b.plan, err
+}
+
+// planRebuild reads a wreck, and works out what a new file will have.
+func planRebuild(ctx context.Context, path string, wreck *container.Wreck, progress func(SalvageProgress)) (b *rebuild, err error) {
+	b = &rebuild{report: progress, old: heap.New(wreck)}
 	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
 		b.step()
 	})
 	if errors.Is(err, catalog.ErrNewer) {
-		err = &OpenError{from, err}
+		err = &OpenError{path, err}
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
-		return nil, nil, fmt.Errorf("%s: %w", from, ErrNothingLeft)
+		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
 	}
 	if b.plan, err = salvage.NewPlan(ctx, b.found, b.old); err != nil {
-		return nil, nil, err
+		return nil, err
+	}
+	if b.plan.Rows.Kept {
+		b.pushes = wreck.Pushes()
 	}
 	for _, p := range b.plan.Payloads {
 		b.progress.Total += p.Size
 	}
-	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error { return b.fill(ctx, target) })
-	return b.found, b.plan, err
+	return b, nil
 }

@@ -140,6 +140,6 @@ func (s *Store) withChunk(ctx context.Context, at span, read func(*catalog.Chunk
 			return c, err
 		}
 	}
-	return c, fail(ErrDamaged, "chunk %v at offset %d of the file does not match its digest; upload the same bytes again to heal it, or restore a backup",
+	return c, fail(ErrDamaged, "chunk %v at offset %d of the file does not match its digest; heal it from a copy (stardust heal --from BACKUP|DIR), or upload the same bytes again",
 		c.Digest, c.Offset)
 }

@@ -23,6 +23,8 @@ type Parts struct {
 	Placed func() error
 	// Sealed says that the file is encrypted.
 	Sealed bool
+	// Pushes is the file's list of the places that it was pushed to.
+	Pushes PushList
 	// ReadOnly is the error of a write when Queue is nil.
 	ReadOnly error
 }
@@ -39,6 +41,16 @@ func New(parts Parts) *DB { return &DB{parts: parts} }
 
 // Placed fails when the open file was moved, removed or replaced.
 func (d *DB) Placed() error { return d.parts.Placed() }
+
+// PushList lists the places that a file was pushed to, outside of its tables.
+type PushList interface {
+	Pushes() ([]string, error)
+	AddPush(place string) error
+	SetPushes(places []string) error
+}
+
+// Pushes returns the file's list of places.
+func (d *DB) Pushes() PushList { return d.parts.Pushes }
 
 // Within returns the rows, for reading, as a transaction under way sees them.
 // It is valid within the transaction.

@@ -41,6 +41,7 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 		return nil, err
 	}
 	records := make(map[int64]digest.Digest) // by offset
+	broken := make(map[int64]bool)
 	for found, err := range heap.New(w).Scan(ctx) {
 		switch {
 		case err != nil:
@@ -48,7 +49,7 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 		case found.Whole:
 			f.Stored[found.Digest] = found.Location
 		default:
-			f.Damaged++
+			broken[found.Location.Offset] = true
 		}
 		records[found.Location.Offset] = found.Digest
 		if step != nil {
@@ -57,9 +58,14 @@ func Read(ctx context.Context, w *container.Wreck, step func(done, total int64))
 	}
 	f.Complete(records)
 	for _, c := range f.Chunks {
-		if _, found := records[c.Offset]; !found && c.Local() {
+		if _, found := records[c.Offset]; c.Local() && (!found || broken[c.Offset]) {
 			f.Damaged++
+			delete(broken, c.Offset)
 		}
+	}
+	// While no row is lost, what no row names is what is left of a record in free space.
+	if len(f.Lost) > 0 || f.Doubt != nil {
+		f.Damaged += int64(len(broken))
 	}
 	f.nameBeginnings()
 	return f, nil
