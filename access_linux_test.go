@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -195,5 +196,92 @@ func TestUnchangedFilesAndLinksGetTheirOwnerAndKeepSetuid(t *testing.T) {
 	replaceAll(t, db, out)
 	if file, link := sys(t, filepath.Join(out, "file")), sys(t, filepath.Join(out, "link")); file.Uid != 7 || link.Uid != 7 || file.Mode&0o7777 != 0o4755 {
 		t.Errorf("the file has owner %d and mode %o, the link owner %d", file.Uid, file.Mode, link.Uid)
+	}
+}
+
+// untar imports an archive into a new database.
+func untar(t *testing.T, archive io.Reader, preserve stardust.Preserve) stardust.Tree {
+	t.Helper()
+	tree := open(t).Tree()
+	if report, err := tree.ImportTar(t.Context(), archive, 0, &stardust.ImportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	return tree
+}
+
+// exported returns a new directory with the whole tree.
+func exported(t *testing.T, tree stardust.Tree, preserve stardust.Preserve) string {
+	t.Helper()
+	out := filepath.Join(t.TempDir(), "out")
+	if report, err := tree.Export(t.Context(), 0, out, &stardust.ExportOptions{Preserve: preserve}); err != nil || len(report.Problems) > 0 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	return out
+}
+
+func TestWhatIsLeftOutGrantsNoAccess(t *testing.T) {
+	source := t.TempDir()
+	localFile(t, filepath.Join(source, "listed"), "text", 0o600)
+	drop, shared := filepath.Join(source, "drop"), filepath.Join(source, "shared")
+	if err := errors.Join(os.Mkdir(drop, 0o700), os.Chmod(drop, 0o777|fs.ModeSticky), os.Mkdir(shared, 0o700), os.Chmod(source, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"listed", "shared"} {
+		if err := unix.Setxattr(filepath.Join(source, name), "system.posix_acl_access", accessList(), 0); err != nil {
+			t.Skipf("no access lists here: %v", err)
+		}
+	}
+	all, none := stardust.PreserveAll(), stardust.Preserve{}
+	// The lists are left out at each step in turn, and at none.
+	for without := range 5 {
+		keep := []stardust.Preserve{all, all, all, all, all}
+		keep[without] = none
+		first := open(t).Tree()
+		if _, err := first.Import(t.Context(), os.DirFS(source), 0, &stardust.ImportOptions{Preserve: keep[0]}); err != nil {
+			t.Fatal(err)
+		}
+		var archive bytes.Buffer
+		if err := first.ExportTar(t.Context(), 0, &archive, &keep[1]); err != nil {
+			t.Fatal(err)
+		}
+		out := exported(t, untar(t, &archive, keep[2]), keep[3])
+		listed := uint32(0o600)
+		if without == 4 {
+			listed = 0o660
+		}
+		for name, want := range map[string]uint32{".": 0o700, "drop": 0o1777, "listed": listed, "shared": listed} {
+			if got := modeOf(t, out, name); got != want {
+				t.Errorf("left out at step %d: %s has %04o, want %04o", without, name, got, want)
+			}
+		}
+	}
+}
+
+func TestAnAccessListInAnArchivesTextIsStored(t *testing.T) {
+	need.Ask(t, need.Attributes)
+	archive := archiveOf(t, tar.Header{Name: "listed", Mode: 0o600, PAXRecords: map[string]string{
+		"SCHILY.acl.access": "user::rw-,group::---,other::---,user:stranger:rw-:7,mask::rw-",
+	}})
+	tree := untar(t, archive, stardust.Preserve{Xattrs: true, Privileges: true})
+	out := exported(t, tree, stardust.PreserveAll())
+	if got, _ := xattr(t, filepath.Join(out, "listed"), "system.posix_acl_access"); got != string(accessList()) {
+		t.Errorf("the list is %x, want %x", got, accessList())
+	}
+}
+
+func TestADirectoryThatOpensUpIsExportedOpen(t *testing.T) {
+	source, tree := t.TempDir(), open(t).Tree()
+	localFile(t, filepath.Join(source, "a"), "text", 0o644)
+	usual := modeOf(t, exported(t, tree, stardust.Preserve{}))
+	for _, mode := range []uint32{0o700, 0o777} {
+		if err := os.Chmod(source, fs.FileMode(mode)); err != nil {
+			t.Fatal(err)
+		}
+		if report, err := tree.Import(t.Context(), os.DirFS(source), 0, nil); err != nil || report.Updated != 0 {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		if got := modeOf(t, exported(t, tree, stardust.Preserve{})); got != mode&usual {
+			t.Errorf("a source of %04o is exported as %04o", mode, got)
+		}
 	}
 }

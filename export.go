@@ -32,13 +32,17 @@ type ExportOptions struct {
 	// the tree does not have are removed at the end, and those of another kind are
 	// replaced. It implies Replace. If the database is in the directory, it is kept,
 	// and so are the files beside it whose names continue its name with "." or "-".
-	// If a file or directory cannot be exported, nothing is removed at the end.
+	// If a file or directory cannot be exported, nothing is removed at the end. Nor is
+	// anything removed from another file system that is mounted beneath the directory.
 	Delete bool
 	// Exclude lists gitignore patterns for paths that are neither exported nor removed.
 	// The last matching pattern wins.
 	Exclude []string
 	// DeleteExcluded also removes paths that match Exclude. It implies Delete.
 	DeleteExcluded bool
+	// KeyFiles are the paths of local files that are neither removed nor overwritten,
+	// such as the one with the passphrase.
+	KeyFiles []string
 	// DryRun changes nothing and reports what the export would do.
 	DryRun bool
 	// Sparse turns zeros into holes in every file, not only in those whose
@@ -56,8 +60,9 @@ type ExportOptions struct {
 // all; temporary files of an export that was killed are removed. If run again, it
 // resumes where it stopped: files that have the content already are left alone; files
 // with other content are reported, or overwritten if ExportOptions.Replace is set, and
-// then keep their permissions. So do directories that exist. Symbolic links become links again; with Replace, a link
-// in the way of a file or directory is removed.
+// then keep their permissions. So do directories that exist. Symbolic links become links
+// again. A link in the way of a file is removed with Replace; one in the way of a
+// directory, or that leads to a directory outside, only with Delete.
 //
 // Nothing is ever written outside the directory, whatever names and symbolic links
 // there are. Entries that the target can't hold, and payloads that are damaged, are
@@ -87,7 +92,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	if err == nil {
 		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
 			Options: common, Replace: o.Replace, Delete: o.Delete, Sparse: o.Sparse,
-			Exclude: rules, DeleteExcluded: o.DeleteExcluded,
+			Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: o.KeyFiles,
 			Preserve: transfer.Preserve(o.Preserve),
 		})
 		report.Revision = pinned.at

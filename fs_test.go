@@ -181,9 +181,11 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 	}
 	report, err := db.Tree().Export(context.Background(), 0, dir, nil)
 	safe(report, err, 3, 0, 0)
-	// The links are removed; their targets remain.
+	// The link to a file is replaced, that to a directory only with Delete; their targets remain.
 	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Replace: true})
-	safe(report, err, 0, 1, 1)
+	safe(report, err, 2, 0, 1)
+	report, err = db.Tree().Export(context.Background(), 0, dir, &stardust.ExportOptions{Delete: true})
+	safe(report, err, 0, 1, 0)
 }
 
 func TestTenThousandLevelsOfDirectories(t *testing.T) {

@@ -53,7 +53,7 @@ type ImportOptions struct {
 	// import saw, so that the next one need not read files with unchanged size,
 	// times and inode. The file is ignored if it is damaged or belongs to another
 	// database, another history of it, or another source. Empty means none. It is
-	// used on Linux only, and not for an encrypted database, since it contains
+	// used only on Linux's file systems with real change times, and not for an encrypted database, since it contains
 	// names.
 	IndexDir string
 	// Source identifies the imported source in the index, for example by a directory's
@@ -73,6 +73,10 @@ type ImportOptions struct {
 	// DryRun changes nothing, reads what the import would read, and reports what
 	// it would do. It works on databases that are open for reading only.
 	DryRun bool
+
+	// JoinedArchives makes [Tree.ImportTar] read to the end of its input, and import
+	// the archives that follow the first. Otherwise it stops at the first end marker.
+	JoinedArchives bool
 }
 
 // Import copies a file system's files and directories into a directory of the tree. It
@@ -126,11 +130,12 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 // directory of the tree, in archive order, many per commit. Hard links become files of
 // the same content, marked as linked; other kinds of entries are skipped and reported,
 // and so are names that the tree can't hold or that lead out of the archive. Only the
-// Progress, Problem, Change and Preserve options apply; without options, all metadata
-// in the archive is kept.
+// Progress, Problem, Change, Preserve and JoinedArchives options apply; without options,
+// all metadata in the archive is kept.
 //
-// It returns the errors of [Tree.Import], and StatusIO if the reader fails or the
-// archive is incomplete. The report is still valid, and entries imported before the
+// It returns the errors of [Tree.Import], and StatusIO if the reader fails, the
+// archive is incomplete, or its sparse files exceed 1 TiB in all.
+// The report is still valid, and entries imported before the
 // error are kept.
 func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options *ImportOptions) (*TransferReport, error) {
 	o := ImportOptions{Preserve: PreserveAll()}
@@ -147,7 +152,9 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	target := v.db.engine.NewImportTarget(into, false)
 	common := transferOptions(1, 1, o.Progress, o.Problem)
 	common.Change = callback(o.Change, newTransferChange)
-	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{Options: common, Preserve: transfer.Preserve(o.Preserve)})
+	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{
+		Options: common, Preserve: transfer.Preserve(o.Preserve), Joined: o.JoinedArchives,
+	})
 	return newTransferReport(report), withOp(opImport, end(err))
 }
 

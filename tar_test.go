@@ -129,3 +129,30 @@ func TestNamesOfExtendedAttributesAreEscapedAsGNUTarDoes(t *testing.T) {
 		t.Errorf("written: %+v, %v", h, err)
 	}
 }
+
+func TestWhatFollowsAnArchiveIsStoredOrReported(t *testing.T) {
+	bytesOf := func(entries ...tar.Header) string {
+		data, _ := io.ReadAll(archiveOf(t, entries...)) // it is in memory
+		return string(data)
+	}
+	first, second, zeros := bytesOf(tar.Header{Name: "a"}), bytesOf(tar.Header{Name: "b"}), strings.Repeat("\x00", 20*512)
+	for name, c := range map[string]struct {
+		input            string
+		created, skipped int64
+		refused          bool
+	}{
+		"another":             {first + second, 2, 0, false},
+		"padded ones":         {bytesOf() + first + zeros + bytesOf() + second + zeros, 2, 0, false},
+		"a cut one":           {first + second[:512], 2, 0, true},
+		"a cut header":        {first + second[:100], 1, 0, true},
+		"text":                {first + zeros + strings.Repeat("text", 9000), 1, 0, true},
+		"an untidy padding":   {first + strings.Repeat("x", len(zeros)-len(first)), 1, 1, false},
+		"a record unheard of": {bytesOf(tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.fflags": "nodump"}}), 1, 1, false},
+	} {
+		report, err := open(t).Tree().ImportTar(t.Context(), strings.NewReader(c.input), 0,
+			&stardust.ImportOptions{JoinedArchives: true, Preserve: stardust.PreserveAll()})
+		if report.Created != c.created || report.Skipped != c.skipped || (err != nil) != c.refused {
+			t.Errorf("%s: %+v, %v", name, report, err)
+		}
+	}
+}

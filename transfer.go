@@ -98,7 +98,8 @@ type Preserve struct {
 	// Privileges are the setuid, setgid and sticky bits, which imports always keep, and
 	// with Xattrs also extended attributes of other kinds, such as capabilities and
 	// access lists. Exports and archives have setuid and setgid only on a file whose
-	// owner they have, too.
+	// owner they have, too. They always have a directory's sticky bit, and where an access
+	// list is left out, permissions that grant nobody more than it did.
 	Privileges bool
 }
 

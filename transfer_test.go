@@ -299,3 +299,41 @@ func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
 		t.Errorf("the file is still there: %v", err)
 	}
 }
+
+func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
+	tree := open(t).Tree()
+	for _, name := range []string{"same", "link"} {
+		if _, err := tree.Put(name, strings.NewReader("text"), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	from := fstest.MapFS{"same": {Data: []byte("text"), Mode: 0o600}, "link": {Data: []byte("text"), Mode: fs.ModeSymlink}}
+	for _, c := range []struct {
+		dry  bool
+		mode fs.FileMode
+		want string
+	}{{true, 0o600, "link"}, {false, 0o600, "link"}, {false, 0o640, "same"}} {
+		from["same"].Mode = c.mode
+		var changed string
+		report, err := tree.Import(t.Context(), from, 0, &stardust.ImportOptions{
+			DryRun: c.dry, Change: func(c stardust.TransferChange) { changed += c.Path },
+		})
+		if err != nil || changed != c.want || report.Unchanged != 1 {
+			t.Errorf("%+v: changed %q: %+v, %v", c, changed, report, err)
+		}
+	}
+}
+
+func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
+	tree := open(t).Tree()
+	if _, err := tree.Import(t.Context(), fstest.MapFS{"build/deep/x.o": {}, "build/x.c": {}}, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, dry := range []bool{true, false} {
+		report, err := tree.Import(t.Context(), fstest.MapFS{"build": {Data: []byte("script")}}, 0,
+			&stardust.ImportOptions{Delete: true, Exclude: []string{"*.o"}, DryRun: dry})
+		if err != nil || report.Created != 0 || report.Removed != 1 || report.Failed != 1 || !strings.Contains(report.Problems[0].Err.Error(), "excluded") {
+			t.Errorf("dry run %v: %+v, %v", dry, report, err)
+		}
+	}
+}

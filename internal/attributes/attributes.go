@@ -63,6 +63,9 @@ type File struct {
 	Xattrs  map[string][]byte
 	Link    string // the same for all names of one file; empty for none
 	Sparse  bool   // it had holes
+	// ParentMode are the permissions of the private directory that it was imported from, if
+	// its directory in the tree has none; otherwise zero.
+	ParentMode uint32
 }
 
 // Owner is who a file belongs to. Names are empty when not known.
@@ -82,6 +85,8 @@ type wire struct {
 	Xattrs map[string][]byte `json:"xattrs,omitempty"` // base64
 	Link   string            `json:"link,omitempty"`
 	Sparse bool              `json:"sparse,omitempty"`
+
+	ParentMode string `json:"parentMode,omitempty"` // octal
 }
 
 // maxMode is the greatest mode.
@@ -93,6 +98,9 @@ func (f *File) Encode() ([]byte, error) {
 	w := wire{Type: f.Type, Owner: f.Owner, Xattrs: f.Xattrs, Link: f.Link, Sparse: f.Sparse}
 	if f.HasMode {
 		w.Mode = fmt.Sprintf("%04o", f.Mode&maxMode)
+	}
+	if f.ParentMode != 0 {
+		w.ParentMode = fmt.Sprintf("%04o", f.ParentMode&maxMode)
 	}
 	if utc := f.MTime.UTC(); !f.MTime.IsZero() && utc.Year() >= 0 && utc.Year() <= 9999 {
 		w.MTime = utc.Format(time.RFC3339Nano)
@@ -121,6 +129,13 @@ func Decode(text []byte) (File, error) {
 			return File{}, fmt.Errorf("%s: mode %q is not octal up to 7777", NameFile, w.Mode)
 		}
 		f.HasMode, f.Mode = true, uint32(mode)
+	}
+	if w.ParentMode != "" {
+		mode, err := strconv.ParseUint(w.ParentMode, 8, 12)
+		if err != nil {
+			return File{}, fmt.Errorf("%s: parentMode %q is not octal up to 7777", NameFile, w.ParentMode)
+		}
+		f.ParentMode = uint32(mode)
 	}
 	if w.MTime != "" {
 		var err error

@@ -13,6 +13,7 @@ const (
 	MemberXattrs
 	MemberLink
 	MemberSparse
+	MemberParentMode
 
 	// Basic are those that every stat of a file returns.
 	Basic = MemberType | MemberMode | MemberMTime
@@ -30,4 +31,4 @@ func (m Members) names() []string {
 }
 
 // memberNames are the members' names, in the order of their bits.
-var memberNames = [...]string{"type", "mode", "mtime", "owner", "xattrs", "link", "sparse"}
+var memberNames = [...]string{"type", "mode", "mtime", "owner", "xattrs", "link", "sparse", "parentMode"}

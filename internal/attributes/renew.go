@@ -3,6 +3,7 @@ package attributes
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 )
 
 // Renew returns value with the members of old that it does not set, except those that
@@ -50,6 +51,18 @@ func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 		return value
 	}
 	return merged
+}
+
+// Changed reports whether renewing old to value means that the file itself changed. It does
+// not if nothing was known of the file, or if only its directory's mode differs.
+func Changed(old, value []byte) bool {
+	now, err := Decode(value)
+	if err != nil || old == nil {
+		return err != nil || now.Type != ""
+	}
+	before, err := Decode(old)
+	before.ParentMode = now.ParentMode
+	return err != nil || !reflect.DeepEqual(before, now)
 }
 
 // dropCapabilities removes a program's capabilities from its members, as Linux does when the file

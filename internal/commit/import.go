@@ -51,8 +51,9 @@ type Outcome int
 const (
 	Unchanged Outcome = iota // it was there, with this content
 	Created
-	Updated // the file got new content
-	Moved   // the file was elsewhere
+	Updated   // the file got new content
+	Moved     // the file was elsewhere
+	Described // it is unchanged, and more is recorded about it
 )
 
 // Moves finds files that moved: those beneath the directory Into whose path from
@@ -194,7 +195,12 @@ func (p *Plan) giveWay(item *Item, old *catalog.Node) error {
 // describe plans the attributes of an item whose node is there already.
 func (p *Plan) describe(item *Item) error {
 	changed, err := p.describeNode(item.Entity, item.Attributes, item.Speaks, item.Outcome == Updated)
-	if changed && item.Outcome == Unchanged {
+	if !changed || item.Outcome != Unchanged {
+		return err
+	}
+	old, err := p.tx.Attribute(item.Entity, attributes.NameFile)
+	item.Outcome = Described
+	if attributes.Changed(old, attributes.Renew(old, item.Attributes, item.Speaks, false)) {
 		item.Outcome = Updated
 	}
 	return err

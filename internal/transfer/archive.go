@@ -13,15 +13,35 @@ var (
 	errNoEnd     = errors.New("the archive is incomplete: it has no end marker, so the program that wrote it may have failed")
 	errNoArchive = errors.New("the input is not a tar archive")
 	errEmpty     = errors.New("the archive is empty, without even an end marker; the program that wrote it may have failed")
+	errTrailing  = errors.New("what follows the archive's end is not a tar archive, and was not imported")
+	errPadding   = errors.New("the padding after the archive's end is not all zeros")
 )
+
+// maxSparse bounds the sparse files of one input, in bytes and with their holes: a few
+// bytes can claim any size, and all of it must be hashed.
+const maxSparse = 1 << 40
+
+// CheckTar reads the first header of an archive, and returns the error with which [ReadTar]
+// would refuse it, or a reader of all of the input.
+func CheckTar(from io.Reader) (io.Reader, error) {
+	var begin bytes.Buffer
+	if _, err := newArchive(io.TeeReader(io.LimitReader(from, maxChecked), &begin)).Next(); err != nil && err != io.EOF && begin.Len() < maxChecked {
+		return nil, err
+	}
+	return io.MultiReader(&begin, from), nil
+}
+
+// maxChecked bounds what CheckTar holds in memory.
+const maxChecked = 8 << 20
 
 // archive reads the entries of a tar archive and notices when it was truncated between
 // two of them, which tar.Reader mistakes for its end.
 type archive struct {
 	*tar.Reader
-	from  *bufio.Reader
-	read  int64 // bytes so far
-	zeros int64 // how many of the last ones were zero
+	from   *bufio.Reader
+	read   int64 // bytes so far
+	zeros  int64 // how many of the last ones were zero
+	sparse int64 // bytes of sparse files so far
 }
 
 func newArchive(from io.Reader) *archive {
@@ -43,8 +63,10 @@ func (a *archive) Next() (*tar.Header, error) {
 	switch {
 	case before == 0 && (errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF)):
 		return nil, &SourceError{errNoArchive}
+	case err == nil:
+		return header, a.checkSparse(header)
 	case err != io.EOF:
-		return header, err
+		return nil, err
 	case a.read == 0:
 		return nil, &SourceError{errEmpty}
 	case a.zeros < tarBlock || a.read-before < tarBlock: // anything less is the last entry's padding
@@ -53,8 +75,50 @@ func (a *archive) Next() (*tar.Header, error) {
 	return nil, err
 }
 
-// tarBlock is the size that everything in an archive is a multiple of.
-const tarBlock = 512
+func (a *archive) checkSparse(h *tar.Header) error {
+	if !tarSparse(h) {
+		return nil
+	}
+	if h.Size > maxSparse-a.sparse {
+		return &SourceError{fmt.Errorf("%.200q is a sparse file of %d bytes, and those of an archive may have 1 TiB in all: unpack it and import the directory", h.Name, h.Size)}
+	}
+	a.sparse += h.Size
+	return nil
+}
+
+// nextArchive returns the first header after an end marker, or io.EOF if only zeros follow.
+func (a *archive) nextArchive() (*tar.Header, error) {
+	recordEnd := (a.read + tarRecord - 1) / tarRecord * tarRecord
+	for {
+		block, err := a.from.Peek(tarBlock)
+		if len(bytes.TrimLeft(block, "\x00")) > 0 {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		_, _ = a.from.Discard(tarBlock) // it is in the buffer
+		a.read += tarBlock
+	}
+	a.Reader = tar.NewReader(archiveBytes{a})
+	header, err := a.Next()
+	if !errors.Is(err, tar.ErrHeader) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return header, err
+	}
+	// Some programs fill the last record with whatever was in their buffer.
+	rest, _ := io.CopyN(io.Discard, a.from, tarRecord) // after an error the count is not met
+	if a.read+rest == recordEnd {
+		return nil, errPadding
+	}
+	return nil, &SourceError{errTrailing}
+}
+
+// Everything in an archive is a multiple of tarBlock bytes, and the whole is usually padded
+// to a multiple of tarRecord.
+const (
+	tarBlock  = 512
+	tarRecord = 20 * tarBlock
+)
 
 // checkCompressed says what to do about an archive that is compressed.
 func (a *archive) checkCompressed() error {

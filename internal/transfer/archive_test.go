@@ -59,3 +59,40 @@ func TestWhatIsNoArchiveIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// sparseArchive has a sparse file of each size, with one byte in it.
+func sparseArchive(t *testing.T, sizes ...int64) io.Reader {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for _, size := range sizes {
+		// tar.Writer leaves out sparse records, so they get their names afterward.
+		records := map[string]string{"GNU.SPARSE.size": fmt.Sprint(size), "GNU.SPARSE.numblocks": "1", "GNU.SPARSE.map": "0,1"}
+		if err := w.WriteHeader(&tar.Header{Name: "f", Size: 1, PAXRecords: records}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.WriteString(w, "x"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return strings.NewReader(strings.ReplaceAll(b.String(), "SPARSE", "sparse"))
+}
+
+func TestSparseFilesAreBoundedInAll(t *testing.T) {
+	if _, err := CheckTar(sparseArchive(t, 1<<60)); err == nil || !strings.Contains(err.Error(), "1 TiB") {
+		t.Errorf("an exabyte: %v", err)
+	}
+	whole, err := CheckTar(sparseArchive(t, maxSparse/2, maxSparse/2, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := newArchive(whole)
+	for i, fits := range []bool{true, true, false} {
+		if _, err := a.Next(); (err == nil) != fits || err == io.EOF {
+			t.Errorf("file %d: %v", i, err)
+		}
+	}
+}

@@ -11,7 +11,7 @@ import (
 // permissions nor times. open, which may be nil, is the file.
 func (im *importer) describe(item *Item, open fs.File) {
 	s := &item.stat
-	f := attributes.File{MTime: s.mtime, Sparse: item.holes}
+	f := attributes.File{MTime: s.mtime, Sparse: item.holes, ParentMode: im.parentModeOf(item.path)}
 	item.Speaks = im.o.Preserve.members()
 	if s.exact {
 		item.Speaks |= attributes.MemberSparse
@@ -30,12 +30,16 @@ func (im *importer) describe(item *Item, open fs.File) {
 	if im.o.Preserve.HardLinks && s.linked() {
 		f.Link = s.inodeText()
 	}
-	if file, ok := open.(*os.File); ok && im.o.Preserve.Xattrs {
+	file, local := open.(*os.File)
+	if local && im.o.Preserve.Xattrs {
 		var err error
 		if f.Xattrs, err = readXattrs(file, im.o.Preserve.wantsXattr); err != nil {
 			im.fail(item.path, err)
 			item.stat.exact = false // the next import tries again
 		}
+	}
+	if local {
+		leaveOutACL(&f, readACL(file))
 	}
 	text, err := f.Encode()
 	if err != nil {
@@ -46,7 +50,7 @@ func (im *importer) describe(item *Item, open fs.File) {
 
 // describeDirectory describes a directory that is not open.
 func (im *importer) describeDirectory(item *Item) {
-	if !im.o.Preserve.Xattrs {
+	if !item.stat.exact { // it has no extended attributes that could be read
 		im.describe(item, nil)
 		return
 	}

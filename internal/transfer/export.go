@@ -31,6 +31,8 @@ type ExportOptions struct {
 	// beneath the export; with DeleteExcluded it is removed.
 	Exclude        *ignore.Rules
 	DeleteExcluded bool
+	// Spare are the paths of key files, which are neither removed nor overwritten.
+	Spare []string
 }
 
 // Export copies a node, with everything beneath it, into a directory, which is
@@ -42,6 +44,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options E
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, sparse: options.Sparse,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
+		to: to, spared: findSpared(options.Spare), modeless: make(modeless),
 		files: make(chan exportFile, 4*options.Workers),
 	}
 	err := ex.run(ctx, entity, to)
@@ -83,6 +86,11 @@ type exporter struct {
 	files       chan exportFile
 	unfinished  []unfinished
 	madeTop     bool
+
+	to         string
+	fileSystem fileSystem // of the top, with Delete
+	spared     sparedFiles
+	modeless   modeless // of the directories that were made
 }
 
 // exportFile is a file to write into an open directory.
@@ -135,6 +143,11 @@ func (ex *exporter) top(to string) (*openDir, error) {
 	if err != nil {
 		return nil, err
 	}
+	if ex.delete {
+		if ex.fileSystem, err = topFileSystem(root); err != nil {
+			return nil, errors.Join(err, root.Close())
+		}
+	}
 	top := newOpenDir(root)
 	if !ex.madeTop && !ex.options.DryRun {
 		ex.clean(top, "")
@@ -177,7 +190,7 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if err != nil {
 			return err
 		}
-		ex.preserve.Filter(&node.Attributes)
+		ex.preserve.filterNode(&node)
 		if node.Path == "" {
 			if err := ex.enterTop(top, &node); err != nil {
 				return err
@@ -185,6 +198,9 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 			continue
 		}
 		dir, err := ex.parent(path, node.Path)
+		if err == nil {
+			err = ex.narrowParent(dir, &node)
+		}
 		if err != nil {
 			ex.lost(&node, err)
 			continue

@@ -14,6 +14,16 @@ import (
 // ownerAll are the permissions that a directory needs while it is written.
 const ownerAll = 0o700
 
+// whileWritten returns the permissions that a directory with a stored mode is made with:
+// nobody else gets what a sticky bit or an access list has yet to restrict.
+func whileWritten(kept *attributes.File) fs.FileMode {
+	mode := withoutACL(kept.FileMode(), kept)
+	if mode&fs.ModeSticky != 0 {
+		mode &^= 0o022
+	}
+	return mode.Perm() | ownerAll
+}
+
 // unfinished is a directory that gets its attributes once everything is in it.
 type unfinished struct {
 	path  string
@@ -34,7 +44,7 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		ex.lost(node, fmt.Errorf("a %s of that name is in the way of the directory", kindOf(info.Mode())))
 		return nil
 	}
-	if other && info.Mode().IsRegular() {
+	if other {
 		if _, err := ex.clearPlace(ctx, in, node); err != nil {
 			return err
 		}
@@ -63,15 +73,15 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 
 // givesWay reports whether a directory may take the place of a local entry of another kind.
 func (ex *exporter) givesWay(path string, info fs.FileInfo) bool {
-	if !ex.deleteExcluded && ex.rules.Match(path, false) {
+	if !ex.deleteExcluded && ex.rules.Match(path, false) || ex.spared.has(info) {
 		return false
 	}
-	return ex.delete && info.Mode().IsRegular() || ex.replace && info.Mode().Type() == fs.ModeSymlink
+	return ex.delete && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeSymlink)
 }
 
 // makeDirectory makes a directory, or prepares the one that info describes.
 func (ex *exporter) makeDirectory(in *openDir, node *Node, info fs.FileInfo) (made bool, err error) {
-	made, err = in.makeDirectory(node.Name, &node.Attributes, ex.replace)
+	made, err = in.makeDirectory(node.Name, &node.Attributes)
 	if made {
 		ex.finishLater(node.Path, &node.Attributes)
 	}
@@ -107,7 +117,7 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 		return nil
 	}
 	ex.finishLater(".", kept)
-	if extra := info.Mode().Perm() &^ (kept.FileMode() | ownerAll); kept.HasMode && extra != 0 {
+	if extra := info.Mode().Perm() &^ whileWritten(kept); kept.HasMode && extra != 0 {
 		_ = top.root.Chmod(".", info.Mode()&^extra) // finishing it reports a failure
 	}
 	return nil
@@ -115,6 +125,13 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 
 // finishLater notes a directory that was made.
 func (ex *exporter) finishLater(path string, kept *attributes.File) {
+	switch {
+	case kept.HasMode:
+	case path == ".":
+		ex.modeless[""] = fs.ModePerm
+	default:
+		ex.modeless[path] = fs.ModePerm
+	}
 	if kept.HasMode || !kept.MTime.IsZero() || kept.Owner != nil || kept.Xattrs != nil {
 		ex.unfinished = append(ex.unfinished, unfinished{path, *kept, kept.HasMode, kept.FileMode().Perm(), true})
 	}
@@ -133,7 +150,7 @@ func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, kept *attr
 	case has&ownerAll != ownerAll && (ex.replace || kept.HasMode && has == stored):
 		d.chmod = in.Chmod(baseOf(path), d.mode|ownerAll) == nil
 	case kept.HasMode && has != stored && has == stored|ownerAll:
-		d.chmod, d.mode = true, d.mode&^fs.ModePerm|stored
+		d.chmod, d.mode = true, d.mode&^fs.ModePerm|stored|kept.FileMode()&fs.ModeSticky
 	}
 	if d.chmod || !d.kept.MTime.IsZero() || d.kept.Owner != nil || d.kept.Xattrs != nil {
 		ex.unfinished = append(ex.unfinished, d)

@@ -21,7 +21,9 @@ func linkGroupOf(node *Node) (linkGroup, bool) {
 	if node.Attributes.Link == "" || node.Attributes.Type == attributes.Symlink {
 		return linkGroup{}, false
 	}
-	text, err := node.Attributes.Encode()
+	own := node.Attributes
+	own.ParentMode = 0
+	text, err := own.Encode()
 	return linkGroup{digest.Of(text), node.Digest}, err == nil
 }
 

@@ -56,7 +56,10 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
 	im.links, _ = from.(fs.ReadLinkFS)
 	im.opener = openerOf(from)
-	err := im.openIndex()
+	err := im.setParentMode(ctx, PrivateMode(from))
+	if err == nil {
+		err = im.openIndex()
+	}
 	if err == nil {
 		err = im.run(ctx)
 	}
@@ -87,6 +90,8 @@ type importer struct {
 	blocked []*Item         // files whose name is taken by a nonempty directory
 	left    map[string]bool // where files moved away from
 	owners  owners
+	// parentMode is the ParentMode of what lies in the top directory.
+	parentMode uint32
 
 	linking sync.Mutex
 	inodes  map[inode]inodeContent // files with several names

@@ -62,8 +62,10 @@ func readEntries(f fs.File, n int, entries []listed) ([]listed, error) {
 		if !slices.IsSorted(names) {
 			slices.Sort(names)
 		}
+		keepsCTime := len(names) > 0 && keepsChangeTimes(dir)
 		for _, name := range names {
 			st, failed := statIn(dir, name)
+			st.keepsCTime = keepsCTime
 			entries = append(entries, listed{name, st, failed})
 		}
 		return entries, err

@@ -27,6 +27,7 @@ func Describe(file *os.File, p Preserve) (attributes.File, error) {
 	if p.Xattrs {
 		f.Xattrs, err = readXattrs(file, p.wantsXattr)
 	}
+	leaveOutACL(&f, readACL(file))
 	return f, err
 }
 

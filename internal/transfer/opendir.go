@@ -50,24 +50,17 @@ func (d *openDir) there(name string) (fs.FileInfo, error) {
 }
 
 // makeDirectory makes a child directory, and reports whether it was missing. Its
-// permissions are set once everything is in it. With replace it takes the place of a
-// symbolic link, wherever that leads.
-func (d *openDir) makeDirectory(name string, kept *attributes.File, replace bool) (made bool, err error) {
+// permissions are set once everything is in it.
+func (d *openDir) makeDirectory(name string, kept *attributes.File) (made bool, err error) {
 	mode := fs.FileMode(0o777)
 	if kept.HasMode {
-		mode = kept.FileMode().Perm() | ownerAll
+		mode = whileWritten(kept)
 	}
 	err = d.root.Mkdir(name, mode)
 	if !errors.Is(err, fs.ErrExist) {
 		return err == nil, err
 	}
 	info, err := d.root.Lstat(name)
-	if err == nil && info.Mode().Type() == fs.ModeSymlink && replace {
-		if err := d.root.Remove(name); err != nil {
-			return false, err
-		}
-		return d.makeDirectory(name, kept, false)
-	}
 	if err == nil && !info.IsDir() {
 		err = fmt.Errorf("a %s of that name is in the way of the directory", kindOf(info.Mode()))
 	}

@@ -78,8 +78,16 @@ func (o *owners) numbers(of *attributes.Owner) (uid, gid int) {
 }
 
 func (o *owners) number(n ownerName, kept uint32) int64 {
+	if id := o.lookup(n); id >= 0 {
+		return id
+	}
+	return int64(kept)
+}
+
+// lookup returns the number that a name has on this system, or -1.
+func (o *owners) lookup(n ownerName) int64 {
 	if n.name == "" {
-		return int64(kept)
+		return -1
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -101,9 +109,6 @@ func (o *owners) number(n ownerName, kept uint32) int64 {
 			o.ids = make(map[ownerName]int64)
 		}
 		o.ids[n] = id
-	}
-	if id < 0 {
-		return int64(kept)
 	}
 	return id
 }

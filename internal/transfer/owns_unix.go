@@ -15,3 +15,11 @@ func (r *restorer) owns(info fs.FileInfo, o *attributes.Owner) bool {
 	uid, gid := r.numbers(o)
 	return ok && int(st.Uid) == uid && int(st.Gid) == gid
 }
+
+// deviceOf returns the number of the device that a file is on.
+func deviceOf(info fs.FileInfo) uint64 {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return uint64(st.Dev) //nolint:unconvert // differs by system
+	}
+	return 0
+}

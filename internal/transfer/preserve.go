@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"io/fs"
 	"maps"
 	"strings"
 
@@ -16,9 +17,9 @@ type Preserve struct {
 	Xattrs bool
 	// HardLinks says which files are names of the same one.
 	HardLinks bool
-	// Privileges are setuid, setgid and sticky bits, and extended attributes
-	// beyond those of users: capabilities, labels, access lists. Imports always
-	// keep the bits.
+	// Privileges are setuid and setgid bits, the sticky bit of files, and extended
+	// attributes beyond those of users: capabilities, labels, access lists. Imports
+	// always keep the bits.
 	Privileges bool
 }
 
@@ -41,7 +42,7 @@ func (p Preserve) String() string {
 
 // members are those that an import with the selection is responsible for.
 func (p Preserve) members() attributes.Members {
-	m := attributes.Basic
+	m := attributes.Basic | attributes.MemberParentMode
 	if p.Owner {
 		m |= attributes.MemberOwner
 	}
@@ -55,7 +56,7 @@ func (p Preserve) members() attributes.Members {
 }
 
 // Filter removes unselected metadata, so that an export sees only what it restores. The
-// database may be untrusted.
+// database may be untrusted. What is left grants nobody more than the whole did.
 func (p Preserve) Filter(f *attributes.File) {
 	if !p.Owner {
 		f.Owner = nil
@@ -66,7 +67,30 @@ func (p Preserve) Filter(f *attributes.File) {
 	if !p.Privileges {
 		f.Mode &= 0o777
 	}
+	acl := f.Xattrs[attributes.XattrACL]
 	f.Xattrs = p.xattrs(f.Xattrs)
+	leaveOutACL(f, acl)
+}
+
+// filterNode is Filter for a file or a directory, whose sticky bit only restricts.
+func (p Preserve) filterNode(node *Node) {
+	sticky := node.Attributes.Mode & attributes.ModeBits(fs.ModeSticky)
+	p.Filter(&node.Attributes)
+	if !node.File {
+		node.Attributes.Mode |= sticky
+	}
+}
+
+// leaveOutACL narrows the mode of a file that has an access list, unless f keeps the list.
+func leaveOutACL(f *attributes.File, acl []byte) {
+	if f.Xattrs[attributes.XattrACL] == nil {
+		f.Mode = attributes.ModeWithoutACL(f.Mode, acl)
+	}
+}
+
+// withoutACL returns permissions that are safe while a file lacks its stored access list.
+func withoutACL(mode fs.FileMode, kept *attributes.File) fs.FileMode {
+	return attributes.FileMode(attributes.ModeWithoutACL(attributes.ModeBits(mode), kept.Xattrs[attributes.XattrACL]))
 }
 
 // maxXattrs bounds the extended attributes that are kept of a file, names and

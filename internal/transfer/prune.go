@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/attributes"
 )
 
 // prune removes the entries of the export's directories that are not in the tree.
@@ -53,6 +55,12 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 		known[name] = true
 	}
 	names, err := p.names(node.Path)
+	if errors.Is(err, errOtherFileSystem) {
+		if slices.ContainsFunc(names, func(name string) bool { return !known[name] }) {
+			p.skip(node.Path, err)
+		}
+		return nil
+	}
 	if err != nil {
 		p.failed(node.Path, err)
 		return nil
@@ -85,7 +93,8 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 	return nil
 }
 
-// names returns the names in a directory; empty is the chain's top.
+// names returns the names in a directory; empty is the chain's top. With the names of one
+// that must not be pruned it returns errOtherFileSystem.
 func (p *pruner) names(path string) ([]string, error) {
 	if path != "" {
 		path += "/"
@@ -100,8 +109,12 @@ func (p *pruner) names(path string) ([]string, error) {
 	}
 	defer func() { _ = f.Close() }() // only read from
 	names, err := f.Readdirnames(-1)
-	if err == io.EOF {
-		err = nil
+	if err != nil {
+		return nil, err
+	}
+	on, err := fileSystemOf(f)
+	if err == nil && on != p.fileSystem {
+		err = errOtherFileSystem
 	}
 	return names, err
 }
@@ -131,8 +144,9 @@ func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) 
 			s.entered = true
 			names, err := p.enter(s)
 			if err != nil {
-				p.failed(join(p.base, s.path), err)
+				p.problem(Problem{join(p.base, s.path), err, errors.Is(err, errOtherFileSystem)})
 				s.stays = true
+				continue
 			}
 			prefix := s.path + "/"
 			for _, name := range names {
@@ -180,6 +194,11 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 	if p.besideDatabase(in, baseOf(s.path)) {
 		s.stays = true
 		p.skip(join(p.base, s.path), errors.New("belongs to the database being exported; not removed"))
+		return nil, nil
+	}
+	if p.spared.has(info) {
+		s.stays = true
+		p.skip(join(p.base, s.path), errSpared)
 		return nil, nil
 	}
 	s.directory = info.IsDir()
@@ -254,6 +273,9 @@ func (p *pruner) remove(s *pruneStep) error {
 // makeWay removes an entry of another kind that is in the way of a file or directory,
 // if the export is allowed to.
 func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
+	if !ex.delete && info.Mode().Type() == fs.ModeSymlink && node.Attributes.Type != attributes.Symlink && ex.leadsOutToDirectory(node.Path) {
+		return errLinkToDirectory
+	}
 	if !ex.delete || !info.IsDir() {
 		return ex.mayReplace(info)
 	}

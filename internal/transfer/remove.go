@@ -3,6 +3,7 @@ package transfer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 )
 
@@ -36,13 +37,20 @@ func (im *importer) remove(ctx context.Context) error {
 		}
 		im.gone = append(im.gone, beneath...)
 	}
-	r := remover{importer: im}
+	r := remover{importer: im, occupied: make(map[int64]bool)}
 	if err := r.trees(ctx); err != nil {
 		return err
 	}
 	if err := r.flush(ctx); err != nil {
 		return err
 	}
+	im.blocked = slices.DeleteFunc(im.blocked, func(item *Item) bool {
+		if r.occupied[item.inTheWay] {
+			item.Err = errors.New("is a file, and a directory in the database that has excluded files in it")
+			im.committed(item)
+		}
+		return r.occupied[item.inTheWay]
+	})
 	if im.o.DryRun {
 		for _, item := range im.blocked { // a dry run removes nothing, but these would be created
 			item.Err, item.Outcome = nil, Created
@@ -77,6 +85,8 @@ type remover struct {
 	batch []goneNode
 	// limit, when not zero, makes it collect up to limit+1 nodes without removing any.
 	limit int
+	// occupied, when not nil, collects the directories in which something gone is kept.
+	occupied map[int64]bool
 }
 
 // trees removes everything that is gone.
@@ -119,6 +129,8 @@ func (r *remover) tree(ctx context.Context, top goneNode) error {
 		if s.stays {
 			if s.parent >= 0 {
 				stack[s.parent].stays = true
+			} else if r.occupied != nil {
+				r.occupied[s.Parent] = true
 			}
 		} else {
 			r.batch = append(r.batch, s.goneNode)

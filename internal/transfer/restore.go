@@ -32,7 +32,11 @@ func (r *restorer) restore(file *os.File, chmod bool, mode fs.FileMode, kept *at
 		mode |= special
 	}
 	// Before the permissions, which may forbid it.
-	lost = errors.Join(lost, setXattrs(file, kept.Xattrs))
+	if err := setXattrs(file, kept.Xattrs); err != nil {
+		if lost = errors.Join(lost, err); readACL(file) == nil {
+			mode = withoutACL(mode, kept)
+		}
+	}
 	if chmod {
 		lost = errors.Join(lost, file.Chmod(mode))
 	}

@@ -30,7 +30,7 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	case kept.HasMode:
 		mode = kept.FileMode().Perm()
 	}
-	file, temporary, err := createTemporary(root, mode)
+	file, temporary, err := createTemporary(root, withoutACL(mode, kept))
 	if err != nil {
 		return err
 	}

@@ -13,8 +13,7 @@ type stat struct {
 	mode  fs.FileMode
 	size  int64
 	mtime time.Time
-	// exact says that ctime and inode are known: no program can set these, and
-	// they distinguish a file from another that took its place.
+	// exact says that ctime and inode are known.
 	exact  bool
 	ctime  int64 // nanoseconds since 1970
 	inode  uint64
@@ -23,6 +22,8 @@ type stat struct {
 	gid    uint32
 	links  uint64 // names that the file has
 	blocks int64  // 512-byte blocks allocated
+	// keepsCTime says that its file system sets ctime at every change.
+	keepsCTime bool
 }
 
 // granularity is the coarsest timestamp resolution of file systems: a second change
@@ -44,10 +45,14 @@ func (s *stat) entry(name string, now time.Time) fileindex.Entry {
 	return e
 }
 
+// realCTime reports whether an equal change time means an unchanged file. One in whole
+// seconds was probably given to it by a program that builds images.
+func (s *stat) realCTime() bool { return s.exact && s.keepsCTime && s.ctime%int64(time.Second) != 0 }
+
 // unchanged reports whether a file is as an index says, so that it need not be
 // read.
 func (s *stat) unchanged(e *fileindex.Entry) bool {
-	if !s.exact || e.Racy || e.Size != s.size || e.CTime != s.ctime || e.Inode != s.inode || e.MTime != s.mtime.UnixNano() {
+	if !s.realCTime() || e.Racy || e.Size != s.size || e.CTime != s.ctime || e.Inode != s.inode || e.MTime != s.mtime.UnixNano() {
 		return false
 	}
 	if e.Mode != attributes.ModeBits(s.mode) {
@@ -66,6 +71,6 @@ func (s *stat) unchanged(e *fileindex.Entry) bool {
 // sameDirectory reports whether a directory has the permissions and the time that
 // an index knows.
 func (s *stat) sameDirectory(e *fileindex.Entry) bool {
-	return s.exact && s.mode.IsDir() && e.Kind == fileindex.Directory && e.CTime == s.ctime && e.Mode == attributes.ModeBits(s.mode) &&
+	return s.realCTime() && s.mode.IsDir() && e.Kind == fileindex.Directory && e.CTime == s.ctime && e.Mode == attributes.ModeBits(s.mode) &&
 		e.MTime == s.mtime.UnixNano()
 }

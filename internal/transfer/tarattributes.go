@@ -26,17 +26,23 @@ func unescapeXattr(name string) string {
 // describe sets an item's metadata from its tar header.
 func (t *tarImport) describe(item *Item, h *tar.Header) {
 	p := t.o.Preserve
-	f := attributes.File{MTime: h.ModTime, Sparse: tarSparse(h)}
+	f := attributes.File{MTime: h.ModTime, Sparse: tarSparse(h), ParentMode: t.parentModeOf(item.path)}
 	if h.Typeflag == tar.TypeSymlink {
 		f.Type = attributes.Symlink
 	} else {
-		f.SetMode(h.FileInfo().Mode() &^ fs.ModeType)
+		f.HasMode = true
 	}
 	if p.Xattrs {
 		var err error
 		if f.Xattrs, err = tarXattrs(h, p.wantsXattr); err != nil {
 			t.fail(item.path, err)
 		}
+	}
+	if p.Xattrs && p.Privileges {
+		t.privileges(item.path, h, &f)
+	}
+	if f.HasMode {
+		f.Mode = t.mode(h, f.Xattrs[attributes.XattrACL] != nil)
 	}
 	if p.Owner {
 		f.Owner = &attributes.Owner{UID: uint32(h.Uid), GID: uint32(h.Gid), User: ownersName(h.Uname), Group: ownersName(h.Gname)}
@@ -47,6 +53,19 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 	}
 	// A later entry may be a link to this one.
 	item.Attributes, item.Speaks = text, p.members()&^attributes.MemberLink
+}
+
+// mode returns an entry's chmod bits, for use with its access list or without.
+func (t *tarImport) mode(h *tar.Header, withACL bool) uint32 {
+	acl, err := t.acl(h, attributes.XattrACL, paxACL)
+	mode := attributes.ModeWithACL(attributes.ModeBits(h.FileInfo().Mode()), acl)
+	switch {
+	case err != nil:
+		return mode &^ 0o077 // nobody knows whom it shut out
+	case withACL:
+		return mode
+	}
+	return attributes.ModeWithoutACL(mode, acl)
 }
 
 // tarSparse reports whether an entry is sparse, in the GNU format or one of the PAX formats.

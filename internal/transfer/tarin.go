@@ -25,6 +25,8 @@ type TarOptions struct {
 	Options
 	// Preserve selects which additional metadata of its entries is kept.
 	Preserve Preserve
+	// Joined reads the input to its end, as archives one after another.
+	Joined bool
 }
 
 // ReadTar copies the files, directories and links of a tar archive into a
@@ -40,7 +42,7 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 		named:       make(map[string]bool),
 		targets:     make(map[string]bool),
 	}
-	err := t.run(ctx, newArchive(&contextReader{ctx, from}))
+	err := t.run(ctx, newArchive(&contextReader{ctx, from}), options.Joined)
 	if errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = &SourceError{fmt.Errorf("the archive is incomplete: %w", err)}
 	}
@@ -64,14 +66,24 @@ type tarImport struct {
 	size        int64
 }
 
-func (t *tarImport) run(ctx context.Context, r *archive) error {
+func (t *tarImport) run(ctx context.Context, r *archive, joined bool) error {
 	if _, err := t.to.State(-1); err != nil {
 		return err
 	}
 	for {
 		header, err := r.Next()
 		if err == io.EOF {
-			return t.flush(ctx)
+			if err := t.flush(ctx); err != nil || !joined {
+				return err
+			}
+			header, err = r.nextArchive()
+		}
+		if errors.Is(err, errPadding) {
+			t.skip(".", err)
+			return nil
+		}
+		if err == io.EOF {
+			return nil
 		}
 		if err != nil {
 			return err
@@ -102,8 +114,12 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		return nil // about the archive, and no part of its tree
 	}
 	name := path.Clean("/" + h.Name)[1:]
+	if name == "" && h.Typeflag != tar.TypeDir && h.Typeflag != typeDumpDir {
+		t.fail(h.Name, errors.New("is not a directory, and has no name of its own; not imported"))
+		return nil
+	}
 	if name == "" {
-		return nil // the top itself
+		return t.setParentMode(ctx, private(attributes.FileMode(t.mode(h, false)))) // the top itself
 	}
 	for part := range strings.SplitSeq(h.Name, "/") {
 		if part == ".." {
@@ -248,6 +264,7 @@ func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 			return err
 		}
 	}
+	known.ParentMode = t.parentModeOf(item.path)
 	if item.Attributes, err = known.Encode(); err != nil {
 		return err
 	}

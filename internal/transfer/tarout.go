@@ -2,8 +2,10 @@ package transfer
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"io"
+	"io/fs"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 )
@@ -11,7 +13,7 @@ import (
 // WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
 // An error ends it: an archive cannot record omissions.
 func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve Preserve) error {
-	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string)}
+	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modeless)}
 	for node, err := range from.Walk(entity) {
 		if err == nil {
 			err = ctx.Err()
@@ -19,13 +21,10 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 		if err != nil {
 			return err
 		}
-		if node.Path == "" && !node.File {
-			continue
-		}
-		if node.Path == "" {
+		if node.Path == "" && node.File {
 			node.Path = node.Name
 		}
-		preserve.Filter(&node.Attributes)
+		preserve.filterNode(&node)
 		if err := w.node(&node); err != nil {
 			return err
 		}
@@ -38,9 +37,27 @@ type tarWriter struct {
 	*tar.Writer
 	from  Source
 	links map[linkGroup]string // the first names of files that have several
+
+	modeless modeless
 }
 
 func (w *tarWriter) node(node *Node) error {
+	if mode, narrowed := w.modeless.narrow(node); narrowed {
+		if err := w.permissions(above(node.Path), mode, node); err != nil {
+			return err
+		}
+	}
+	kept := &node.Attributes
+	if !node.File && !kept.HasMode {
+		w.modeless[node.Path] = 0o755
+	}
+	if node.Path == "" {
+		// The top is left out unless it is private: unpacking would change a directory that exists.
+		if mode := private(withoutACL(kept.FileMode(), kept)); mode != 0 {
+			return w.permissions("", mode, node)
+		}
+		return nil
+	}
 	header, err := w.header(node)
 	if err == nil {
 		err = w.WriteHeader(header)
@@ -49,6 +66,15 @@ func (w *tarWriter) node(node *Node) error {
 		return err
 	}
 	return w.from.WriteContent(node, w)
+}
+
+// permissions writes an entry that only gives a directory its mode, with the time of a node's commit.
+func (w *tarWriter) permissions(path string, mode fs.FileMode, at *Node) error {
+	committed, err := w.from.Committed(at)
+	if err != nil {
+		return err
+	}
+	return w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: cmp.Or(path, ".") + "/", Mode: int64(mode), ModTime: committed, Format: tar.FormatPAX})
 }
 
 // header describes a node as tar does. Unknown permissions become those that a

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"syscall"
 
@@ -51,13 +52,14 @@ func (im *importer) fittingIndex() *fileindex.Reader {
 
 // kept names what imports keep of each file besides its content: an index of an
 // import that kept something else does not say what is missing.
-const kept = "mode,mtime,type,sparse"
+const kept = "mode,mtime,type,sparse,acl"
 
 // binding is what an index of this import is about.
 func (im *importer) binding(s State) fileindex.Binding {
 	return fileindex.Binding{
 		Identity: s.Identity, Revision: s.Last, Record: s.Record, Exact: s.Exact,
-		Source: im.o.Source, Into: im.into, Keeps: kept + im.o.Preserve.String(), Rules: im.rules(),
+		Source: im.o.Source, Into: im.into, Rules: im.rules(),
+		Keeps: fmt.Sprintf("%s%v,%o", kept, im.o.Preserve, im.parentMode),
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/stardustdb/stardust/internal/attributes"
 )
 
 // readXattrs returns the extended attributes of an open file that are wanted. The error
@@ -51,6 +53,12 @@ func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 		found[name] = value
 	}
 	return found, errors.Join(errs...)
+}
+
+// readACL returns the access list of an open file, or nil.
+func readACL(file *os.File) []byte {
+	acl, _ := readAll(func(to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), attributes.XattrACL, to) }) // most have none
+	return acl
 }
 
 // readAll reads something that reports its size first, and may have grown by

@@ -10,6 +10,9 @@ import (
 // readXattrs keeps none here.
 func readXattrs(*os.File, func(string) bool) (map[string][]byte, error) { return nil, nil }
 
+// readACL knows none here.
+func readACL(*os.File) []byte { return nil }
+
 // setXattrs sets none here.
 func setXattrs(_ *os.File, xattrs map[string][]byte) error {
 	if len(xattrs) == 0 {

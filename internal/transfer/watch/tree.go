@@ -56,7 +56,8 @@ func (t *tree) open() (err error) {
 	}
 	t.stop, t.directories, t.marker = make(chan struct{}), make(map[string]bool), newMarker()
 	w, stop := t.watcher, t.stop
-	t.pumps.Go(func() { t.pump(w, stop) })
+	known := newMounts(t.dir)
+	t.pumps.Go(func() { t.pump(w, known, stop) })
 	t.pumps.Go(func() { t.pumpErrors(w, stop) })
 	if err := t.add("."); err != nil {
 		t.close()
@@ -94,16 +95,36 @@ func (t *tree) renew() error {
 
 func (t *tree) changes() <-chan change { return t.out }
 
-// pump passes events on.
-func (t *tree) pump(w *fsnotify.Watcher, stop <-chan struct{}) {
-	for e := range w.Events {
-		c, ok := t.translate(&e)
-		if !ok {
-			continue
-		}
+// pump passes events on. A mount causes none, so it looks for new ones now and then, and
+// before a mark.
+func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
+	send := func(c change) {
 		select {
 		case t.out <- c:
 		case <-stop:
+		}
+	}
+	sendMounts := func() {
+		for _, path := range known.added() {
+			send(change{path: path, kind: appeared})
+		}
+	}
+	look := time.NewTicker(unmountLook)
+	defer look.Stop()
+	for {
+		select {
+		case <-look.C:
+			sendMounts()
+		case e, open := <-w.Events:
+			if !open {
+				return
+			}
+			if c, ok := t.translate(&e); ok {
+				if c.mark {
+					sendMounts()
+				}
+				send(c)
+			}
 		}
 	}
 }
