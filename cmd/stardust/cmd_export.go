@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -16,6 +17,7 @@ func newExportCommand(e *env) *cobra.Command {
 	var options stardust.ExportOptions
 	var keep preserve
 	var exclude patterns
+	var allowEmpty bool
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
 		Short: "Copy files and directories out of the database into a local directory",
@@ -25,12 +27,13 @@ into the local directory DIR, which is created if missing.
 Identical files are left alone. Files that differ are reported, or overwritten with
 --replace. Each file is written atomically, and no name or link can cause a write
 outside DIR. --delete makes DIR match PATH exactly, but keeps extra files if
-something could not be exported. Excluded files are not written, and are removed
-only with --delete-excluded. --dry-run prints what would change.
+something could not be exported, and always the database, its key files and what is
+on other file systems. Excluded files are not written, and are removed only with
+--delete-excluded. --dry-run prints what would change.
 
 Permissions, times and holes are restored. Because the database may be untrusted,
 other metadata is restored only if listed in --preserve: owner, xattrs (user
-extended attributes), hardlinks, and privileges (setuid, setgid and sticky bits; with
+extended attributes), hardlinks, and privileges (setuid and setgid bits; with
 xattrs, also the other extended attributes). Metadata that cannot be applied is
 reported.`,
 		Example: `  stardust export photos.stardust /tmp/photos
@@ -50,6 +53,12 @@ reported.`,
 					return err
 				}
 				options.Preserve = stardust.Preserve(keep)
+				options.KeyFiles = append([]string{e.keys.passphraseFile}, e.keys.identityFiles...)
+				if (options.Delete || options.DeleteExcluded) && !allowEmpty {
+					if err := checkFilled(s, args[0], path, args[len(args)-1], &options); err != nil {
+						return err
+					}
+				}
 				return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
 			})
 		},
@@ -59,12 +68,31 @@ reported.`,
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
 	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
+	allowEmptyFlag(cmd, &allowEmpty, "PATH")
 	exclude.addFlags(cmd)
 	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
 	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change without changing anything")
 	preserveFlag(cmd, &keep, "restore")
 	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
+}
+
+// checkFilled refuses to mirror a directory without files into a local one with some, which
+// have no history.
+func checkFilled(s *session, file, path, to string, options *stardust.ExportOptions) error {
+	r, err := s.resolve(path)
+	if err != nil || r.Kind != stardust.KindDirectory {
+		return err
+	}
+	if info, err := os.Stat(to); err != nil || !info.IsDir() {
+		return nil // it has nothing to lose
+	}
+	source, err := s.directoryFS(r.Entity)
+	if err != nil {
+		return err
+	}
+	m := mirroring{from: source, to: os.DirFS(to), exclude: options.Exclude, deleteExcluded: options.DeleteExcluded, oneDevice: true}
+	return m.check(s, file+":"+absolute(path), "a new database")
 }
 
 func (t *transferFlags) runExport(ctx context.Context, e *env, s *session, path, to string, options *stardust.ExportOptions) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // importing holds the flags of import.
@@ -22,6 +23,7 @@ type importing struct {
 	skipCaches bool
 	oneDevice  bool
 	excluded   bool // removed, too
+	allowEmpty bool
 	dryRun     bool
 	readAll    bool
 	message    string
@@ -92,6 +94,7 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 	im.patterns.addFlags(cmd)
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
+	allowEmptyFlag(cmd, &im.allowEmpty, "DIR")
 	preserveFlag(cmd, &im.preserve, "keep")
 }
 
@@ -127,9 +130,8 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 // makeTarget returns the directory to import into. If it has to be made and the local one is not
 // open to all, it gets the same permissions: they may be what keeps the files private.
 func (s *session) makeTarget(path string, local *os.Root) (int64, error) {
-	const openToAll = 0o055
-	info, err := local.Stat(".")
-	if _, missing := s.tree.Resolve(path); err != nil || !isMissing(missing) || info.Mode()&openToAll == openToAll {
+	mode := transfer.PrivateMode(local.FS())
+	if _, missing := s.tree.Resolve(path); !isMissing(missing) || mode == 0 {
 		return s.makeDirectories(path)
 	}
 	directory, name := splitPath(path)
@@ -137,7 +139,7 @@ func (s *session) makeTarget(path string, local *os.Root) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	made, err := s.tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: info.Mode().Perm()}})
+	made, err := s.tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: mode}})
 	if err != nil {
 		return s.makeDirectories(path) // another machine was first, or this says what is wrong
 	}
@@ -210,23 +212,18 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	return err
 }
 
-// checkMounted refuses to mirror an empty directory into one that is not: that is what
-// an unmounted disk looks like, and after a few such imports and forgets the history
-// would have nothing else.
+// checkMounted refuses to mirror a directory without files into one with some: after a few
+// such imports and forgets the history would have nothing else.
 func (im *importing) checkMounted(s *session, from string, source fs.FS, entity int64) error {
-	if !im.delete && !im.excluded {
+	if !im.delete && !im.excluded || im.allowEmpty {
 		return nil
 	}
-	if names, err := fs.ReadDir(source, "."); err != nil || len(names) > 0 {
-		return nil // the import tells
+	target, err := s.directoryFS(entity)
+	if err != nil {
+		return err
 	}
-	for _, err := range s.tree.Children(entity) {
-		if err != nil {
-			return err
-		}
-		return about(quote(from), errors.New("is empty, like an unmounted disk; nothing was removed. To remove everything, use stardust rm -r"))
-	}
-	return nil
+	m := mirroring{from: source, to: target, exclude: im.exclude, deleteExcluded: im.excluded, oneDevice: im.oneDevice}
+	return m.check(s, from, "an unmounted disk")
 }
 
 // indexDir is where imports remember what they saw, or empty if there is no

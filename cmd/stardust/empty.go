@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/transfer"
+)
+
+// allowEmptyFlag adds the flag that turns [mirroring.check] off.
+func allowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
+	cmd.Flags().BoolVar(allow, "allow-empty", false, "with --delete, go on although "+source+" has no files")
+}
+
+// mirroring is an import or export that removes what its source does not have.
+type mirroring struct {
+	from, to       fs.FS
+	exclude        []string
+	deleteExcluded bool
+	// oneDevice says that the local side ends at other file systems.
+	oneDevice bool
+}
+
+// check refuses to remove files because the source has none: that is what an unmounted disk
+// or a mistyped name looks like. The error begins with the source's name.
+func (m *mirroring) check(s *session, source, like string) error {
+	rules := new(ignore.Rules)
+	for _, pattern := range m.exclude {
+		if err := rules.Add(pattern); err != nil {
+			return err
+		}
+	}
+	copied := transfer.Selection{Exclude: rules, OneDevice: m.oneDevice, Owns: s.db.Owns}
+	removed := copied
+	if m.deleteExcluded {
+		removed.Exclude = nil
+	}
+	if copied.HasFiles(m.from) || !removed.HasFiles(m.to) {
+		return nil
+	}
+	return fmt.Errorf("%s: is empty, like %s; nothing was removed. It has no file that is not excluded; to remove everything, add --allow-empty", quote(source), like)
+}
+
+// directoryFS returns a directory of the tree as a file system.
+func (s *session) directoryFS(entity int64) (fs.FS, error) {
+	names, err := s.tree.Path(entity)
+	if err != nil {
+		return nil, err
+	}
+	return fs.Sub(s.tree.FS(), cmp.Or(strings.Join(names, "/"), "."))
+}
