@@ -101,11 +101,11 @@ func readPassphrase(file string) (string, error) {
 }
 
 // spellings returns the bytes that a key with this passphrase may be made of, the likeliest
-// first. Systems differ in whether ä is one character or two.
+// first. Editors leave spaces, and systems differ in whether ä is one character or two.
 func (p passphrase) spellings() []string {
 	text := cmp.Or(p.text, p.raw)
 	var all []string
-	for _, one := range []string{text, p.raw, norm.NFC.String(text), norm.NFD.String(text), parse.Mark + text} {
+	for _, one := range []string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.Mark + text} {
 		if !slices.Contains(all, one) {
 			all = append(all, one)
 		}

@@ -42,7 +42,7 @@ func TestAPassphraseFileIsWhatWouldBeTyped(t *testing.T) {
 
 func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {
 	for key, given := range map[string]string{
-		"\xff\xfeb\x00\r\x00": "\xff\xfeb\x00\r\x00\n\x00", "b\xe4r": "b\xe4r\r\n", "\ufeffbär": "bär", "ba\u0308r": "bär",
+		"\xff\xfeb\x00\r\x00": "\xff\xfeb\x00\r\x00\n\x00", "b\xe4r": "b\xe4r\r\n", "\ufeffbär": "bär", "ba\u0308r": "bär", "bär": "bär \n",
 	} {
 		dir := t.TempDir()
 		db, err := stardust.Open(filepath.Join(dir, "db"), &stardust.Options{Encryption: &stardust.Encryption{Passphrase: key}})
