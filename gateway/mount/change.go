@@ -280,7 +280,7 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 	return 0
 }
 
-// Setattr implements fs.NodeSetattrer. The root has no attributes.
+// Setattr implements fs.NodeSetattrer. The root has no attributes, so another mode is refused.
 func (d *directory) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if errno := d.view.mayChange(in); errno != 0 {
 		return errno
@@ -288,6 +288,9 @@ func (d *directory) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttr
 	var c change
 	if mode, ok := in.GetMode(); ok {
 		mode &= 0o7777
+		if d.entity == 0 && mode != rootMode {
+			return syscall.EPERM
+		}
 		c.mode = &mode
 	}
 	if t, ok := timeOf(in); ok {

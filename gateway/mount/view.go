@@ -77,10 +77,13 @@ func (m *meta) kept() *stardust.FileAttributes {
 	return &stardust.FileAttributes{HasMode: !m.symlink, Mode: attributes.FileMode(m.mode), ModTime: m.mtime, Symlink: m.symlink}
 }
 
+// rootMode is the mode of the top directory, for which the database keeps none.
+const rootMode = 0o755
+
 // stat returns the stored metadata of a directory or link.
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
-		return meta{directory: true, mode: 0o755, mtime: v.movedAt(0, v.started)}, nil
+		return meta{directory: true, mode: rootMode, mtime: v.movedAt(0, v.started)}, nil
 	}
 	record, err := v.tree.Get(entity)
 	if err != nil {
