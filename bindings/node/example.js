@@ -89,6 +89,16 @@ async function wrapper(directory) {
   const db = new Database(path.join(directory, "wrapper.stardust"));
   assert.equal(refused("not_found", () => db.call("get", { entity: 77 })).operation, "objects.get");
 
+  const { buffer } = Uint8Array.from({ length: 32 }, (_, i) => i);
+  for (const [data, bytes] of [
+    ["Grüße\0 日本", Buffer.from("Grüße\0 日本")], ["", Buffer.alloc(0)], [buffer, Buffer.from(buffer)],
+    [new Float64Array(buffer, 8, 2), Buffer.from(buffer, 8, 16)], [new DataView(buffer, 3, 5), Buffer.from(buffer, 3, 5)],
+  ]) {
+    assert.deepEqual(db.put(data).digest, db.put(bytes).digest);
+    assert.equal(db.put(data).size, bytes.length);
+  }
+  for (const data of [[1, 300], 7, null, { length: 1 }]) assert.throws(() => db.put(data), TypeError);
+
   let files = 0;
   const report = db.import(path.join(directory, "in"), 0, { workers: 2 }, { progress: (now) => { files = now.files; } });
   assert.equal(report.created, 20);

@@ -13,6 +13,7 @@
 // STARDUST_LIBRARY says, or where the system looks for libstardust.so.1.
 "use strict";
 
+const { types } = require("node:util");
 const koffi = require("koffi");
 
 const library = koffi.load(process.env.STARDUST_LIBRARY || "libstardust.so.1");
@@ -168,6 +169,12 @@ function watched({ progress, problem, cancel } = {}, call) {
   }
 }
 
+function bytesOf(data) {
+  if (ArrayBuffer.isView(data)) return Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+  if (typeof data === "string" || types.isAnyArrayBuffer(data)) return Buffer.from(data);
+  throw new TypeError("data must be a string, a Buffer, a typed array, a DataView or an ArrayBuffer");
+}
+
 // Has a handle until close.
 class Owner {
   #end;
@@ -195,8 +202,10 @@ class Stream extends Owner {
   constructor(handle) {
     super(handle, c.stream_close);
   }
+  // Takes a string, which is stored as UTF-8, an ArrayBuffer, or any view of one.
   write(data) {
-    done(c.stream_write(this.handle, data, data.length));
+    const bytes = bytesOf(data);
+    done(c.stream_write(this.handle, bytes, bytes.length));
   }
   // Publishes what was written; returns digest, size and deduplicated.
   finish() {
