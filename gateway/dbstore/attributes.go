@@ -16,6 +16,12 @@ type kept struct {
 	Tags     map[string]string `json:"stardust/tags"`
 }
 
+// written is what a write gives a file.
+type written struct {
+	kept
+	ETag *keptETag `json:"object-store/etag"`
+}
+
 type http struct {
 	ContentType        string `json:"contentType,omitempty"`
 	ContentEncoding    string `json:"contentEncoding,omitempty"`
@@ -24,9 +30,9 @@ type http struct {
 	CacheControl       string `json:"cacheControl,omitempty"`
 }
 
-// document returns attributes and tags as a put takes them: missing ones are
+// document returns attributes, tags and ETag as a put takes them: missing ones are
 // null, so that none of the old object's stay.
-func document(a objectstore.Attributes, tags map[string]string) (*stardust.Document, error) {
+func document(a objectstore.Attributes, tags map[string]string, etag *keptETag) (*stardust.Document, error) {
 	a = a.Clone()
 	k := kept{Metadata: a.Metadata, Tags: tags}
 	h := http{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
@@ -39,7 +45,7 @@ func document(a objectstore.Attributes, tags map[string]string) (*stardust.Docum
 	if len(k.Tags) == 0 {
 		k.Tags = nil
 	}
-	text, err := json.Marshal(k)
+	text, err := json.Marshal(written{k, etag})
 	if err != nil {
 		return nil, err
 	}

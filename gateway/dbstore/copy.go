@@ -56,17 +56,25 @@ type original struct {
 }
 
 // put writes the copy. It has the original's permissions and time, since S3 clients rename
-// by copying.
-func (from original) put(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
+// by copying, and its ETag, which setting tags must not change.
+func (from original) put(to *target) (stardust.Record, error) {
+	etag, err := etagOf(from.tree, from.record)
+	if err == nil {
+		err = to.keep(&keptETag{etag, from.record.Digest.String()})
+	}
+	if err != nil {
+		return stardust.Record{}, err
+	}
 	file, err := from.tree.FileAttributes(from.record.Entity)
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	if file.HasMode || file.Symlink || !file.ModTime.IsZero() {
+	itself := to.update.Version == versionOf(from.record) // as when tags are set
+	if !itself && (file.HasMode || file.Symlink || !file.ModTime.IsZero()) {
 		file.Mode &= fs.ModePerm // as cp does
-		o.File = &file
+		to.options.File = &file
 	}
-	return tree.PutPublished(in, from.record.Digest, o)
+	return to.tree.PutPublished(to.in, from.record.Digest, &to.options)
 }
 
 // Rename implements objectstore.Store: a Copy and a Delete.

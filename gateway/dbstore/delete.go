@@ -45,19 +45,19 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 		return 0, err
 	}
 	for {
-		record, err := s.find(tree, path)
+		record, err := s.latest(ctx, path)
 		if err != nil {
 			return 0, err
 		}
-		if !objectstore.MatchETag(etag, etagOf(record)) {
-			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, etagOf(record), etag)
+		if !objectstore.MatchETag(etag, record.etag) {
+			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 		}
 		err = tree.Remove(record.Entity, record.Revision)
 		if isStale(err) {
 			continue // it was written meanwhile: look again
 		}
 		if err == nil {
-			s.removeEmptyParents(tree, s.in(path))
+			s.removeEmptyParents(ctx, tree, s.in(path))
 		}
 		return record.Entity, err
 	}

@@ -12,10 +12,11 @@
 //     Directories that writes created implicitly are removed with their last object;
 //     those that were made on purpose, as "a/" or by another program, stay.
 //
-// Every write is one commit, of content, attributes and tags together. Its ETag begins
-// with the digest and ends in the revision, so that a condition is checked against the
-// revision within the commit. Versions come from the history: Get takes a version's
-// id, even after the object was replaced or deleted.
+// Every write is one commit, of content, attributes and tags together. The ETag of a Put
+// is its MD5, and a copy has its original's. Other content has one that begins with the
+// digest and ends in the revision. Versions come from the history: Get takes a version's
+// id, even after the object was replaced or deleted. If the context has a grant whose root
+// lies within the store, they are those of the directory that is there now.
 //
 // Parts of a multipart upload are payloads that no file names; completing it
 // reads them into one payload, which shares their stored chunks. Uploads in

@@ -24,7 +24,7 @@ func (s *Store) makeFolder(ctx context.Context, tree stardust.Tree, w write, siz
 	switch {
 	case err == nil && w.mode == objectstore.Create:
 		return nil, objectstore.ErrAlreadyExists
-	case w.mode == objectstore.Update && (err != nil || etagOf(current) != w.update.ETag):
+	case w.mode == objectstore.Update && (err != nil || derivedETag(current) != w.update.ETag):
 		return nil, fmt.Errorf("%w: the directory was replaced, is not empty or is missing", objectstore.ErrPrecondition)
 	case err != nil && !errors.Is(err, objectstore.ErrNotFound):
 		return nil, err
@@ -43,14 +43,15 @@ func (s *Store) makeFolder(ctx context.Context, tree stardust.Tree, w write, siz
 	if record, err = tree.Get(record.Entity); err != nil {
 		return nil, err
 	}
-	return &objectstore.PutResult{ETag: etagOf(record), Version: versionOf(record)}, nil
+	return &objectstore.PutResult{ETag: derivedETag(record), Version: versionOf(record)}, nil
 }
 
 // removeEmptyParents removes the directories of a path that have become empty, up
-// to the store's own and those that somebody wanted. It is best effort: another
+// to the request's root and those that somebody wanted. It is best effort: another
 // writer may be faster.
-func (s *Store) removeEmptyParents(tree stardust.Tree, in string) {
-	for dir := path.Dir(in); dir != s.dir && dir != "."; dir = path.Dir(dir) {
+func (s *Store) removeEmptyParents(ctx context.Context, tree stardust.Tree, in string) {
+	top := s.top(ctx) // its versions would be lost to the request with it
+	for dir := path.Dir(in); dir != top && dir != s.dir && dir != "."; dir = path.Dir(dir) {
 		record, err := tree.Resolve(dir)
 		if err != nil {
 			return

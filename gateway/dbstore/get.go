@@ -30,7 +30,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	if err != nil {
 		return nil, err
 	}
-	meta, err := s.meta(path, record)
+	meta, err := s.meta(tree, path, record)
 	if err != nil {
 		return nil, err
 	}

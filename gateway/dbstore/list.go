@@ -227,7 +227,7 @@ func (l *lister) emit(key string, record stardust.Record) error {
 	if len(key) > objectstore.MaxPathLength {
 		return nil // no client could ask for it
 	}
-	meta, err := l.store.meta(objectstore.Path(key), record)
+	meta, err := l.store.meta(l.tree, objectstore.Path(key), record)
 	if err == nil && !l.yield(meta) {
 		err = errStop
 	}

@@ -149,11 +149,11 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	for i, p := range chosen {
 		size, digests[i] = size+p.Size, p.digest
 	}
-	result, err := s.write(ctx, w, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
+	result, err := s.write(ctx, w, func(to *target) (stardust.Record, error) {
 		if len(chosen) == 1 {
-			return tree.PutPublished(in, chosen[0].digest, o)
+			return to.tree.PutPublished(to.in, chosen[0].digest, &to.options)
 		}
-		return s.lanes.PutJoined(ctx, tree, in, digests, o)
+		return s.lanes.PutJoined(ctx, to.tree, to.in, digests, &to.options)
 	}, size)
 	if err != nil {
 		return nil, err

@@ -23,12 +23,12 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		path: path, mode: options.Mode, update: options.UpdateVersion,
 		attributes: options.Attributes, tags: options.Tags,
 	}
-	result, err := s.write(ctx, write, func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error) {
+	result, err := s.write(ctx, write, func(to *target) (stardust.Record, error) {
 		content := body.Open()
 		if from, ok := s.published(content); ok {
-			return from.put(tree, in, o)
+			return from.put(to)
 		}
-		return s.lanes.Put(ctx, tree, in, &exact{r: content, left: body.Size()}, o, nil)
+		return s.upload(ctx, to, &exact{r: content, left: body.Size()})
 	}, body.Size())
 	if err != nil {
 		return nil, s.fail(objectstore.OpPut, path, err)
@@ -45,10 +45,39 @@ type write struct {
 	tags       map[string]string
 }
 
-type putting func(tree stardust.Tree, in string, o *stardust.PutOptions) (stardust.Record, error)
+// target is where and how a write's content is to be put.
+type target struct {
+	write
+	tree    stardust.Tree
+	in      string // the path in the database
+	options stardust.PutOptions
+	etag    *keptETag // nil for the derived one
+}
+
+// keep makes the options store an ETag, or none, with the write's attributes.
+func (t *target) keep(etag *keptETag) (err error) {
+	t.etag = etag
+	t.options.Attributes, err = document(t.attributes, t.tags, etag)
+	return err
+}
+
+// upload puts a body, whose MD5 becomes the ETag.
+func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record stardust.Record, err error) {
+	if err := to.tree.CheckPut(to.in, &to.options); err != nil { // before anything is read
+		return record, err
+	}
+	sums := newETagWriter()
+	err = s.lanes.Upload(ctx, to.tree, io.TeeReader(body, sums), nil, func(upload *stardust.Upload) (err error) {
+		if err = to.keep(sums.etag()); err == nil {
+			record, err = to.tree.PutUpload(to.in, upload, &to.options)
+		}
+		return err
+	})
+	return record, err
+}
 
 // write stores an object with the content that put brings.
-func (s *Store) write(ctx context.Context, w write, put putting, size int64) (*objectstore.PutResult, error) {
+func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.Record, error), size int64) (*objectstore.PutResult, error) {
 	tree, err := s.tree(ctx)
 	if err != nil {
 		return nil, err
@@ -56,24 +85,26 @@ func (s *Store) write(ctx context.Context, w write, put putting, size int64) (*o
 	if isFolder(w.path) {
 		return s.makeFolder(ctx, tree, w, size)
 	}
-	options := &stardust.PutOptions{Parents: true, New: w.mode == objectstore.Create}
+	to := &target{write: w, tree: tree, in: s.in(w.path), options: stardust.PutOptions{Parents: true, New: w.mode == objectstore.Create}}
 	if w.mode == objectstore.Update {
-		current, err := s.find(tree, w.path)
+		current, err := s.latest(ctx, w.path)
 		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !expects(w.update, current) {
 			return nil, fmt.Errorf("%w: the object has changed or is missing", objectstore.ErrPrecondition)
 		}
 		if err != nil {
 			return nil, err
 		}
-		options.ExpectedRevision = current.Revision
+		to.options.ExpectedRevision = current.Revision
 	}
-	if options.Attributes, err = document(w.attributes, w.tags); err != nil {
+	if err := to.keep(nil); err != nil {
 		return nil, err
 	}
-	record, err := put(tree, s.in(w.path), options)
+	record, err := put(to)
 	switch {
+	case err == nil && to.etag != nil:
+		return &objectstore.PutResult{ETag: to.etag.ETag, Version: versionOf(record)}, nil
 	case err == nil:
-		return &objectstore.PutResult{ETag: etagOf(record), Version: versionOf(record)}, nil
+		return &objectstore.PutResult{ETag: derivedETag(record), Version: versionOf(record)}, nil
 	case w.mode == objectstore.Update && errors.Is(err, stardust.StatusNotFound):
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrPrecondition, err)
 	case errors.Is(err, stardust.StatusInvalidArgument):

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -44,9 +46,9 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 	if base != "" && checkPath(objectstore.Path(base)) != nil {
 		return nil // no object was ever there
 	}
-	history, err := l.store.history(l.tree, objectstore.Path(base))
+	history, err := l.store.history(ctx, l.tree, objectstore.Path(base))
 	switch {
-	case errors.Is(err, stardust.StatusInvalidArgument):
+	case errors.Is(err, stardust.StatusInvalidArgument), errors.Is(err, stardust.StatusNotFound):
 		return nil // nor there
 	case err != nil:
 		return err
@@ -110,7 +112,7 @@ func (l *versionLister) folder(key string) error {
 	} else if err != nil {
 		return err
 	}
-	meta, err := l.store.meta(objectstore.Path(key), record)
+	meta, err := l.store.meta(l.tree, objectstore.Path(key), record)
 	if err != nil {
 		return err
 	}
@@ -135,14 +137,18 @@ func (l *versionLister) file(key string, h stardust.PathHistory) error {
 			continue
 		}
 		if ended {
-			meta, err := l.store.meta(objectstore.Path(key), stardust.Record{Revision: v.Until})
+			meta, err := l.store.meta(l.tree, objectstore.Path(key), stardust.Record{Revision: v.Until})
 			if err != nil {
 				return err
 			}
 			meta.ETag = ""
 			list = append(list, objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true})
 		}
-		meta, err := l.store.meta(objectstore.Path(key), v.Record)
+		then, err := l.store.db.KeptFrom(v.Since)
+		if err != nil {
+			return err
+		}
+		meta, err := l.store.meta(then.Tree(), objectstore.Path(key), v.Record)
 		if err != nil {
 			return err
 		}
@@ -159,13 +165,28 @@ func (l *versionLister) emit(list []objectstore.ObjectVersion) error {
 	return nil
 }
 
-// history returns the history of a key.
-func (s *Store) history(tree stardust.Tree, path objectstore.Path) (stardust.PathHistory, error) {
-	root, err := s.root(tree)
+// top returns the path in the database of the directory that a request is confined to: the
+// root of its grant if that lies within the store, or else the store's own.
+func (s *Store) top(ctx context.Context) string {
+	root := strings.Trim(path.Clean("/"+grant.From(ctx).Root), "/")
+	if s.dir == "" || strings.HasPrefix(root, s.dir+"/") {
+		return root
+	}
+	return s.dir
+}
+
+// history returns the history of a key beneath the directory that is the request's top now.
+func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
+	top := &grant.Grant{Root: s.top(ctx)}
+	beneath, inside := top.Relative(s.in(key))
+	if !inside {
+		return stardust.PathHistory{}, objectstore.ErrPermissionDenied
+	}
+	directory, err := tree.Resolve(top.Root)
 	if err != nil {
 		return stardust.PathHistory{}, err
 	}
-	return tree.PathHistory(root, string(path))
+	return tree.PathHistory(directory.Entity, beneath)
 }
 
 // version returns the version of an object that has an id, and a tree that has it.
@@ -175,11 +196,11 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
 	if snapshot, err := s.db.KeptFrom(revision); err == nil {
 		then := snapshot.Tree().WithContext(ctx)
-		if record, err := s.find(then, path); err == nil && versionOf(record) == id && s.sameRoot(then, now) {
+		if record, err := s.find(then, path); err == nil && versionOf(record) == id && s.sameRoot(ctx, then, now) {
 			return then, record, nil
 		}
 	}
-	history, err := s.history(now, path)
+	history, err := s.history(ctx, now, path)
 	if err != nil {
 		return now, stardust.Record{}, err
 	}
@@ -195,10 +216,10 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)
 }
 
-// sameRoot reports whether the store is one directory in both trees. An earlier bucket of
+// sameRoot reports whether a request's top is one directory in both trees. An earlier one of
 // its name may have been somebody else's.
-func (s *Store) sameRoot(then, now stardust.Tree) bool {
-	was, err1 := s.root(then)
-	is, err2 := s.root(now)
-	return err1 == nil && err2 == nil && was == is
+func (s *Store) sameRoot(ctx context.Context, then, now stardust.Tree) bool {
+	was, err1 := then.Resolve(s.top(ctx))
+	is, err2 := now.Resolve(s.top(ctx))
+	return err1 == nil && err2 == nil && was.Entity == is.Entity
 }

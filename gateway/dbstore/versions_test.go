@@ -1,6 +1,8 @@
 package dbstore_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -14,6 +16,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
 )
 
@@ -200,5 +203,32 @@ func TestANewBucketHasNoVersionsOfAnEarlierOneOfItsName(t *testing.T) {
 	makeBucket(t, db, "data")
 	if _, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: new("key"), VersionId: version}); err == nil {
 		t.Error("it was read")
+	}
+}
+
+func TestAKeysRootHasNoVersionsOfAnEarlierDirectoryOfItsName(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	old := put(t, serve(t, db, s3.Options{}), "home/file", "of the predecessor")
+	home, err := db.Tree().Resolve("data/home")
+	if err = errors.Join(err, db.Tree().RemoveAll(home.Entity)); err != nil {
+		t.Fatal(err)
+	}
+	c := serve(t, db, s3.Options{Context: func(ctx context.Context, _ string) context.Context {
+		return grant.With(ctx, &grant.Grant{Root: "data/home", Write: true})
+	}})
+	hidden := func() {
+		t.Helper()
+		_, err := c.GetObject(t.Context(), &awss3.GetObjectInput{Bucket: new("data"), Key: new("home/file"), VersionId: old.VersionId})
+		if listed := fmt.Sprint(listVersions(t, c, "home/", "", 100)); codeOf(err) != "NoSuchVersion" || strings.Contains(listed, " "+*old.VersionId+" ") {
+			t.Errorf("%v; listed: %s", err, listed)
+		}
+	}
+	hidden()
+	own := put(t, c, "home/file", "own")
+	deleteKey(t, c, "home/file", false) // the last object, which would take its directory along
+	hidden()
+	if got := get(t, c, &awss3.GetObjectInput{Bucket: new("data"), Key: new("home/file"), VersionId: own.VersionId}); got != "own" {
+		t.Errorf("the key's own version is %q", got)
 	}
 }

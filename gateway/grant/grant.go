@@ -4,6 +4,7 @@ package grant
 
 import (
 	"context"
+	"slices"
 	"strings"
 )
 
@@ -17,13 +18,17 @@ type Grant struct {
 	// Write allows changes.
 	Write bool
 	// Root confines the request to a directory or file, to which its paths are
-	// relative. It is slash-separated; empty means the whole tree.
+	// relative. It is slash-separated; empty means the whole tree. The history
+	// of other nodes that once had this path is hidden.
 	Root string
 	// At shows the tree as it was at this revision and nothing else. Zero allows the
 	// latest state and any revision that the request asks for.
 	At int64
 	// Since hides the history before this revision.
 	Since int64
+	// HideRemoved also hides the history before the latest removal beneath Root, so that
+	// nothing can be read once it is deleted or moved out.
+	HideRemoved bool
 }
 
 type (
@@ -58,7 +63,9 @@ func Revoked(ctx context.Context) bool {
 }
 
 // Bounded reports whether the grant shows less than the whole database.
-func (g *Grant) Bounded() bool { return strings.Trim(g.Root, "/") != "" || g.At != 0 || g.Since != 0 }
+func (g *Grant) Bounded() bool {
+	return strings.Trim(g.Root, "/") != "" || g.At != 0 || g.Since != 0 || g.HideRemoved
+}
 
 // Path maps a request path to a tree path. No path can escape Root, since the database
 // rejects ".." as a name.
@@ -71,6 +78,20 @@ func (g *Grant) Path(path string) string {
 		return root
 	}
 	return root + "/" + path
+}
+
+// Relative is the reverse of [Grant.Path]: it maps a tree path to a request path, which begins
+// with a slash. For a path outside of Root it returns "/" and false.
+func (g *Grant) Relative(path string) (relative string, inside bool) {
+	root, all := names(g.Root), names(path)
+	if len(all) < len(root) || !slices.Equal(all[:len(root)], root) {
+		return "/", false
+	}
+	return "/" + strings.Join(all[len(root):], "/"), true
+}
+
+func names(path string) []string {
+	return strings.FieldsFunc(path, func(c rune) bool { return c == '/' })
 }
 
 // Revision returns the revision to read at when the request asks for one, zero

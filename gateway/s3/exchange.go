@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/stardustdb/stardust/gateway/internal/unread"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -39,7 +40,7 @@ func (x *exchange) serve() error {
 	if x.query, err = auth.ParseQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
-	x.bucketName, x.key = splitPath(x.r, x.options.Domain)
+	x.bucketName, x.key = splitPath(x.r, x.options.BasePath, x.options.Domain)
 	op, err := x.route()
 	if err != nil {
 		return err
@@ -53,6 +54,9 @@ func (x *exchange) serve() error {
 	}
 	if x.identity, err = x.h.auth.Verify(x.r, x.query); err != nil {
 		return err
+	}
+	if x.options.Context != nil {
+		x.r = x.r.WithContext(x.options.Context(x.r.Context(), x.identity.AccessKey))
 	}
 	if err := x.allowUnsigned(); err != nil {
 		return err
@@ -112,6 +116,9 @@ func (x *exchange) fail(err error) *Failure {
 	default:
 		if x.expectsNothing() {
 			x.w.Header().Set("Connection", "close")
+		}
+		if x.payload == nil || x.payload.Received() < x.payload.Size() {
+			unread.Abandon(x.w, x.r)
 		}
 		x.writeFailure(failure)
 	}

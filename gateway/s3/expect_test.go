@@ -67,3 +67,19 @@ func TestEmptyBodyIsToldToContinue(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusalDoesNotWaitForTheBody(t *testing.T) {
+	e := start(t, memory.New(nil), s3.Options{StallTimeout: time.Hour})
+	conn, err := net.Dial("tcp", hostOf(t, e.url))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	fmt.Fprintf(conn, "PUT /%s/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n\r\n", testBucket)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil || response.StatusCode != http.StatusForbidden {
+		t.Fatal(response, err)
+	}
+	_ = response.Body.Close()
+}

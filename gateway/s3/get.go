@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stardustdb/stardust/gateway/internal/inert"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
@@ -70,6 +71,7 @@ func (x objects) read(head bool) error {
 	for name, value := range overrides {
 		h.Set(name, value)
 	}
+	inert.AllowPDF(h)
 	values := [...]string{"bytes", strconv.FormatInt(end-start, 10), ""}
 	h["Accept-Ranges"] = values[0:1:1]
 	h["Content-Length"] = values[1:2:2]

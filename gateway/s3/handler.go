@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/stardustdb/stardust/gateway/internal/inert"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
@@ -91,6 +92,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header["X-Amz-Request-Id"] = values[0:1:1]
 	header["Server"] = values[1:2:2]
+	inert.Protect(header)
 	var failure *Failure
 	if err := x.serve(); err != nil {
 		failure = x.fail(err)

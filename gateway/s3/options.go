@@ -58,6 +58,9 @@ type Options struct {
 	// refused request gets AccessDenied. Nil allows everything to every key. It may be
 	// called concurrently, and is asked again while an object's body arrives.
 	Authorize func(ctx context.Context, access Access) bool
+	// Context returns the context for the Stores' calls once a request's signature is
+	// verified; nil keeps the request's. It may be called concurrently.
+	Context func(ctx context.Context, accessKey string) context.Context
 	// Anonymous serves requests without a signature as well, except from web pages that CORS
 	// does not allow and, on loopback, for host names other than localhost and Domain.
 	Anonymous bool
@@ -66,6 +69,9 @@ type Options struct {
 	// Domain turns virtual-host style on: a request to the host
 	// <bucket>.<Domain> is for that bucket. Path style works always.
 	Domain string
+	// BasePath is the path of the endpoint's URL, such as /files, which precedes the bucket.
+	// Clients sign it, so a proxy must pass it on.
+	BasePath string
 
 	// MaxConcurrentRequests bounds the requests served at a time; the default is 512.
 	// Further requests get SlowDown, which clients retry.

@@ -87,7 +87,7 @@ func (q *request) subresource(is func(string) bool) (string, bool) {
 // location returns the URL of the object.
 func (q *request) location() string {
 	scheme := "http"
-	if q.r.TLS != nil {
+	if q.r.TLS != nil || q.r.Header.Get("X-Forwarded-Proto") == "https" {
 		scheme = "https"
 	}
 	return scheme + "://" + q.r.Host + auth.Escape(q.r.URL.Path, true)
@@ -95,8 +95,11 @@ func (q *request) location() string {
 
 // splitPath returns the bucket and key that a request is for, each empty
 // when there is none. net/http has decoded the path, once.
-func splitPath(r *http.Request, domain string) (bucket, key string) {
+func splitPath(r *http.Request, base, domain string) (bucket, key string) {
 	path := strings.TrimPrefix(r.URL.Path, "/")
+	if base = strings.Trim(base, "/"); base != "" && strings.HasPrefix(path+"/", base+"/") {
+		path = strings.TrimPrefix(path[len(base):], "/")
+	}
 	if domain != "" {
 		host, _, _ := strings.Cut(r.Host, ":")
 		if name, ok := strings.CutSuffix(host, "."+domain); ok && name != "" {

@@ -177,7 +177,7 @@ func (x tags) set(tags map[string]string) error {
 	if err := readBeforeOverwrite(result); err != nil {
 		return err
 	}
-	_, err = x.bucket.store.Put(ctx, x.path, objectstore.Stream(result.Body, result.Meta.Size), &objectstore.PutOptions{
+	_, err = x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), &objectstore.PutOptions{
 		Mode:          objectstore.Update,
 		UpdateVersion: objectstore.UpdateVersion{ETag: result.Meta.ETag, Version: result.Meta.Version},
 		Attributes:    result.Attributes,

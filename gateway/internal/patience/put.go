@@ -17,7 +17,7 @@ func (l *Lanes) Put(ctx context.Context, tree stardust.Tree, path string, body i
 	if err := tree.CheckPut(path, options); err != nil {
 		return record, err
 	}
-	err = l.upload(ctx, tree, body, interrupt, func(upload *stardust.Upload) (err error) {
+	err = l.Upload(ctx, tree, body, interrupt, func(upload *stardust.Upload) (err error) {
 		record, err = tree.PutUpload(path, upload, options)
 		return err
 	})
@@ -48,15 +48,16 @@ func Interrupt(w http.ResponseWriter) func() {
 
 // Publish uploads a payload that no file names yet.
 func (l *Lanes) Publish(ctx context.Context, tree stardust.Tree, body io.Reader, interrupt func()) (published stardust.Published, err error) {
-	err = l.upload(ctx, tree, body, interrupt, func(upload *stardust.Upload) (err error) {
+	err = l.Upload(ctx, tree, body, interrupt, func(upload *stardust.Upload) (err error) {
 		published, err = upload.Finish()
 		return err
 	})
 	return published, err
 }
 
-// upload writes a body into an upload and finishes that.
-func (l *Lanes) upload(ctx context.Context, tree stardust.Tree, body io.Reader, interrupt func(), finish func(*stardust.Upload) error) error {
+// Upload writes a body into an upload and calls finish, again if memory was short. interrupt
+// and the errors are those of [Lanes.Put].
+func (l *Lanes) Upload(ctx context.Context, tree stardust.Tree, body io.Reader, interrupt func(), finish func(*stardust.Upload) error) error {
 	var upload *stardust.Upload
 	err := wait(ctx, func() (err error) {
 		upload, err = tree.Upload()
