@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +14,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
-	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/server"
 	"github.com/stardustdb/stardust/internal/need"
 )
@@ -74,12 +75,10 @@ func readFile(t *testing.T, path string) []byte {
 // The OpenAPI document next to the TypeScript client matches the server's. The types
 // are generated from it when long tests are enabled.
 func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
-	text, err := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")}).OpenAPI()
-	if err != nil {
-		t.Fatal(err)
-	}
+	answer := httptest.NewRecorder()
+	server.NewSite(openDB(t), &server.Options{Uploads: t.TempDir()}).ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/v1/openapi.json", nil))
 	var document bytes.Buffer
-	if err := json.Indent(&document, text, "", " "); err != nil {
+	if err := json.Indent(&document, answer.Body.Bytes(), "", " "); err != nil {
 		t.Fatal(err)
 	}
 	document.WriteByte('\n')
@@ -133,6 +132,9 @@ func drive(t *testing.T, node, script string) {
 		t.Fatal(err)
 	}
 	token, err := people.AddToken(accounts.Token{Name: "program", Write: true}, false)
+	if err == nil {
+		err = people.SetUser(accounts.User{Name: "ann"}, "correct horse")
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

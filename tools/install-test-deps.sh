@@ -5,7 +5,7 @@
 #     Storage, into bin/ (tools/versitygw/go.mod, tools/fakegcs/go.mod)
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
 #     Blob Storage, and what compiles the TypeScript client, by npm ci (package-lock.json)
-#   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, restic and
+#   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3, where apt-get works
 #   - conda-forge's litestream, SeaweedFS and golangci-lint, into bin/, where micromamba
@@ -70,6 +70,7 @@ packages() {
 	[ -x /usr/bin/cadaver ] || missing="$missing cadaver"
 	[ -x /usr/bin/litmus ] || missing="$missing litmus"
 	[ -x /usr/sbin/mount.davfs ] || missing="$missing davfs2"
+	[ -x /usr/sbin/nginx ] || missing="$missing nginx"
 	[ -x /usr/bin/restic ] || missing="$missing restic"
 	[ -x /usr/bin/fusermount3 ] || missing="$missing fuse3"
 	[ -x /usr/bin/sqlite3 ] || missing="$missing sqlite3"

@@ -43,6 +43,8 @@ type databaseServeFlags struct {
 	certFile    string
 	keyFile     string
 	hosts       []string
+	proxies     []string
+	basePath    string
 	readOnly    bool
 	api         bool
 	page        bool
@@ -93,16 +95,22 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 			if f.memory < leastServeMemory {
 				return usagef("--memory: a server needs at least %s", humanSize(int64(leastServeMemory)))
 			}
+			var err error
+			if f.basePath, err = basePath(f.basePath); err != nil {
+				return err
+			}
 			return e.serveDatabases(cmd.Context(), args, &f)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.listen, "listen", []string{"127.0.0.1:8080"}, "address to listen on; may be repeated, or empty for none")
 	flags.StringVar(&f.socket, "socket", "", "Unix socket to listen on, accessible only to the current user")
-	flags.StringVar(&f.accounts, "users", "", "accounts file with users, tokens and the share link key")
+	flags.StringVar(&f.accounts, "users", "", "accounts file with users, tokens and share links")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
 	flags.StringVar(&f.keyFile, "tls-key", "", "TLS private key file")
 	flags.StringArrayVar(&f.hosts, "host", nil, "host name to accept on a server without users, besides localhost and IP addresses")
+	flags.StringArrayVar(&f.proxies, "trusted-proxy", nil, "IP address or network of a reverse proxy whose X-Forwarded-For names the client; may be repeated")
+	flags.StringVar(&f.basePath, "base-path", "", "path under which a reverse proxy passes requests on, such as /files")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every change; works while another process writes to the database")
 	flags.BoolVar(&f.api, "api", true, "serve the API")
 	flags.BoolVar(&f.page, "page", true, "serve the web page, which needs the API")
@@ -123,6 +131,9 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseServeFlags) (err error) {
 	options := &server.ServerOptions{
 		Hosts: f.hosts, MaxConnections: f.perClient, MaxRequests: f.requests, Stall: f.stall, Logger: e.serviceLogger(),
+	}
+	if options.TrustedProxies, err = trustedProxies(f.proxies); err != nil {
+		return err
 	}
 	if f.certFile != "" {
 		certificate, err := tls.LoadX509KeyPair(f.certFile, f.keyFile)
@@ -163,7 +174,7 @@ func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseSer
 		announce = func(address string) { e.notice("serving %s at %s", strings.Join(files, ", "), address) }
 	}
 	for _, listener := range listeners {
-		announce(address(listener, options.TLS != nil))
+		announce(address(listener, options.TLS != nil, f.basePath))
 	}
 	return server.NewServer(sites, options).Serve(ctx, listeners...)
 }
@@ -226,7 +237,7 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 	for i, name := range names {
 		file, db := files[i], open[i]
 		site := &server.Options{
-			Name: name, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
+			Name: name, BasePath: f.basePath, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
 			KeepUploads: f.keepUploads, Closing: closing, Logger: e.serviceLogger(), Now: e.now,
 		}
@@ -313,7 +324,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	return bindPrivately(ctx, path)
 }
 
-func address(listener net.Listener, secure bool) string {
+func address(listener net.Listener, secure bool, base string) string {
 	scheme := "http"
 	switch {
 	case listener.Addr().Network() == "unix":
@@ -321,5 +332,5 @@ func address(listener net.Listener, secure bool) string {
 	case secure:
 		scheme = "https"
 	}
-	return scheme + "://" + listener.Addr().String() + "/"
+	return scheme + "://" + listener.Addr().String() + base + "/"
 }

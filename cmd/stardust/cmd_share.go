@@ -16,14 +16,19 @@ func newShareCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "share ACCOUNTS PATH", Short: "Create a read-only link to a file or directory", GroupID: groupTransfer,
 		Long: `Create a link that lets anyone who has it read a file or directory through a server
-until it expires. It shows the current state, or a fixed revision with --at. Links
-are signed with the key in the accounts file and are not stored. share --revoke
-ACCOUNTS revokes them all.`,
-		Example:           `  stardust share accounts /photos/2026 --server https://files.example --expires 72h`,
+until it expires or that is deleted. It shows the current state, or a fixed revision
+with --at. The path must exist by now; a later file of its name is never shown.
+
+share --list ACCOUNTS lists the links, also those made through the server.
+share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, all.`,
+		Example: `  stardust share accounts /photos/2026 --server https://files.example --expires 72h
+  stardust share --list accounts
+  stardust share --revoke accounts q3vx7k2mfa4d`,
 		Args:              arguments(1, 2),
 		ValidArgsFunction: e.complete(completeLocal, completeNothing),
 	}
-	revoke := cmd.Flags().Bool("revoke", false, "revoke all links")
+	revoke := cmd.Flags().Bool("revoke", false, "revoke the link with this ID or address, or else all links")
+	list := cmd.Flags().Bool("list", false, "list the links: ID, end, maker and path")
 	cmd.Flags().StringVar(&server, "server", "http://127.0.0.1:8080", "the server's address")
 	cmd.Flags().Int64Var(&link.At, "at", 0, "pin the link to this revision")
 	cmd.Flags().DurationVar(&life, "expires", 7*24*time.Hour, "how long the link works")
@@ -34,16 +39,21 @@ ACCOUNTS revokes them all.`,
 			return err
 		}
 		switch {
+		case *list && (*revoke || len(args) == 2), !*list && !*revoke && len(args) == 1:
+			return usagef("share takes one of a path, --list and --revoke")
+		case *list:
+			e.listLinks(people)
+			return nil
 		case *revoke && len(args) == 1:
 			return people.Revoke()
-		case *revoke || len(args) != 2:
-			return usagef("share takes either a path or --revoke")
+		case *revoke:
+			return revokeLink(people, args[1])
 		case life <= 0 || link.At < 0:
 			return usagef("--expires and --at cannot be negative")
 		}
 		link.Root, link.Expires = strings.Trim(args[1], "/"), e.now().Add(life).UTC().Truncate(time.Second)
 		link.Made = e.now()
-		text, err := people.Sign(&link)
+		text, err := people.AddLink(&link)
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,6 @@ name. A token is shown only once, and the accounts file stores its SHA-256. With
 		Args: arguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: e.complete(completeNothing),
 	}
-	cmd.AddCommand(newTokenAddCommand(e), newTokenLsCommand(e), newTokenRmCommand())
+	cmd.AddCommand(newTokenAddCommand(e), newTokenLsCommand(e), newTokenRmCommand(e))
 	return cmd
 }

@@ -12,6 +12,6 @@ hash of each password (argon2id). A running server picks up changes within a sec
 		Args: arguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: e.complete(completeNothing),
 	}
-	cmd.AddCommand(newUserAddCommand(e), newUserLsCommand(e), newUserRmCommand())
+	cmd.AddCommand(newUserAddCommand(e), newUserLsCommand(e), newUserRmCommand(e))
 	return cmd
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,6 +19,9 @@ func newUserAddCommand(e *env) *cobra.Command {
 	var f grantFlags
 	cmd := &cobra.Command{
 		Use: "add ACCOUNTS NAME", Short: "Add or update a user, reading the password from the terminal or standard input",
+		Long: `Add a user, or give one a new password, read from the terminal or a line of standard
+input. An existing user keeps the restrictions that no flag changes: --read-only=false
+and --root / lift them.`,
 		Example: `  stardust user add accounts ann
   stardust user add accounts guest --read-only --root /public <password-file`,
 		Args: arguments(2, 2),
@@ -30,11 +34,18 @@ func newUserAddCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := people.SetUser(accounts.User{Name: args[1], Write: !f.readOnly, Root: f.root}, password); err != nil {
+			return e.endingLinks(people, func() error {
+				user, err := people.UpdateUser(args[1], password, func(u *accounts.User) {
+					if cmd.Flags().Changed("read-only") {
+						u.Write = !f.readOnly
+					}
+					u.Root = cmp.Or(f.root, u.Root)
+				})
+				if err == nil {
+					e.notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), quote(absolute(user.Root)))
+				}
 				return err
-			}
-			e.notice("%s may log in", args[1])
-			return nil
+			})
 		},
 	}
 	f.add(cmd)

@@ -16,9 +16,12 @@ func (f *grantFlags) add(cmd *cobra.Command) {
 }
 
 func (e *env) listGrant(name string, write bool, root, more string) {
-	rights := "read-only"
+	e.printf("%-20s %-10s /%s%s\n", name, rights(write), root, more)
+}
+
+func rights(write bool) string {
 	if write {
-		rights = "read-write"
+		return "read-write"
 	}
-	e.printf("%-20s %-10s /%s%s\n", name, rights, root, more)
+	return "read-only"
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -20,7 +21,7 @@ func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags
 		return nil, nil
 	}
 	options := s3.Options{
-		Credentials: keys, Region: f.region, CORSOrigins: f.origins, Now: e.now, Logger: e.serviceLogger(),
+		Credentials: keys, Region: f.region, BasePath: f.basePath, CORSOrigins: f.origins, Now: e.now, Logger: e.serviceLogger(),
 		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
 	}
 	options.Authorize = func(_ context.Context, a s3.Access) bool {
@@ -29,6 +30,14 @@ func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags
 			return false
 		}
 		return people == nil || people.Allows(a.AccessKey, keys[a.AccessKey], accessedPath(a, single != nil), a.Write, e.now())
+	}
+	if people != nil {
+		options.Context = func(ctx context.Context, access string) context.Context {
+			if _, g, ok := people.Key(access, e.now()); ok {
+				return grant.With(ctx, g)
+			}
+			return ctx // Authorize refuses it
+		}
 	}
 	if single != nil {
 		return dbstore.NewHandler(single, options)

@@ -35,6 +35,11 @@ try {
   const link = await page.getByRole('textbox', { name: 'Anyone with this link' }).inputValue();
   await page.getByRole('button', { name: 'Done' }).click();
   check('a link is made on the page', (await (await fetch(`${link}v1/files/`)).text()) === 'Hello.\n');
+  await page.getByRole('button', { name: 'Share' }).click();
+  const canceled = await page.getByRole('textbox', { name: 'Anyone with this link' }).inputValue();
+  await page.getByRole('button', { name: 'Cancel' }).click();
+  await page.getByText('The link was revoked').waitFor();
+  check('Cancel revokes that link alone', (await fetch(`${canceled}v1/files/`)).status === 404 && (await fetch(`${link}v1/files/`)).ok);
   await page.reload();
   await row('docs').waitFor();
   check('a reload keeps her in', true);

@@ -34,7 +34,8 @@ func (f *File) change(edit func(*content) error) error {
 	}
 	// Others may be reading the current accounts, which stay in force if this
 	// fails.
-	next := &content{slices.Clone(f.content.Users), slices.Clone(f.content.Tokens), slices.Clone(f.content.LinkKey)}
+	old := f.content
+	next := &content{slices.Clone(old.Users), slices.Clone(old.Tokens), slices.Clone(old.Links), slices.Clone(old.LinkKey), slices.Clone(old.Revoked)}
 	if err := edit(next); err != nil {
 		return err
 	}

@@ -34,9 +34,12 @@ type Token struct {
 
 // content is what the file holds.
 type content struct {
-	Users   []User  `json:"users"`
-	Tokens  []Token `json:"tokens"`
-	LinkKey []byte  `json:"linkKey,omitempty"`
+	Users  []User       `json:"users"`
+	Tokens []Token      `json:"tokens"`
+	Links  []storedLink `json:"links,omitempty"`
+	// LinkKey signs the links that are not stored, and Revoked has those that were revoked.
+	LinkKey []byte        `json:"linkKey,omitempty"`
+	Revoked []revokedLink `json:"revokedLinks,omitempty"`
 }
 
 // File is a file of accounts. It may be used concurrently, even by several processes:
@@ -110,25 +113,42 @@ func (f *File) Users() []User { return f.current(time.Time{}).Users }
 // Tokens returns the tokens, by name.
 func (f *File) Tokens() []Token { return f.current(time.Time{}).Tokens }
 
-// SetUser adds a user, or replaces the one of that name.
+// SetUser adds a user, or replaces the one of that name, restrictions included.
 func (f *File) SetUser(u User, password string) error {
-	if err := checkName(u.Name); err != nil {
-		return err
-	}
-	if len(password) < MinPassword {
-		return fmt.Errorf("the password is shorter than %d bytes", MinPassword)
-	}
-	u.Password = hashPassword(password)
-	u.Root = strings.Trim(u.Root, "/")
-	return f.change(func(c *content) error {
-		c.Users = slices.DeleteFunc(c.Users, func(old User) bool { return old.Name == u.Name })
-		c.Users = append(c.Users, u)
-		slices.SortFunc(c.Users, func(a, b User) int { return strings.Compare(a.Name, b.Name) })
-		return nil
-	})
+	_, err := f.UpdateUser(u.Name, password, func(old *User) { old.Write, old.Root = u.Write, u.Root })
+	return err
 }
 
-// RemoveUser removes a user.
+// UpdateUser gives a user a password and returns the user. edit may change Write and Root,
+// which are otherwise kept. A missing user is added, and begins with all rights.
+func (f *File) UpdateUser(name, password string, edit func(*User)) (User, error) {
+	if err := checkName(name); err != nil {
+		return User{}, err
+	}
+	if len(password) < MinPassword {
+		return User{}, fmt.Errorf("the password is shorter than %d bytes", MinPassword)
+	}
+	u, hash := User{Write: true}, hashPassword(password)
+	named := func(old User) bool { return old.Name == name }
+	err := f.change(func(c *content) error {
+		i := slices.IndexFunc(c.Users, named)
+		if i >= 0 {
+			u = c.Users[i]
+		}
+		before := u.Root
+		edit(&u)
+		u.Name, u.Password, u.Root = name, hash, strings.Trim(u.Root, "/")
+		c.Users = append(slices.DeleteFunc(c.Users, named), u)
+		slices.SortFunc(c.Users, func(a, b User) int { return strings.Compare(a.Name, b.Name) })
+		if _, kept := u.grant().Relative(before); i >= 0 && !kept {
+			c.endOrphanedLinks()
+		}
+		return nil
+	})
+	return u, err
+}
+
+// RemoveUser removes a user and ends the links that the user may have made; see [File.Sign].
 func (f *File) RemoveUser(name string) error {
 	return f.change(func(c *content) error {
 		n := len(c.Users)
@@ -136,6 +156,7 @@ func (f *File) RemoveUser(name string) error {
 		if len(c.Users) == n {
 			return fmt.Errorf("there is no user %q", name)
 		}
+		c.endOrphanedLinks()
 		return nil
 	})
 }

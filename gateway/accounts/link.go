@@ -1,14 +1,13 @@
 package accounts
 
 import (
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/stardustdb/stardust/gateway/grant"
 )
 
 // Link lets whoever has it read a file or directory, until it expires.
@@ -20,71 +19,145 @@ type Link struct {
 	// Made is when the link was made. It shows nothing that was gone by then; without a
 	// time, a link to the present shows all history.
 	Made time.Time `json:"m,omitzero"`
+
+	// ID names a stored link in lists and revocations. It is no secret.
+	ID string `json:"id,omitempty"`
+	// Entity is the node that was shared. Zero means the one that was at Root when the link
+	// was made.
+	Entity int64 `json:"entity,omitempty"`
+	// Maker and MakerAccount are the Name and Account in the grant of the user or token that
+	// made the link, and empty for whoever manages the file.
+	Maker        string `json:"maker,omitempty"`
+	MakerAccount string `json:"makerAccount,omitempty"`
 }
 
-// ErrLink says that a link is not this server's, or has expired.
-var ErrLink = errors.New("the link is wrong or has expired")
-
-// maxLink bounds the length of a link's text.
-const maxLink = 16 << 10
-
-// Sign returns the text of a link.
-func (f *File) Sign(l *Link) (string, error) {
-	key, err := f.linkKey()
-	if err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(l)
-	if err != nil {
-		return "", err
-	}
-	encoded := base64.RawURLEncoding.EncodeToString(text)
-	return encoded + "." + base64.RawURLEncoding.EncodeToString(signature(key, encoded)), nil
+// MadeBy reports whether the user or token of a grant made the link.
+func (l *Link) MadeBy(g *grant.Grant) bool {
+	return l.Maker != "" && l.Maker == g.Name && l.MakerAccount == g.Account
 }
 
-// linkKey returns the key that signs links, creating it on first use.
-func (f *File) linkKey() ([]byte, error) {
-	if key := f.current(time.Time{}).LinkKey; len(key) == sha256.Size {
-		return key, nil
-	}
-	var key []byte
-	err := f.change(func(c *content) error {
-		if len(c.LinkKey) != sha256.Size {
-			c.LinkKey = make([]byte, sha256.Size)
-			_, _ = rand.Read(c.LinkKey) // never fails
+// storedLink is a link in the file.
+type storedLink struct {
+	Link
+	SHA256 string `json:"sha256"` // of its text, in hexadecimal digits
+}
+
+var (
+	// ErrLink says that a link is not this server's, or has expired.
+	ErrLink = errors.New("the link is wrong or has expired")
+	// ErrTooManyLinks says that a user or token has [MaxLinks] links.
+	ErrTooManyLinks = errors.New("this account has too many links: revoke some")
+)
+
+// MaxLinks is the most links that one user or token may have at a time.
+const MaxLinks = 1000
+
+// idLength is the length of a stored link's ID: 60 random bits.
+const idLength = 12
+
+// AddLink stores a link, sets its ID, and returns its text, a secret that the file does not
+// keep. Links that had expired at l.Made are dropped. It returns [ErrTooManyLinks], or
+// [ErrLink] if the link's maker may not read its Root.
+func (f *File) AddLink(l *Link) (text string, err error) {
+	l.ID, text = strings.ToLower(rand.Text()[:idLength]), strings.ToLower(rand.Text())
+	err = f.change(func(c *content) error {
+		c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return !l.Made.Before(old.Expires) })
+		c.Revoked = slices.DeleteFunc(c.Revoked, func(old revokedLink) bool { return !l.Made.Before(old.Expires) })
+		own := 0
+		for i := range c.Links {
+			if old := &c.Links[i]; old.Maker == l.Maker && old.MakerAccount == l.MakerAccount {
+				own++
+			}
 		}
-		key = c.LinkKey
+		switch {
+		case !c.backs(l):
+			return ErrLink
+		case l.Maker != "" && own >= MaxLinks:
+			return ErrTooManyLinks
+		}
+		c.Links = append(c.Links, storedLink{*l, digest(text)})
 		return nil
 	})
-	return key, err
+	return text, err
 }
 
-// Revoke invalidates every link by changing the key that signs them.
-func (f *File) Revoke() error {
-	return f.change(func(c *content) error {
-		c.LinkKey = nil
-		return nil
-	})
+// Links returns the stored links that are in force, the oldest first.
+func (f *File) Links(now time.Time) []Link {
+	c := f.current(now)
+	var links []Link
+	for i := range c.Links {
+		if l := &c.Links[i].Link; now.Before(l.Expires) && c.backs(l) {
+			links = append(links, *l)
+		}
+	}
+	return links
 }
 
 // CheckLink returns the link that a text stands for, or [ErrLink].
 func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
-	key := f.current(now).LinkKey
-	encoded, mac, ok := strings.Cut(text, ".")
-	got, err := base64.RawURLEncoding.DecodeString(mac)
-	if !ok || err != nil || len(text) > maxLink || len(key) != sha256.Size || !hmac.Equal(got, signature(key, encoded)) {
-		return nil, ErrLink
+	c := f.current(now)
+	l := c.signedLink(text)
+	if l == nil {
+		want := digest(text)
+		if i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.SHA256 == want }); i >= 0 {
+			l = new(c.Links[i].Link)
+		}
 	}
-	plain, err := base64.RawURLEncoding.DecodeString(encoded)
-	l := new(Link)
-	if err != nil || json.Unmarshal(plain, l) != nil || l.Database != database || !now.Before(l.Expires) {
+	if l == nil || l.Database != database || !now.Before(l.Expires) || !c.backs(l) {
 		return nil, ErrLink
 	}
 	return l, nil
 }
 
-func signature(key []byte, text string) []byte {
-	mac := hmac.New(sha256.New, key)
-	_, _ = mac.Write([]byte("stardust link 1\x00" + text)) // never fails
-	return mac.Sum(nil)
+// BindLink sets the Entity of a stored link. It returns [ErrLink] unless there is one without.
+func (f *File) BindLink(id string, entity int64) error {
+	return f.change(func(c *content) error {
+		if i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.ID == id && s.Entity == 0 }); i >= 0 {
+			c.Links[i].Entity = entity
+			return nil
+		}
+		return ErrLink
+	})
+}
+
+// RevokeLink ends one link, given by its ID or its text. It returns [ErrLink] if there is none.
+func (f *File) RevokeLink(idOrText string) error {
+	return f.change(func(c *content) error {
+		if l := c.signedLink(idOrText); l != nil {
+			c.Revoked = append(c.Revoked, revokedLink{signedID(idOrText), l.Expires})
+			return nil
+		}
+		n, sum := len(c.Links), digest(idOrText)
+		c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return s.ID == idOrText || s.SHA256 == sum })
+		if len(c.Links) == n {
+			return ErrLink
+		}
+		return nil
+	})
+}
+
+// Revoke ends every link.
+func (f *File) Revoke() error {
+	return f.change(func(c *content) error {
+		c.Links, c.LinkKey, c.Revoked = nil, nil, nil
+		return nil
+	})
+}
+
+// backs reports whether a link's maker still exists and may read what it shows.
+func (c *content) backs(l *Link) bool {
+	reads := func(g *grant.Grant) bool {
+		_, inside := g.Relative(l.Root)
+		return l.MadeBy(g) && inside
+	}
+	return l.Maker == "" ||
+		slices.ContainsFunc(c.Users, func(u User) bool { return u.Name == l.Maker && reads(u.grant()) }) ||
+		slices.ContainsFunc(c.Tokens, func(t Token) bool { return t.Name == l.Maker && reads(t.grant()) })
+}
+
+// endOrphanedLinks follows the loss of an account or of a part of its root. Its links must
+// not come back with a new account of its name, and any signed link may be its.
+func (c *content) endOrphanedLinks() {
+	c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return !c.backs(&s.Link) })
+	c.LinkKey, c.Revoked = nil, nil
 }

@@ -37,7 +37,7 @@ func (f *File) AddToken(t Token, s3 bool) (secret string, err error) {
 	return secret, err
 }
 
-// RemoveToken removes a token.
+// RemoveToken removes a token and ends the links that it may have made; see [File.Sign].
 func (f *File) RemoveToken(name string) error {
 	return f.change(func(c *content) error {
 		n := len(c.Tokens)
@@ -45,6 +45,7 @@ func (f *File) RemoveToken(name string) error {
 		if len(c.Tokens) == n {
 			return fmt.Errorf("there is no token %q", name)
 		}
+		c.endOrphanedLinks()
 		return nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust"
@@ -27,11 +28,18 @@ const (
 	maxValues = 50_000
 )
 
+// documentRoute is a route that takes a document.
+type documentRoute struct {
+	may func(context.Context) error // refuses those who may not send one
+	// members is the schema of a document that huma decodes; the database checks the others.
+	members *huma.Schema
+}
+
 // admit reads a request's document, if the request may send one and parsing it takes bounded
 // memory. Large documents wait for room. The caller calls done, also after an error.
-func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context.Context) error) (done func(), err error) {
+func (h *Handler) admit(w http.ResponseWriter, r *http.Request, route documentRoute) (done func(), err error) {
 	done = func() {}
-	if err := may(r.Context()); err != nil {
+	if err := route.may(r.Context()); err != nil {
 		return done, err
 	}
 	most := h.options.MaxDocument
@@ -54,8 +62,12 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, may func(context
 	if err != nil && err != io.EOF {
 		return done, newProblem(stardust.StatusInvalidArgument, codeBody, "the document is incomplete: "+err.Error(), http.StatusBadRequest)
 	}
-	r.Body = io.NopCloser(&text)
-	return done, nil
+	document := withoutMark(text.Bytes())
+	r.Body = io.NopCloser(bytes.NewReader(document))
+	if route.members == nil {
+		return done, nil
+	}
+	return done, h.checkMembers(document, route.members)
 }
 
 // documentBytes bounds the large documents in memory. Each account may hold half of the

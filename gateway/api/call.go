@@ -46,7 +46,7 @@ func (h *Handler) addCalls() {
 		if c.result != nil {
 			schema = h.schema(c.result)
 		}
-		h.documents["/v1/objects/"+c.name] = c.allowed
+		h.documents["/v1/objects/"+c.name] = documentRoute{may: c.allowed}
 		huma.Register(h.api, huma.Operation{
 			OperationID: "objects-" + c.name, Method: http.MethodPost, Path: "/v1/objects/" + c.name,
 			Summary: c.summary, Tags: []string{"objects"},

@@ -26,18 +26,19 @@ type Commit struct {
 	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
 }
 
+const actionRemoved = "removed"
+
 // maxChanges bounds how many changes of a commit are listed.
 const maxChanges = 200
 
-// tellChanges returns what a transaction did beneath a path of the tree, with
-// paths relative to it. ok reports whether it did anything there.
-func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, root string) (c Commit, ok bool, err error) {
+// tellChanges returns what a transaction did beneath a path within a root, with
+// paths relative to the path. ok reports whether it did anything there.
+func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, top root, path string) (c Commit, ok bool, err error) {
 	c = Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}}
-	old, now, err := h.around(ctx, t)
+	before, after, err := h.visibleAround(ctx, t, top)
 	if err != nil {
 		return c, false, err
 	}
-	before, after := newPaths(old), newPaths(now)
 	seen := map[int64]bool{0: true} // tags and messages are facts of entity 0, which is no node
 	for i := range t.Facts {
 		entity := t.Facts[i].Entity
@@ -45,11 +46,11 @@ func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, root
 			continue
 		}
 		seen[entity] = true
-		if root == "" && len(c.Changes) == maxChanges {
+		if path == "" && len(c.Changes) == maxChanges {
 			c.More++ // all are beneath the root: there is no need to look
 			continue
 		}
-		change, there, err := compare(before, after, entity, root)
+		change, there, err := compare(before, after, entity, path)
 		switch {
 		case err != nil:
 			return c, false, err
@@ -77,6 +78,18 @@ func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, 
 	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), nil
 }
 
+// visibleAround is around for a request with a root: a tree that lacks it is empty.
+func (h *Handler) visibleAround(ctx context.Context, t *stardust.Transaction, top root) (before, after *paths, err error) {
+	old, now, err := h.around(ctx, t)
+	if err == nil {
+		before, err = newPaths(old, top)
+	}
+	if err == nil {
+		after, err = newPaths(now, top)
+	}
+	return before, after, err
+}
+
 // compare says what happened to a node.
 func compare(before, after *paths, entity int64, root string) (c Change, there bool, err error) {
 	old, oldPath, err := before.find(entity)
@@ -98,7 +111,7 @@ func compare(before, after *paths, entity int64, root string) (c Change, there b
 	case !wasIn: // or moved in from where the reader may not look
 		c.Action = "created"
 	case !isIn:
-		c.Action, c.Path, shown = "removed", oldPath, old
+		c.Action, c.Path, shown = actionRemoved, oldPath, old
 	case oldPath != path:
 		c.Action, c.From = "moved", oldPath
 	case old.Digest != now.Digest:
@@ -125,16 +138,21 @@ func beneath(path, root string) (string, bool) {
 // paths finds nodes and their paths at one revision, and remembers those of
 // directories.
 type paths struct {
-	tree  stardust.Tree
-	known map[int64]string
+	tree    stardust.Tree
+	known   map[int64]string
+	visible bool // the tree has the request's root; otherwise nothing is found
 }
 
-func newPaths(tree stardust.Tree) *paths {
-	return &paths{tree, map[int64]string{0: ""}}
+func newPaths(tree stardust.Tree, top root) (*paths, error) {
+	visible, err := top.in(tree)
+	return &paths{tree, map[int64]string{0: ""}, visible}, err
 }
 
 // find returns a node, nil when there is none, and its path.
 func (p *paths) find(entity int64) (*stardust.Record, string, error) {
+	if !p.visible {
+		return nil, "", nil
+	}
 	record, err := p.tree.Get(entity)
 	if isNotFound(err) {
 		return nil, "", nil

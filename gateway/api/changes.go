@@ -54,11 +54,15 @@ func revisionOf(r *http.Request, name string) (int64, error) {
 // changes sends commits as they are made, until the client disconnects.
 func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 	next, err := h.firstChange(r)
+	var since int64
+	if err == nil {
+		_, since, err = h.visible(r.Context(), next-1)
+	}
 	if err != nil {
 		writeProblem(w, r, err)
 		return
 	}
-	next = max(next, grant.From(r.Context()).Since+1)
+	next = max(next, since+1)
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy's buffer would delay events
@@ -118,12 +122,19 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 // sendChanges sends what was committed from a revision on, and returns the revision to
 // continue from. gone is the error of a client that has disconnected.
 func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64) (next int64, err, gone error) {
-	root := trim(pathOf(r))
+	latest, err := h.db.Snapshot()
+	if err != nil || latest.Revision() < from {
+		return from, err, nil
+	}
+	top, err := h.root(r.Context()) // after the snapshot, so that it is no older than the commits
+	if err != nil {
+		return from, err, nil
+	}
 	for t, err := range h.db.Transactions(from) {
-		if err != nil {
+		if err != nil || t.ID > latest.Revision() {
 			return from, err, nil
 		}
-		commit, there, err := h.tellChanges(r.Context(), &t, root)
+		commit, there, err := h.tellChanges(r.Context(), &t, top, trim(pathOf(r)))
 		if err != nil {
 			return from, err, nil
 		}

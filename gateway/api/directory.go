@@ -36,13 +36,13 @@ func (h *Handler) addDirectories() {
 		Description: "One commit. An existing directory is returned unchanged.",
 		Parameters:  []*huma.Param{pathParam()}, Responses: h.responses(h.schema(Record{}), "200", "201"),
 	}, h.makeDirectory)
-	huma.Register(h.api, h.operation("move", "/v1/move", "Move or rename a file or directory by path.",
+	huma.Register(h.api, h.operation("move", "/v1/move", MoveRequest{}, "Move or rename a file or directory by path.",
 		"One commit; the node keeps its entity and history."),
 		func(ctx context.Context, in *struct{ Body MoveRequest }) (*recordOutput, error) {
 			record, err := h.move(ctx, &in.Body)
 			return answer(record, err)
 		})
-	huma.Register(h.api, h.operation("copy", "/v1/copy", "Copy a file or directory by path, also from the past.",
+	huma.Register(h.api, h.operation("copy", "/v1/copy", CopyRequest{}, "Copy a file or directory by path, also from the past.",
 		"No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed."),
 		func(ctx context.Context, in *struct{ Body CopyRequest }) (*recordOutput, error) {
 			record, err := h.copy(ctx, &in.Body)
@@ -51,8 +51,8 @@ func (h *Handler) addDirectories() {
 }
 
 // operation declares a write that takes a document.
-func (h *Handler) operation(id, path, summary, description string) huma.Operation {
-	h.documents[path] = mayWrite
+func (h *Handler) operation(id, path string, request any, summary, description string) huma.Operation {
+	h.documents[path] = documentRoute{mayWrite, h.schema(request)}
 	responses := h.responses(h.schema(Record{}), "200")
 	delete(responses["200"].Content, typeDUST) // huma writes the answer, and knows only JSON
 	return huma.Operation{

@@ -15,6 +15,9 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/staging"
 )
 
+// openAPIPath is the path of the OpenAPI document, without version and format.
+const openAPIPath = "/v1/openapi"
+
 // defaultMaxDocument bounds a request's document, in bytes.
 const defaultMaxDocument = 16 << 20
 
@@ -43,8 +46,10 @@ type Options struct {
 	// Closing, once closed, ends the streams of changes, which would otherwise
 	// keep a server from shutting down. Nil never does.
 	Closing <-chan struct{}
-	// Logger gets errors that occur too late to be sent in a response; nil means none.
+	// Logger gets the errors and causes that clients are not told; nil means none.
 	Logger *slog.Logger
+	// Site is the server around the handler; it may be nil.
+	Site *Site
 }
 
 // Handler serves a database. It may be used concurrently. It ends with the
@@ -53,14 +58,13 @@ type Options struct {
 type Handler struct {
 	db      *stardust.DB
 	options Options
-	mux     *http.ServeMux
+	mux     *router
 	api     huma.API
 	times   committed.Times
 	area    *staging.Area // nil when there is none
 
-	// documents has the paths that take a document, each with the check of who may send
-	// one. documentBytes counts the large ones in memory.
-	documents     map[string]func(context.Context) error
+	// documents has the paths that take a large document. documentBytes counts the large ones in memory.
+	documents     map[string]documentRoute
 	documentBytes *documentBytes
 
 	lanes    patience.Lanes
@@ -70,7 +74,7 @@ type Handler struct {
 
 // New returns the handler of a database, with paths that begin with /v1/.
 func New(db *stardust.DB, options *Options) *Handler {
-	h := &Handler{db: db, mux: http.NewServeMux()}
+	h := &Handler{db: db, mux: new(router)}
 	if options != nil {
 		h.options = *options
 	}
@@ -80,10 +84,10 @@ func New(db *stardust.DB, options *Options) *Handler {
 	if h.options.Logger == nil {
 		h.options.Logger = slog.New(slog.DiscardHandler)
 	}
-	h.documents, h.documentBytes = make(map[string]func(context.Context) error), newDocumentBytes(h.options.MaxDocument)
+	h.documents, h.documentBytes = make(map[string]documentRoute), newDocumentBytes(h.options.MaxDocument)
 	config := huma.DefaultConfig("Stardust", "1")
 	config.Info.Description = "Files for programs: immutable payloads by digest, a tree of files and directories, and every earlier version of it."
-	config.OpenAPIPath = "/v1/openapi"
+	config.OpenAPIPath = openAPIPath
 	config.DocsPath, config.SchemasPath = "", "" // their pages load scripts from elsewhere
 	config.CreateHooks = nil                     // no $schema member in answers
 	config.Transformers = []huma.Transformer{problemTransformer}
@@ -107,7 +111,10 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addChanges()
 	h.addSearch()
 	h.addInfo()
-	h.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	if site := h.options.Site; site != nil {
+		h.addSite(site)
+	}
+	h.mux.ServeMux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, r, &stardust.Error{Status: stardust.StatusNotFound, Op: "route", Message: "there is nothing at " + r.URL.Path + "; see /v1/openapi.json"})
 	})
 	return h
@@ -122,9 +129,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	h.Sweep()
-	if may, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
-		r = r.WithContext(r.Context()) // a copy, whose body may be replaced
-		done, err := h.admit(w, r, may)
+	r = r.WithContext(context.WithValue(r.Context(), loggerKey{}, h.options.Logger)) // a copy, whose body may be replaced
+	if route, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
+		done, err := h.admit(w, r, route)
 		defer done()
 		if err != nil {
 			writeProblem(w, r, err)

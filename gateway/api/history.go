@@ -123,12 +123,16 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 		return nil, err
 	}
 	g := grant.From(r.Context())
+	top, since, err := h.visible(r.Context(), old[0].Revision)
+	if err != nil {
+		return nil, err
+	}
 	versions := []timedVersion{}
 	for i := range old {
-		if g.At != 0 && old[i].Revision > g.At || old[i].Until != 0 && old[i].Until <= g.Since {
+		if g.At != 0 && old[i].Revision > g.At || old[i].Until != 0 && old[i].Until <= since {
 			continue
 		}
-		inside, err := h.inside(r.Context(), &old[i], g)
+		inside, err := h.inside(r.Context(), &old[i], top)
 		if err != nil {
 			return nil, err
 		}
@@ -144,18 +148,21 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	return versions, nil
 }
 
-// inside reports whether a version of a node was within the grant's scope.
-func (h *Handler) inside(ctx context.Context, v *stardust.Version, g *grant.Grant) (bool, error) {
-	root := g.Path("")
-	if root == "" {
+// inside reports whether a version of a node was beneath a root.
+func (h *Handler) inside(ctx context.Context, v *stardust.Version, top root) (bool, error) {
+	if top.path == "" {
 		return true, nil
 	}
 	view, err := h.db.KeptFrom(v.Revision)
 	if err != nil {
 		return false, err
 	}
-	_, path, err := newPaths(view.Tree().WithContext(ctx)).find(v.Entity)
-	_, ok := beneath(path, root)
+	then, err := newPaths(view.Tree().WithContext(ctx), top)
+	if err != nil {
+		return false, err
+	}
+	_, path, err := then.find(v.Entity)
+	_, ok := beneath(path, top.path)
 	return ok, err
 }
 
@@ -195,14 +202,17 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 		before = min(before, g.At+1)
 	}
 	last, err := h.transactionsBefore(r.Context(), before, limit)
+	if err != nil || len(last) == 0 {
+		return []Commit{}, 0, err
+	}
+	top, since, err := h.visible(r.Context(), last[0].ID-1)
 	if err != nil {
 		return nil, 0, err
 	}
-	last = slices.DeleteFunc(last, func(t stardust.Transaction) bool { return t.ID <= g.Since })
+	last = slices.DeleteFunc(last, func(t stardust.Transaction) bool { return t.ID <= since })
 	page = []Commit{}
-	root := trim(pathOf(r))
 	for i := range slices.Backward(last) {
-		c, there, err := h.tellChanges(r.Context(), &last[i], root)
+		c, there, err := h.tellChanges(r.Context(), &last[i], top, trim(pathOf(r)))
 		if err != nil {
 			return nil, 0, err
 		}

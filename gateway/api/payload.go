@@ -115,7 +115,11 @@ func (h *Handler) upload(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, r, err)
 		return
 	}
-	w.Header().Set("Location", "/v1/payloads/"+published.Digest.String())
+	location := "/v1/payloads/" + published.Digest.String()
+	if site := h.options.Site; site != nil {
+		location = site.Prefix + location
+	}
+	w.Header().Set("Location", location)
 	writeValue(w, r, http.StatusCreated, published)
 }
 

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
@@ -11,7 +13,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
+	"github.com/stardustdb/stardust/gateway/internal/public"
 )
 
 const typeProblem = "application/problem+json"
@@ -26,11 +30,17 @@ type Problem struct {
 	Title   string `json:"title" doc:"As in RFC 9457: the text of the HTTP status."`
 	Detail  string `json:"detail" doc:"As in RFC 9457: the message."`
 
-	http int
+	http  int
+	cause error // what the message is still to be made of, for the client who gets it
 }
 
 // Error implements error.
-func (p *Problem) Error() string { return p.Message }
+func (p *Problem) Error() string {
+	if p.cause != nil {
+		return p.cause.Error()
+	}
+	return p.Message
+}
 
 // GetStatus returns the HTTP status.
 func (p *Problem) GetStatus() int { return p.http }
@@ -61,11 +71,29 @@ func problemOf(err error) *Problem {
 	if isBusy(err) {
 		return newProblem(stardust.StatusUnavailable, codeBusy, err.Error(), http.StatusServiceUnavailable)
 	}
-	var e *stardust.Error
-	if !errors.As(err, &e) {
-		return newProblem(stardust.StatusIO, "", err.Error(), http.StatusInternalServerError)
+	p := newProblem(stardust.StatusIO, "", "", http.StatusInternalServerError)
+	if e, ok := errors.AsType[*stardust.Error](err); ok {
+		p = newProblem(e.Status, e.Code, "", httpStatus(e))
 	}
-	return newProblem(e.Status, e.Code, e.Error(), httpStatus(e))
+	p.cause = err
+	return p
+}
+
+// loggerKey holds the handler's logger in a request's context.
+type loggerKey struct{}
+
+// told returns the document as a request's client gets it, and logs what that leaves out.
+func (p *Problem) told(ctx context.Context) *Problem {
+	if p.cause == nil {
+		return p
+	}
+	told := *p
+	message, withheld := public.Message(grant.From(ctx), p.cause)
+	told.Message, told.Detail, told.cause = message, message, nil
+	if log, ok := ctx.Value(loggerKey{}).(*slog.Logger); ok && withheld {
+		log.ErrorContext(ctx, "request failed", "error", p.cause)
+	}
+	return &told
 }
 
 // isBusy reports whether a body had to give way to others.
@@ -97,8 +125,11 @@ func httpStatus(e *stardust.Error) int {
 	return http.StatusInternalServerError
 }
 
-// problemTransformer turns the router's own errors into problem documents.
-func problemTransformer(_ huma.Context, _ string, v any) (any, error) {
+// problemTransformer gives the errors that huma answers with their final form.
+func problemTransformer(ctx huma.Context, _ string, v any) (any, error) {
+	if p, ok := v.(*Problem); ok {
+		return p.told(ctx.Context()), nil
+	}
 	model, ok := v.(*huma.ErrorModel)
 	if !ok {
 		return v, nil
@@ -117,7 +148,7 @@ func problemTransformer(_ huma.Context, _ string, v any) (any, error) {
 
 // writeProblem answers with an error. Nothing may have been sent yet.
 func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
-	p := problemOf(err)
+	p := problemOf(err).told(r.Context())
 	header := w.Header()
 	for _, name := range []string{"ETag", "Content-Disposition", "Cache-Control", "Last-Modified", "Content-Length", "Content-Encoding", "Link"} {
 		header.Del(name)

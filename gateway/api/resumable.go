@@ -92,7 +92,11 @@ func (h *Handler) addResumable(area *staging.Area) error {
 		}
 	}
 	h.describeResumable(tus(protocol.PostFile), tus(protocol.HeadFile), tus(protocol.PatchFile), tus(protocol.DelFile))
-	h.mux.HandleFunc("OPTIONS "+uploadsPath, tus(func(http.ResponseWriter, *http.Request) {}))
+	h.describe(huma.Operation{
+		OperationID: "uploads-options", Method: http.MethodOptions, Path: uploadsPath, Tags: []string{"uploads"},
+		Summary:   "Say which version and extensions of the tus protocol are spoken.",
+		Responses: h.headerResponses("200", "Tus-Version", "Tus-Extension", "Tus-Max-Size"),
+	}, tus(func(http.ResponseWriter, *http.Request) {}))
 	h.describe(huma.Operation{
 		OperationID: "uploads-list", Method: http.MethodGet, Path: uploadsPath, Tags: []string{"uploads"},
 		Summary:   "List uploads that wait for more bytes.",

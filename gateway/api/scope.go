@@ -42,10 +42,13 @@ func whole(ctx context.Context) error {
 func revisionFor(ctx context.Context, asked int64) (int64, error) {
 	revision, ok := grant.From(ctx).Revision(asked)
 	if !ok {
-		return 0, newProblem(stardust.StatusUnavailable, codeBounded,
-			"this link does not show revision "+strconv.FormatInt(asked, 10), http.StatusForbidden)
+		return 0, hiddenRevision(asked)
 	}
 	return revision, nil
+}
+
+func hiddenRevision(revision int64) error {
+	return newProblem(stardust.StatusUnavailable, codeBounded, "this link does not show revision "+strconv.FormatInt(revision, 10), http.StatusForbidden)
 }
 
 // view returns the operations at the revision that a request asks for, zero
@@ -58,7 +61,7 @@ func (h *Handler) view(ctx context.Context, asked int64) (stardust.Objects, erro
 	if revision == 0 {
 		return h.db.Objects().WithContext(ctx), nil
 	}
-	snapshot, err := h.db.AsOf(revision)
+	snapshot, err := h.past(ctx, revision)
 	if err != nil {
 		return stardust.Objects{}, err
 	}
@@ -90,7 +93,7 @@ func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
 	case at == 0:
 		return h.db.Snapshot()
 	}
-	return h.db.AsOf(at)
+	return h.past(r.Context(), at)
 }
 
 // pathOf returns the path in the tree that a request is about.

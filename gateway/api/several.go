@@ -27,12 +27,12 @@ func (h *Handler) addSeveral() {
 		op.DefaultStatus, op.Responses = http.StatusNoContent, h.responses(nil, "204")
 		return op
 	}
-	huma.Register(h.api, none(h.operation("remove", "/v1/remove", "Remove several files and directories.",
+	huma.Register(h.api, none(h.operation("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
 		"One commit removes all of them or none. Earlier versions stay readable.")),
 		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.removeSeveral(ctx, &in.Body))
 		})
-	huma.Register(h.api, none(h.operation("move-into", "/v1/move-into", "Move several files and directories into a directory.",
+	huma.Register(h.api, none(h.operation("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
 		"One commit: all of them move or none. A name that is taken there is a conflict.")),
 		func(ctx context.Context, in *struct{ Body MoveIntoRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.moveInto(ctx, &in.Body))

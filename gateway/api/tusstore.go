@@ -77,7 +77,7 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 		}
 		return tusCondition(u, err)
 	}()
-	return handler.HTTPResponse{}, changes, tusError(err)
+	return handler.HTTPResponse{}, changes, tusError(event.Context, err)
 }
 
 // tusPath returns an upload's destination path in the tree.
@@ -96,7 +96,7 @@ func tusPath(ctx context.Context, metadata handler.MetaData) (string, error) {
 func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handler.Upload, error) {
 	path, err := tusPath(ctx, info.MetaData)
 	if err != nil {
-		return nil, tusError(err)
+		return nil, tusError(ctx, err)
 	}
 	g := grant.From(ctx)
 	u, err := s.area.Create(staging.Upload{
@@ -104,7 +104,7 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 		New: info.Storage[storedNew] != "", Replaces: info.Storage[storedReplaces], Promised: info.Storage[storedPromised],
 	})
 	if err != nil {
-		return nil, tusError(err)
+		return nil, tusError(ctx, err)
 	}
 	return &tusUpload{s, u.ID}, nil
 }
@@ -114,7 +114,7 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 func (s *tusStore) GetUpload(ctx context.Context, id string) (handler.Upload, error) {
 	u, err := s.area.Get(id)
 	if err != nil || !owns(grant.From(ctx), &u) {
-		return nil, tusError(staging.ErrNotFound)
+		return nil, tusError(ctx, staging.ErrNotFound)
 	}
 	return &tusUpload{s, id}, nil
 }
@@ -128,7 +128,7 @@ func (s *tusStore) AsTerminatableUpload(u handler.Upload) handler.TerminatableUp
 func (s *tusStore) tell(event handler.HookEvent) (handler.HTTPResponse, error) {
 	path, err := tusPath(event.Context, event.Upload.MetaData)
 	if err != nil {
-		return handler.HTTPResponse{}, tusError(err)
+		return handler.HTTPResponse{}, tusError(event.Context, err)
 	}
 	record, err := s.h.now(event.Context).Resolve(path)
 	if err != nil {
@@ -144,19 +144,19 @@ type tusUpload struct {
 }
 
 // GetInfo implements handler.Upload.
-func (u *tusUpload) GetInfo(context.Context) (handler.FileInfo, error) {
+func (u *tusUpload) GetInfo(ctx context.Context) (handler.FileInfo, error) {
 	got, err := u.store.area.Get(u.id)
-	return handler.FileInfo{ID: got.ID, Size: got.Size, Offset: safe(&got), MetaData: got.Metadata}, tusError(err)
+	return handler.FileInfo{ID: got.ID, Size: got.Size, Offset: safe(&got), MetaData: got.Metadata}, tusError(ctx, err)
 }
 
 // WriteChunk implements handler.Upload.
-func (u *tusUpload) WriteChunk(_ context.Context, offset int64, from io.Reader) (int64, error) {
+func (u *tusUpload) WriteChunk(ctx context.Context, offset int64, from io.Reader) (int64, error) {
 	n, err := u.store.area.Append(u.id, offset, from)
 	if err != nil || n == 0 {
-		return n, tusError(err)
+		return n, tusError(ctx, err)
 	}
 	if whole, err := u.store.area.Get(u.id); err != nil || whole.Offset < whole.Size {
-		return n, tusError(err)
+		return n, tusError(ctx, err)
 	}
 	// A body that is too long, or breaks off before EOF, is not what was promised.
 	// Without its last byte, the upload stays incomplete.
@@ -173,7 +173,9 @@ func (u *tusUpload) GetReader(context.Context) (io.ReadCloser, error) {
 }
 
 // Terminate implements handler.TerminatableUpload.
-func (u *tusUpload) Terminate(context.Context) error { return tusError(u.store.area.Remove(u.id)) }
+func (u *tusUpload) Terminate(ctx context.Context) error {
+	return tusError(ctx, u.store.area.Remove(u.id))
+}
 
 // FinishUpload implements handler.Upload: the file is written in one commit.
 func (u *tusUpload) FinishUpload(ctx context.Context) error {
@@ -195,7 +197,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 	if p, ok := errors.AsType[*Problem](err); ok && p.Code == codeBody {
 		_ = u.store.area.Remove(u.id) // wrong bytes cannot be continued; at worst they expire
 	}
-	return tusError(err)
+	return tusError(ctx, err)
 }
 
 // tusOptions are those of the write that an upload becomes.
@@ -224,7 +226,7 @@ func tusCondition(u *staging.Upload, err error) error {
 }
 
 // tusError gives an error the form that the protocol's handler answers with.
-func tusError(err error) error {
+func tusError(ctx context.Context, err error) error {
 	var known handler.Error
 	switch {
 	case err == nil:
@@ -240,7 +242,7 @@ func tusError(err error) error {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		err = newProblem(stardust.StatusIO, stardust.CodeNoSpace, "there is no space for more of this upload: the bytes received so far are kept", http.StatusInsufficientStorage)
 	}
-	p := problemOf(err)
+	p := problemOf(err).told(ctx)
 	text, failed := json.Marshal(p)
 	if failed != nil {
 		return failed

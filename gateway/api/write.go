@@ -150,7 +150,9 @@ func staleDigest() *Problem {
 func conditionFailed(err error) error {
 	p := problemOf(err)
 	if p.http == http.StatusConflict && p.Code != stardust.CodeWritesHeld || p.http == http.StatusNotFound {
-		p = newProblem(stardust.StatusConflict, p.Code, p.Message, http.StatusPreconditionFailed)
+		failed := newProblem(stardust.StatusConflict, p.Code, p.Message, http.StatusPreconditionFailed)
+		failed.cause = p.cause
+		return failed
 	}
 	return p
 }

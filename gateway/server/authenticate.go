@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -129,11 +128,5 @@ func (b revocableBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// client returns the address that a request comes from.
-func client(r *http.Request) string {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		return r.RemoteAddr
-	}
-	return host
-}
+// client returns what the wrong guesses of a request's sender are counted under.
+func client(r *http.Request) string { return limitKey(cmp.Or(noteOf(r.Context()).client, peer(r))) }

@@ -1,21 +1,13 @@
 package server
 
-import (
-	"net"
-	"sync"
-)
+import "net"
 
-// door is a listener that bounds the connections of one address.
+// door is a listener that bounds the connections of one address, unless that is a proxy's.
 type door struct {
 	net.Listener
 
-	most int
-	mu   sync.Mutex
-	open map[string]int
-}
-
-func newDoor(listener net.Listener, most int) *door {
-	return &door{Listener: listener, most: most, open: map[string]int{}}
+	open    *quota
+	proxies proxies
 }
 
 // Accept implements net.Listener.
@@ -25,33 +17,14 @@ func (d *door) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
-		if !ok {
-			return conn, nil // a Unix socket's clients have no address
+		tcp, ok := conn.RemoteAddr().(*net.TCPAddr) // a Unix socket's clients have no address
+		if !ok || d.proxies.has(tcp.AddrPort().Addr()) {
+			return conn, nil
 		}
-		from := tcp.IP.String()
-		if d.enter(from) {
-			return &counting{Conn: conn, leave: sync.OnceFunc(func() { d.leave(from) })}, nil
+		if leave := d.open.take(tcp.IP.String()); leave != nil {
+			return &counting{Conn: conn, leave: leave}, nil
 		}
 		_ = conn.Close()
-	}
-}
-
-func (d *door) enter(from string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.open[from] >= d.most {
-		return false
-	}
-	d.open[from]++
-	return true
-}
-
-func (d *door) leave(from string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.open[from]--; d.open[from] == 0 {
-		delete(d.open, from)
 	}
 }
 

@@ -57,11 +57,18 @@ func (f *failures) judge(from string, now time.Time, wrong error) error {
 		f.since = now
 		clear(f.count)
 	}
-	if f.count[from] >= maxFailures || len(f.count) >= maxAddresses {
+	if f.count[from] >= maxFailures {
 		return errGuessing
 	}
-	if wrong != nil {
-		f.count[from]++
+	if wrong == nil {
+		return nil
 	}
+	if f.count[from] == 0 && len(f.count) >= maxAddresses {
+		for other := range f.count { // refusing newcomers instead would lock everybody out
+			delete(f.count, other)
+			break
+		}
+	}
+	f.count[from]++
 	return wrong
 }

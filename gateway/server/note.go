@@ -5,7 +5,11 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"regexp"
+	"sync/atomic"
 	"time"
+
+	"github.com/stardustdb/stardust/gateway/internal/unread"
 )
 
 // note is what is known of a request when it ends. Only the goroutine that
@@ -13,7 +17,7 @@ import (
 type note struct {
 	service string
 	user    string
-	path    string // instead of the request's, when that has a secret
+	client  string // the sender's address, also behind a proxy
 }
 
 type noteKey struct{}
@@ -29,6 +33,8 @@ func noteOf(ctx context.Context) *note {
 type counted struct {
 	http.ResponseWriter
 
+	request *http.Request
+	body    *watched // nil if the request has none
 	control *http.ResponseController
 	stall   time.Duration
 	status  int
@@ -40,14 +46,27 @@ func (c *counted) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
 func (c *counted) WriteHeader(status int) {
 	if c.status == 0 || c.status < http.StatusOK {
-		c.status = status
+		c.begin(status)
 	}
 	c.ResponseWriter.WriteHeader(status)
 }
 
+// begin notes the answer's status. net/http reads what is left of the body before it sends
+// the answer: a refusal must not wait for that, and nothing may wait for ever.
+func (c *counted) begin(status int) {
+	c.status = status
+	switch {
+	case status < http.StatusOK || c.body == nil || c.body.ended.Load():
+	case status >= http.StatusMultipleChoices:
+		unread.Abandon(c.ResponseWriter, c.request)
+	default:
+		_ = c.control.SetReadDeadline(time.Now().Add(c.stall)) //nolint:forbidigo // the network knows no other clock
+	}
+}
+
 func (c *counted) Write(p []byte) (int, error) {
 	if c.status == 0 {
-		c.status = http.StatusOK
+		c.begin(http.StatusOK)
 	}
 	if c.stall > 0 {
 		_ = c.control.SetWriteDeadline(time.Now().Add(c.stall)) //nolint:forbidigo // the network knows no other clock
@@ -65,14 +84,14 @@ type watched struct {
 	}
 	control *http.ResponseController
 	stall   time.Duration
-	bytes   int64
+	ended   atomic.Bool // all of it was read
 }
 
 func (b *watched) Read(p []byte) (int, error) {
 	_ = b.control.SetReadDeadline(time.Now().Add(b.stall)) //nolint:forbidigo // the network knows no other clock
 	n, err := b.body.Read(p)
-	b.bytes += int64(n)
 	if err == io.EOF {
+		b.ended.Store(true)
 		// Clear the deadline, so that net/http does not mistake it for a client
 		// disconnect.
 		_ = b.control.SetReadDeadline(time.Time{})
@@ -82,14 +101,18 @@ func (b *watched) Read(p []byte) (int, error) {
 
 func (b *watched) Close() error { return b.body.Close() }
 
+// linkSecret matches the secret in a link's path, under any prefix: a request may be
+// refused before it is known to be a link's.
+var linkSecret = regexp.MustCompile(linkPath + `[^/]{16,}`)
+
 // logRequest writes one line. It omits the query and headers, which may contain
 // secrets.
 func logRequest(log *slog.Logger, r *http.Request, n *note, c *counted, took time.Duration) {
 	path := r.URL.Path
-	if n.path != "" {
-		path = n.path
+	if n.service != "api" && n.service != "webdav" { // their paths are those of files
+		path = linkSecret.ReplaceAllLiteralString(path, linkPath+"…")
 	}
 	log.LogAttrs(r.Context(), slog.LevelInfo, "request",
 		slog.String("method", r.Method), slog.String("path", path), slog.Int("status", c.status), slog.Int64("bytes", c.bytes),
-		slog.Duration("took", took.Round(time.Microsecond)), slog.String("service", n.service), slog.String("user", n.user), slog.String("client", client(r)))
+		slog.Duration("took", took.Round(time.Microsecond)), slog.String("service", n.service), slog.String("user", n.user), slog.String("client", n.client))
 }

@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +34,12 @@ type ServerOptions struct { //nolint:revive // Options are the site's
 	// matters for a server without accounts, which must not be reachable from a page
 	// whose foreign host name resolves to this machine.
 	Hosts []string
-	// MaxConnections limits the connections per client address; the default is 256.
+	// TrustedProxies are the networks of reverse proxies that append their client's address to
+	// X-Forwarded-For. Limits and the log then go by that address. With any, whatever
+	// connects over a Unix socket counts as such a proxy too.
+	TrustedProxies []netip.Prefix
+	// MaxConnections limits the connections per client address, and behind a trusted proxy
+	// the concurrent requests; the default is 256.
 	MaxConnections int
 	// MaxRequests limits concurrent requests, except for /healthz; the default is 1024.
 	MaxRequests int
@@ -57,7 +62,8 @@ type Server struct {
 	options  ServerOptions
 	metrics  *metrics
 	requests chan struct{}
-	open     bool // without accounts
+	proxied  *quota // of the requests that proxies pass on
+	open     bool   // without accounts
 	closing  atomic.Bool
 }
 
@@ -88,6 +94,7 @@ func NewServer(sites []*Site, options *ServerOptions) *Server {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	s.requests = make(chan struct{}, o.MaxRequests)
+	s.proxied = newQuota(o.MaxConnections)
 	s.open = slices.ContainsFunc(sites, func(site *Site) bool { return site.options.Accounts == nil })
 	return s
 }
@@ -103,7 +110,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	}
 	serving, ended := errgroup.WithContext(ctx)
 	for _, listener := range listeners {
-		bounded := newDoor(listener, s.options.MaxConnections)
+		bounded := &door{listener, newQuota(s.options.MaxConnections), s.options.TrustedProxies}
 		serving.Go(func() error {
 			err := s.serve(server, bounded)
 			if errors.Is(err, http.ErrServerClosed) {
@@ -158,15 +165,19 @@ func (s *Server) serve(server *http.Server, listener net.Listener) error {
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now() //nolint:forbidigo // measures, and the network knows no other clock
-	n := &note{service: "server"}
+	from, forwarded := proxies(s.options.TrustedProxies).client(r)
+	n := &note{service: "server", client: from}
+	// A copy: net/http tells by the body of its own request whether the client still waits
+	// for 100 Continue.
+	r = r.WithContext(context.WithValue(r.Context(), noteKey{}, n))
 	control := http.NewResponseController(w)
-	c := &counted{ResponseWriter: w, control: control, stall: s.options.Stall}
+	c := &counted{ResponseWriter: w, request: r, control: control, stall: s.options.Stall}
 	if r.Body != nil && r.Body != http.NoBody {
-		r.Body = &watched{body: r.Body, control: control, stall: s.options.Stall}
+		c.body = &watched{body: r.Body, control: control, stall: s.options.Stall}
+		r.Body = c.body
 	}
 	// A connection keeps the deadline of its last request.
 	_ = control.SetWriteDeadline(start.Add(s.options.Stall))
-	r = r.WithContext(context.WithValue(r.Context(), noteKey{}, n))
 	s.metrics.begin()
 	defer func() {
 		_ = control.SetWriteDeadline(time.Now().Add(s.options.Stall)) //nolint:forbidigo // the network knows no other clock
@@ -174,11 +185,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.metrics.end(n.service, c, took)
 		logRequest(s.options.Logger, r, n, c, took)
 	}()
+	if forwarded {
+		release := s.proxied.take(from)
+		if release == nil {
+			c.Header().Set("Retry-After", "1")
+			s.sites[0].refuse(c, r, http.StatusServiceUnavailable, "busy", "too many requests from this address are under way: try again in a second")
+			return
+		}
+		defer release()
+	}
 	select {
 	case s.requests <- struct{}{}:
 		defer func() { <-s.requests }()
 	default:
-		if r.URL.Path == healthPath && !s.sites[0].isS3(r) {
+		if s.ownPath(r) == healthPath && !s.sites[0].isS3(r) {
 			break // a supervisor would restart a server that is only busy
 		}
 		c.Header().Set("Retry-After", "1")
@@ -199,8 +219,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // can point at it.
 func (s *Server) knows(r *http.Request) bool {
 	host := hostname.Of(r)
-	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || local != nil && local.Network() == "unix"
+	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || overSocket(r)
+}
+
+// ownPath returns a request's path without the base path. The pages for operators, who
+// reach them without the proxy, need none.
+func (s *Server) ownPath(r *http.Request) string {
+	if base := s.sites[0].base; within(r.URL.Path, base) {
+		return r.URL.Path[len(base):]
+	}
+	return r.URL.Path
 }
 
 func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
@@ -209,7 +237,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 		cmp.Or(s.site(r.URL.Path), s.sites[0]).ServeHTTP(w, r)
 		return
 	}
-	switch r.URL.Path {
+	switch s.ownPath(r) {
 	case healthPath:
 		plain(w, http.StatusOK, "ok")
 		return
@@ -235,17 +263,22 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 		site.ServeHTTP(w, r)
 		return
 	}
-	if r.URL.Path == "/" {
+	switch base := s.sites[0].base; {
+	case r.URL.Path == base+"/":
 		s.index(w)
-		return
+	case r.URL.Path == base:
+		http.Redirect(w, r, base+"/", http.StatusTemporaryRedirect)
+	case within(r.URL.Path, base):
+		s.sites[0].refuse(w, r, http.StatusNotFound, "", "there is no database of this name")
+	default:
+		s.sites[0].refuse(w, r, http.StatusNotFound, "", "this server's paths begin with "+base+"/, which a proxy must pass on")
 	}
-	s.sites[0].refuse(w, r, http.StatusNotFound, "", "there is no database of this name")
 }
 
 // site returns the site that a path belongs to.
 func (s *Server) site(path string) *Site {
 	for _, site := range s.sites {
-		if site.prefix == "" || path == site.prefix || strings.HasPrefix(path, site.prefix+"/") {
+		if within(path, site.prefix) {
 			return site
 		}
 	}

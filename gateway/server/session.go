@@ -2,11 +2,11 @@ package server
 
 import (
 	"crypto/rand"
-	"encoding/json"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
 )
 
@@ -14,7 +14,6 @@ const (
 	cookieName  = "stardust_session"
 	sessionLife = 12 * time.Hour
 	maxSessions = 10_000
-	maxLogin    = 4 << 10 // bytes of a login's document
 )
 
 // session is somebody who is logged in.
@@ -71,45 +70,39 @@ func (s *sessions) end(r *http.Request) {
 	}
 }
 
-// serveSession logs in and out.
+// serveSession hands a request about its session to the API, which calls logIn or logOut.
 func (s *Site) serveSession(w http.ResponseWriter, r *http.Request) {
-	cookie := &http.Cookie{
-		Name: cookieName, Path: s.prefix + "/", HttpOnly: true, Secure: s.options.Secure,
-		SameSite: http.SameSiteStrictMode, MaxAge: -1,
-	}
 	switch {
 	case s.logins == nil:
 		s.refuse(w, r, http.StatusNotFound, "", "this server has no users")
-	case r.Method == http.MethodDelete:
-		s.sessions.end(r)
-		http.SetCookie(w, cookie)
-		w.WriteHeader(http.StatusNoContent)
-	case r.Method == http.MethodPost:
-		user, ok := s.logIn(w, r)
-		if !ok {
-			return
-		}
-		cookie.Value, cookie.MaxAge = s.sessions.start(user, s.options.Now()), int(sessionLife/time.Second)
-		http.SetCookie(w, cookie)
-		w.WriteHeader(http.StatusNoContent)
-	default:
+	case r.Method != http.MethodPost && r.Method != http.MethodDelete:
 		w.Header().Set("Allow", "POST, DELETE")
 		s.refuse(w, r, http.StatusMethodNotAllowed, "", "use POST to log in and DELETE to log out")
+	default:
+		s.serve(s.api, w, r, api.SessionPath, &grant.Grant{})
 	}
 }
 
-func (s *Site) logIn(w http.ResponseWriter, r *http.Request) (user credential, ok bool) {
-	var in struct{ User, Password string }
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLogin)).Decode(&in); err != nil {
-		s.refuse(w, r, http.StatusBadRequest, "", `send {"user": NAME, "password": PASSWORD}`)
-		return nil, false
-	}
+func (s *Site) logIn(w http.ResponseWriter, r *http.Request, login api.Login) {
 	// Never by a token: the session would have the rights of the user of its name.
-	user, err := s.password(r, in.User, in.Password, s.options.Now())
+	user, err := s.password(r, login.User, login.Password, s.options.Now())
 	if err != nil {
 		s.refuseLogin(w, r, err)
-		return nil, false
+		return
 	}
-	noteOf(r.Context()).user = in.User
-	return user, true
+	noteOf(r.Context()).user = login.User
+	s.setCookie(w, r, s.sessions.start(user, s.options.Now()), int(sessionLife/time.Second))
+}
+
+func (s *Site) logOut(w http.ResponseWriter, r *http.Request) {
+	s.sessions.end(r)
+	s.setCookie(w, r, "", -1)
+}
+
+func (s *Site) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
+	http.SetCookie(w, &http.Cookie{
+		Name: cookieName, Value: value, MaxAge: seconds, Path: s.prefix + "/",
+		HttpOnly: true, Secure: s.options.Secure || forwardedTLS(r), SameSite: http.SameSiteStrictMode,
+	})
+	w.WriteHeader(http.StatusNoContent)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/gateway/internal/inert"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/web"
 	"github.com/stardustdb/stardust/gateway/webdav"
@@ -22,6 +23,9 @@ type Options struct {
 	// Name is the database's name, where a server has several: its paths begin
 	// with /NAME/ then.
 	Name string
+	// BasePath is what all paths begin with, such as /files, where a proxy serves other
+	// things beside them. The sites of one server, and their S3 handler, have the same.
+	BasePath string
 	// Accounts lists who may use the site; nil allows everyone.
 	Accounts *accounts.File
 	// ReadOnly refuses every change.
@@ -45,7 +49,7 @@ type Options struct {
 	Secure bool
 	// Closing ends streams of changes when it is closed.
 	Closing <-chan struct{}
-	// Logger gets errors that occur too late to be sent in a response; nil means none.
+	// Logger gets the errors and causes that clients are not told; nil means none.
 	Logger *slog.Logger
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -56,7 +60,8 @@ type Options struct {
 type Site struct {
 	db       *stardust.DB
 	options  Options
-	prefix   string // of paths, without a slash at the end
+	base     string // of the server's paths, without a slash at the end
+	prefix   string // of the site's paths, likewise
 	api      *api.Handler
 	page     http.Handler
 	dav      http.Handler
@@ -80,8 +85,9 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 	if s.options.Logger == nil {
 		s.options.Logger = slog.New(slog.DiscardHandler)
 	}
-	if s.options.Name != "" {
-		s.prefix = "/" + s.options.Name
+	s.base = strings.TrimSuffix("/"+strings.Trim(s.options.BasePath, "/"), "/")
+	if s.prefix = s.base; s.options.Name != "" {
+		s.prefix += "/" + s.options.Name
 	}
 	if s.options.Accounts != nil {
 		s.logins = accounts.NewLogins(s.options.Accounts)
@@ -90,6 +96,10 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 		s.api = api.New(db, &api.Options{
 			MaxUpload: s.options.MaxUpload, Uploads: s.options.Uploads, KeepUploads: s.options.KeepUploads,
 			Closing: s.options.Closing, Logger: s.options.Logger,
+			Site: &api.Site{
+				Accounts: s.options.Accounts, Database: s.options.Name, Base: s.base, Prefix: s.prefix,
+				Now: s.options.Now, LogIn: s.logIn, LogOut: s.logOut,
+			},
 		})
 	}
 	if !s.options.WithoutAPI && !s.options.WithoutPage {
@@ -103,10 +113,9 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 
 // Where protocols begin, beneath the site's prefix.
 const (
-	davPath     = "/dav"
-	linkPath    = "/s/"
-	sessionPath = "/v1/session"
-	sharesPath  = "/v1/shares"
+	davPath    = "/dav"
+	linkPath   = api.LinkPath
+	sharesPath = "/v1/shares"
 )
 
 // ServeHTTP implements http.Handler.
@@ -117,6 +126,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// send it if the bucket's CORS configuration allows.
 	if s.isS3(r) {
 		note.service = "s3"
+		inert.Protect(w.Header())
 		s.options.S3.ServeHTTP(w, r)
 		return
 	}
@@ -135,7 +145,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.serveLink(w, r, rest)
 		return
 	}
-	if path == sessionPath && s.api != nil {
+	if path == api.SessionPath && s.api != nil {
 		note.service = "session"
 		s.serveSession(w, r)
 		return
@@ -174,13 +184,10 @@ func isPage(path string) bool {
 func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
 	note := noteOf(r.Context())
 	switch {
-	case path == sharesPath && s.api != nil:
-		note.service = "api"
-		s.share(w, r, g)
 	case strings.HasPrefix(path, "/v1/") && s.api != nil:
 		note.service = "api"
 		s.serve(s.api, w, r, path, g)
-	case s.dav != nil && (path == davPath || strings.HasPrefix(path, davPath+"/")):
+	case s.dav != nil && within(path, davPath):
 		note.service = "webdav"
 		s.dav.ServeHTTP(w, r.WithContext(s.context(r.Context(), g)))
 	default:
@@ -210,13 +217,19 @@ func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, pat
 
 // isS3 reports whether a request is for the S3 endpoint, which authenticates it itself.
 func (s *Site) isS3(r *http.Request) bool {
-	return s.options.S3 != nil && (signed(r) || asksToSign(r) || postsForm(r))
+	return s.options.S3 != nil && within(r.URL.Path, s.base) && (signed(r) || asksToSign(r) || s.postsForm(r))
 }
 
 // postsForm reports whether a request posts a form to a bucket; its signature is in the form.
-func postsForm(r *http.Request) bool {
+func (s *Site) postsForm(r *http.Request) bool {
 	return r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data") &&
-		!strings.Contains(strings.Trim(r.URL.Path, "/"), "/")
+		!strings.Contains(strings.Trim(r.URL.Path[len(s.base):], "/"), "/")
+}
+
+// within reports whether a path is a prefix, which has no slash at its end, or beneath it.
+func within(path, prefix string) bool {
+	rest, ok := strings.CutPrefix(path, prefix)
+	return prefix == "" || ok && (rest == "" || rest[0] == '/')
 }
 
 // signed reports whether an S3 client signed a request.

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
+	"github.com/stardustdb/stardust/gateway/internal/public"
 )
 
 // files is the tree for one request; only its goroutine uses it.
@@ -38,6 +39,8 @@ type files struct {
 	opened int64
 	// failed is the HTTP status of what went wrong, zero when it has none.
 	failed int
+	// reason says what that was; it may be empty.
+	reason string
 }
 
 func isCode(err error, code string) bool {
@@ -68,18 +71,33 @@ func (f *files) fail(op, name string, err error) error {
 		var large *http.MaxBytesError
 		switch {
 		case errors.As(err, &large):
-			f.failed = http.StatusRequestEntityTooLarge
+			f.failed, err = http.StatusRequestEntityTooLarge, errTooLarge
 		case errors.As(err, &e) && e.Code == stardust.CodeNoSpace:
 			f.failed = http.StatusInsufficientStorage
 		case errors.As(err, &e):
 			f.failed = http.StatusInternalServerError
-			f.handler.options.Logger.Error("webdav", "op", op, "path", name, "error", err)
 		default:
 			f.failed = http.StatusBadRequest // of the body
 		}
 	}
-	return &fs.PathError{Op: op, Path: name, Err: err}
+	f.reason = err.Error()
+	if _, ours := errors.AsType[*stardust.Error](err); ours {
+		var withheld bool
+		if f.reason, withheld = public.Message(f.grant, err); withheld {
+			f.handler.options.Logger.Error("webdav", "op", op, "path", name, "error", err)
+		}
+	}
+	return &fs.PathError{Op: op, Path: name, Err: &toldError{f.reason, err}}
 }
+
+// toldError is an error in the words that the client gets.
+type toldError struct {
+	message string
+	cause   error
+}
+
+func (e *toldError) Error() string { return e.message }
+func (e *toldError) Unwrap() error { return e.cause }
 
 func (f *files) resolve(name string) (stardust.Record, error) {
 	return f.tree.Resolve(f.grant.Path(name))

@@ -9,6 +9,7 @@
 package webdav
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -31,6 +32,8 @@ const (
 	// what LOCK says is kept.
 	maxQuestion = 16 << 10
 )
+
+var errTooLarge = errors.New("the file exceeds the upload limit")
 
 // Options are the options of [New]. Nil means the zero value.
 type Options struct {
@@ -89,7 +92,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxQuestion)
 	case h.options.MaxUpload > 0:
 		if r.ContentLength > h.options.MaxUpload {
-			http.Error(w, "the file exceeds the upload limit", http.StatusRequestEntityTooLarge)
+			http.Error(w, errTooLarge.Error(), http.StatusRequestEntityTooLarge)
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
@@ -105,7 +108,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	files, err := h.files(r, g)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusNotFound)
+		files.refuse(w, "open", strings.TrimPrefix(r.URL.Path, h.options.Prefix), err)
 		return
 	}
 	files.interrupt = patience.Interrupt(w)
@@ -159,13 +162,13 @@ func reads(method string) bool {
 	return false
 }
 
-// files returns the tree that a request works on.
+// files returns the tree that a request works on. After an error it can only refuse.
 func (h *Handler) files(r *http.Request, g *grant.Grant) (*files, error) {
 	f := &files{handler: h, grant: g, method: r.Method, ctx: r.Context(), tree: h.db.Tree().WithContext(r.Context())}
 	if g.At != 0 {
 		past, err := h.db.AsOf(g.At)
 		if err != nil {
-			return nil, err
+			return f, err
 		}
 		f.tree = past.Tree().WithContext(r.Context())
 	}
@@ -185,12 +188,13 @@ func modified(r *http.Request) (time.Time, error) {
 	return time.Unix(0, int64(seconds*1e9)), nil
 }
 
-// answer gives an error of the tree its HTTP status: the protocol's library uses one
-// status for all errors.
+// answer gives an error of the tree its HTTP status and text: the protocol's library uses
+// one status for all errors.
 type answer struct {
 	http.ResponseWriter
 
 	files *files
+	sent  bool // the whole answer; what the library writes is the text of its own status
 }
 
 // Unwrap lets http.ResponseController reach the connection.
@@ -198,9 +202,18 @@ func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 func (a *answer) WriteHeader(status int) {
 	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusForbidden || status == http.StatusInternalServerError) {
-		status = failed
+		a.sent = true
+		http.Error(a.ResponseWriter, cmp.Or(a.files.reason, http.StatusText(failed)), failed)
+		return
 	}
 	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *answer) Write(p []byte) (int, error) {
+	if a.sent {
+		return len(p), nil
+	}
+	return a.ResponseWriter.Write(p)
 }
 
 var _ webdav.FileSystem = (*files)(nil)

@@ -264,6 +264,14 @@ func TestAPutThatIsCutShortLeavesWhatWasThere(t *testing.T) {
 	}
 }
 
+func TestAnUploadOfUnknownLengthIsToldThatItIsTooLarge(t *testing.T) {
+	h, answer := webdav.New(run(t, nil, nil).db, &webdav.Options{MaxUpload: 3}), httptest.NewRecorder()
+	h.ServeHTTP(answer, httptest.NewRequest(http.MethodPut, "/f", io.MultiReader(strings.NewReader("four"))))
+	if answer.Code != http.StatusRequestEntityTooLarge || answer.Body.String() != "the file exceeds the upload limit\n" {
+		t.Errorf("%d %s", answer.Code, answer.Body)
+	}
+}
+
 func TestTimesOfClientsAreKept(t *testing.T) {
 	w := run(t, nil, nil)
 	w.want(201, "PUT", "/f", "x", "X-OC-Mtime", "1000000000")

@@ -31,6 +31,7 @@ const (
 	Cadaver         Thing = "cadaver"            // Debian's WebDAV client
 	Litmus          Thing = "litmus"             // Debian's tests of WebDAV
 	Davfs           Thing = "davfs2"             // Debian's davfs2, and the right to mount
+	Nginx           Thing = "nginx"              // Debian's nginx
 	Restic          Thing = "restic"             // Debian's restic
 	Litestream      Thing = "litestream"         // conda-forge's litestream, in bin/
 	SeaweedFS       Thing = "seaweedfs"          // conda-forge's SeaweedFS, an S3 server, in bin/
@@ -94,6 +95,7 @@ func entries() []entry {
 		{Cadaver, "WebDAV with cadaver", "apt-get install cadaver", present("cadaver")},
 		{Litmus, "WebDAV with the tests of others", "apt-get install litmus", present("litmus")},
 		{Davfs, "WebDAV as a mounted directory", "as root, apt-get install davfs2", davfs},
+		{Nginx, "the server behind a reverse proxy", "apt-get install nginx", present("/usr/sbin/nginx")},
 		{Restic, "a database over S3 with restic's repository in it", "apt-get install restic", present("restic")},
 		{Litestream, "a database over S3 with litestream's replicas in it", deps + ", with micromamba", built("litestream")},
 		{SeaweedFS, "the S3 driver against a second server", deps + ", with micromamba", built("weed")},

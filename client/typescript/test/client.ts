@@ -94,5 +94,15 @@ assert.equal(seen[0]?.changes?.[0]?.action, 'changed');
 assert.ok(stop.signal.aborted);
 ok('changes are told from the past on and as they happen');
 
+const link = await (await stardust.request('v1/shares', { method: 'POST', body: '{"path": "live.txt"}' })).json() as { id: string };
+assert.ok((await text(stardust.request('v1/shares'))).includes(link.id));
+for (const line of [`DELETE v1/shares/${link.id}`, 'DELETE v1/session', 'OPTIONS v1/uploads', 'GET healthz', 'GET readyz', 'GET metrics',
+  'GET v1/openapi.json', 'GET v1/openapi.yaml', 'GET v1/openapi-3.0.json', 'GET v1/openapi-3.0.yaml']) {
+  const [method, url] = line.split(' ') as [string, string];
+  await text(stardust.request(url, { method }));
+}
+await stardust.request('v1/session', { method: 'POST', body: '{"user": "ann", "password": "correct horse"}' });
+ok('request reaches what has no method of its own');
+
 assert.deepEqual([...coverage.missing], [], `operations that were not driven: ${[...coverage.missing].join(', ')}`);
 ok(`all ${operations} operations of the document were driven`);

@@ -9,7 +9,7 @@ const [baseUrl, token] = process.argv.slice(2);
 assert.ok(baseUrl && token);
 const headers = { Authorization: `Bearer ${token}` };
 const coverage = cover(await (await fetch(`${baseUrl}/v1/openapi.json`, { headers })).json()), operations = coverage.missing.size;
-const { GET, HEAD, PUT, POST, PATCH, DELETE } = createClient<paths>({ baseUrl, headers, fetch: coverage.fetch });
+const { GET, HEAD, PUT, OPTIONS, POST, PATCH, DELETE } = createClient<paths>({ baseUrl, headers, fetch: coverage.fetch });
 
 /** The body of an answer, which must be a success. */
 async function ok<T>(answer: Promise<{ data?: T; error?: unknown; response: Response }>): Promise<NonNullable<T>> {
@@ -110,6 +110,19 @@ await ok(DELETE('/v1/uploads/{id}', { params: { path: { id: await begin() }, hea
 assert.deepEqual((await ok(GET('/v1/uploads'))).map(upload => upload.id), [id]);
 await append('3', 'pieces');
 assert.equal(await read(path), 'in pieces');
+
+await ok(OPTIONS('/v1/uploads'));
+
+// Links, sessions and the server's own routes.
+const link = await ok(POST('/v1/shares', { body: { path } }));
+assert.deepEqual((await ok(GET('/v1/shares'))).map(share => share.target), [`/${path}`]);
+await ok(DELETE('/v1/shares/{id}', { params: { path: { id: link.id } } }));
+assert.equal((await fetch(baseUrl + link.path)).status, 404);
+await ok(POST('/v1/session', { body: { user: 'ann', password: 'correct horse' } }));
+await ok(DELETE('/v1/session'));
+for (const route of ['/healthz', '/readyz', '/metrics', '/v1/openapi.json', '/v1/openapi.yaml', '/v1/openapi-3.0.json', '/v1/openapi-3.0.yaml'] as const) {
+  assert.notEqual(await ok(GET(route, { parseAs: 'text' })), '');
+}
 
 assert.deepEqual([...coverage.missing], [], `operations that were not driven: ${[...coverage.missing].join(', ')}`);
 console.log(`ok all ${operations} operations of the document were driven`);

@@ -30,6 +30,7 @@ export const text = async (path, at, most) => {
   return answer ? answer.text() : '';
 };
 export const share = async (path, at) => (await post('v1/shares', { path, at })).json();
+export const revoke = id => client.request(`v1/shares/${encodeURIComponent(id)}`, { method: 'DELETE' });
 export const logIn = (user, password) => post('v1/session', { user, password });
 export const logOut = () => client.request('v1/session', { method: 'DELETE' });
 

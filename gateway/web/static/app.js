@@ -120,7 +120,9 @@ $('clear-chosen').onclick = () => { list.clear(); $('list').focus(); };
 async function shareItem(path) {
   await attempt(async () => {
     const link = await api.share(path, state.at);
-    await ask('Anyone with this link can read it for a week', { value: new URL(link.path, location).href, action: 'Done' });
+    if (await ask('Anyone with this link can read it for a week', { value: new URL(link.path, location).href, action: 'Done' }) !== null) return;
+    await api.revoke(link.id);
+    say('The link was revoked');
   });
 }
 

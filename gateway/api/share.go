@@ -1,0 +1,172 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/gateway/grant"
+)
+
+const (
+	sharesPath = "/v1/shares"
+	// LinkPath is where the addresses of share links begin, after the site's prefix.
+	LinkPath = "/s/"
+)
+
+// How long a link lasts, in seconds.
+const (
+	defaultLinkLife = 7 * 24 * 60 * 60
+	maxLinkLife     = 365 * 24 * 60 * 60
+)
+
+const codeTooManyLinks = "too_many_links"
+
+// ShareRequest says what a link is to show.
+type ShareRequest struct {
+	Path    string `json:"path" doc:"The path of a file or directory; empty for the root."`
+	At      int64  `json:"at,omitempty" minimum:"0" doc:"Show it as it was at this revision; 0 follows its changes."`
+	Seconds int64  `json:"seconds,omitempty" minimum:"0" doc:"How long the link works: a week by default, and a year at most."`
+}
+
+// Share describes a link, without its secret.
+type Share struct {
+	ID      string    `json:"id" doc:"What revokes it."`
+	Target  string    `json:"target" doc:"The path of what it shows. It begins with a slash."`
+	At      int64     `json:"at,omitempty" doc:"The only revision that it shows."`
+	Maker   string    `json:"maker,omitempty" doc:"The user or token that made it; absent for the command line."`
+	Made    time.Time `json:"made"`
+	Expires time.Time `json:"expires"`
+}
+
+// NewShare is a link that was just made.
+type NewShare struct {
+	Share
+	Path string `json:"path" doc:"The link's address on this server. It is a secret, and is told only once."`
+}
+
+func (h *Handler) addShares() {
+	schema := h.schema(ShareRequest{})
+	h.describe(huma.Operation{
+		OperationID: "share-make", Method: http.MethodPost, Path: sharesPath, Tags: []string{"access"},
+		Summary:     "Make a link that lets anyone read a file or directory.",
+		Description: "The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted.",
+		RequestBody: jsonBody(schema), Responses: h.responses(h.schema(NewShare{}), "201"),
+	}, func(w http.ResponseWriter, r *http.Request) {
+		made, err := h.share(w, r, schema)
+		if err != nil {
+			writeProblem(w, r, err)
+			return
+		}
+		writeValue(w, r, http.StatusCreated, made)
+	})
+	h.describe(huma.Operation{
+		OperationID: "shares-list", Method: http.MethodGet, Path: sharesPath, Tags: []string{"access"},
+		Summary:     "List links, the oldest first.",
+		Description: "A caller who may write to the whole database sees all of them, and others their own.",
+		Responses:   h.responses(h.schema([]Share{}), "200"),
+	}, fresh(h.shares))
+	h.describe(huma.Operation{
+		OperationID: "share-revoke", Method: http.MethodDelete, Path: sharesPath + "/{id}", Tags: []string{"access"},
+		Summary:    "Revoke a link that the caller may list.",
+		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}}},
+		Responses:  h.responses(nil, "204"),
+	}, func(w http.ResponseWriter, r *http.Request) {
+		if err := h.revoke(r); err != nil {
+			writeProblem(w, r, err)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
+}
+
+// mayShare refuses a request that has no account.
+func (h *Handler) mayShare(ctx context.Context) error {
+	switch g := grant.From(ctx); {
+	case h.options.Site.Accounts == nil:
+		return newProblem(stardust.StatusUnavailable, "", "links are kept in the accounts file: start the server with --users", http.StatusForbidden)
+	case g.Name == "" || g.At != 0 || g.HideRemoved:
+		return newProblem(stardust.StatusUnavailable, codeForbidden, "only users and tokens have links", http.StatusForbidden)
+	}
+	return nil
+}
+
+func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Schema) (*NewShare, error) {
+	ctx, site := r.Context(), h.options.Site
+	if err := h.mayShare(ctx); err != nil {
+		return nil, err
+	}
+	var in ShareRequest
+	if err := h.readSmall(w, r, schema, &in); err != nil {
+		return nil, err
+	}
+	if in.At < 0 || in.Seconds < 0 {
+		return nil, badRequest("at, seconds: cannot be negative")
+	}
+	view, err := h.view(ctx, in.At)
+	if err != nil {
+		return nil, err
+	}
+	g := grant.From(ctx)
+	path := g.Path(trim(in.Path))
+	record, err := view.Tree().Resolve(path)
+	if err != nil {
+		return nil, err
+	}
+	now, life := site.Now().UTC(), time.Duration(min(cmp.Or(in.Seconds, defaultLinkLife), maxLinkLife))*time.Second
+	link := &accounts.Link{
+		Root: path, Entity: record.Entity, At: in.At, Database: site.Database,
+		Made: now, Expires: now.Add(life).Truncate(time.Second), Maker: g.Name, MakerAccount: g.Account,
+	}
+	text, err := site.Accounts.AddLink(link)
+	switch {
+	case errors.Is(err, accounts.ErrTooManyLinks):
+		return nil, newProblem(stardust.StatusUnavailable, codeTooManyLinks, err.Error(), http.StatusTooManyRequests)
+	case errors.Is(err, accounts.ErrLink):
+		return nil, newProblem(stardust.StatusUnavailable, codeForbidden, "this user or token may no longer read it", http.StatusForbidden)
+	case err != nil:
+		return nil, err
+	}
+	return &NewShare{newShare(g, link), site.Prefix + LinkPath + text + "/"}, nil
+}
+
+func newShare(g *grant.Grant, l *accounts.Link) Share {
+	target, _ := g.Relative(l.Root)
+	return Share{ID: l.ID, Target: target, At: l.At, Maker: l.Maker, Made: l.Made.UTC(), Expires: l.Expires.UTC()}
+}
+
+func (h *Handler) shares(r *http.Request) ([]Share, error) {
+	if err := h.mayShare(r.Context()); err != nil {
+		return nil, err
+	}
+	g, site := grant.From(r.Context()), h.options.Site
+	list := []Share{}
+	for _, link := range site.Accounts.Links(site.Now()) {
+		if link.Database == site.Database && (link.MadeBy(g) || g.Write && !g.Bounded()) {
+			list = append(list, newShare(g, &link))
+		}
+	}
+	return list, nil
+}
+
+func (h *Handler) revoke(r *http.Request) error {
+	list, err := h.shares(r)
+	if err != nil {
+		return err
+	}
+	id, err := r.PathValue("id"), accounts.ErrLink
+	if slices.ContainsFunc(list, func(s Share) bool { return s.ID == id }) {
+		err = h.options.Site.Accounts.RevokeLink(id)
+	}
+	if errors.Is(err, accounts.ErrLink) {
+		return newProblem(stardust.StatusNotFound, "", "id: there is no such link; GET "+sharesPath+" lists them", http.StatusNotFound)
+	}
+	return err
+}
