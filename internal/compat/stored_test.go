@@ -1,0 +1,159 @@
+package compat
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/peertest"
+)
+
+func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
+	t.Parallel()
+	path := peertest.Program(t)
+	eachRelease(t, func(t *testing.T, release string) {
+		dir := unpack(t, filepath.Join("testdata", release, "stored.tar.gz"))
+		run := func(name string, check func(p program)) {
+			t.Run(name, func(t *testing.T) { check(program{t, path, dir}) })
+		}
+		run("file", func(p program) { p.checkDatabase("files.db") })
+		run("backup", func(p program) { p.checkDatabase("backup.db") })
+		run("mirror", program.checkMirror)
+		if !slices.Contains(readLines(t, filepath.Join("testdata", release, "program.txt")), "command push") {
+			return // it had neither buckets nor encryption
+		}
+		const key = "--passphrase-file=passphrase"
+		run("encrypted file", func(p program) { p.checkDatabase("encrypted.db", key) })
+		run("bucket", func(p program) { p.checkBucket("bucket") })
+		run("encrypted bucket", func(p program) { p.checkBucket("encrypted-bucket", key) })
+		run("lazy clone", program.checkLazyClone)
+	})
+}
+
+// unpack returns a new directory with the files of an archive, and their times.
+func unpack(t *testing.T, archive string) string {
+	t.Helper()
+	packed, err := os.ReadFile(archive)
+	must(t, err)
+	unzipped, err := gzip.NewReader(bytes.NewReader(packed))
+	must(t, err)
+	dir := t.TempDir()
+	for entries := tar.NewReader(unzipped); ; {
+		h, err := entries.Next()
+		if err == io.EOF {
+			return dir
+		}
+		must(t, err)
+		name := filepath.Join(dir, h.Name)
+		if h.Typeflag == tar.TypeDir {
+			must(t, os.Mkdir(name, 0o777))
+			continue
+		}
+		data, err := io.ReadAll(entries)
+		must(t, errors.Join(err, os.WriteFile(name, data, 0o600), os.Chtimes(name, h.ModTime, h.ModTime)))
+	}
+}
+
+// checkRevisions compares a database's files at the recorded revisions with their digests.
+func (p program) checkRevisions(db string, flags ...string) {
+	revisions, err := os.ReadDir(filepath.Join(p.dir, "revisions"))
+	if err != nil || len(revisions) < 3 {
+		p.t.Fatalf("revisions: %v, %v", revisions, err)
+	}
+	for _, revision := range revisions {
+		var got []string
+		entries := tar.NewReader(bytes.NewReader(p.run(append(flags, "tar", db, "--at", revision.Name())...)))
+		for h, err := entries.Next(); err != io.EOF; h, err = entries.Next() {
+			must(p.t, err)
+			data, err := io.ReadAll(entries)
+			must(p.t, err)
+			if h.Typeflag == tar.TypeReg {
+				got = append(got, fmt.Sprintf("%x  %s", sha256.Sum256(data), h.Name))
+			}
+		}
+		want := readLines(p.t, filepath.Join(p.dir, "revisions", revision.Name()))
+		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			p.t.Errorf("%s at %s has\n%q, want\n%q", db, revision.Name(), got, want)
+		}
+	}
+}
+
+// checkOutput checks that a command prints something.
+func (p program) checkOutput(want string, args ...string) {
+	p.t.Helper()
+	if got := p.run(args...); !bytes.Contains(got, []byte(want)) {
+		p.t.Errorf("%q prints %s, want %s", args, got, want)
+	}
+}
+
+// checkDatabase reads a database, which must not change it, writes it and reads it again.
+func (p program) checkDatabase(db string, flags ...string) {
+	before, err := os.ReadFile(filepath.Join(p.dir, db))
+	must(p.t, err)
+	p.checkRevisions(db, flags...)
+	if after, err := os.ReadFile(filepath.Join(p.dir, db)); !bytes.Equal(before, after) {
+		p.t.Errorf("reading changed %s (%v)", db, err)
+	}
+	p.write("new.txt", "written later")
+	p.run(append(flags, "put", db, "new.txt", "docs/note.txt")...)
+	p.checkOutput("written later", append(flags, "cat", db, "docs/note.txt")...)
+	p.checkOutput(`"color":"red"`, append(flags, "stat", db, "docs/note.txt", "--json")...)
+	p.checkRevisions(db, flags...)
+	p.run(append(flags, "check", db)...)
+}
+
+// checkBucket verifies a bucket, writes to it through a clone, and clones it again.
+func (p program) checkBucket(bucket string, flags ...string) {
+	url, first, second := "file:"+bucket, bucket+"-first.db", bucket+"-second.db"
+	report := p.run(append(flags, "fsck", url, "--read", "--json")...)
+	if bucket == "bucket" && !(bytes.Contains(report, []byte(`"bundles":1`)) && bytes.Contains(report, []byte(`"snapshots":1`))) {
+		p.t.Errorf("fsck saw no bundle or no snapshot: %s", report)
+	}
+	p.run(append(flags, "clone", url, first)...)
+	p.write("new.txt", "pushed later")
+	p.run(append(flags, "put", first, "new.txt", "pushed.txt")...)
+	p.run(append(flags, "push", first, url)...)
+	p.run(append(flags, "clone", url, second)...)
+	p.checkOutput("pushed later", append(flags, "cat", second, "pushed.txt")...)
+	p.checkRevisions(second, flags...)
+}
+
+// checkLazyClone fetches a lazy clone's content from its bucket, and writes through it.
+func (p program) checkLazyClone() {
+	const upstream = "--upstream=file:bucket"
+	p.checkRevisions("lazy.db", upstream)
+	p.write("new.txt", "through the lazy clone")
+	p.run(upstream, "put", "lazy.db", "new.txt", "lazy.txt")
+	p.checkOutput("through the lazy clone", upstream, "cat", "lazy.db", "lazy.txt")
+	p.run(upstream, "check", "lazy.db")
+}
+
+// checkMirror serves a mirror's directory over an empty upstream, so that what is read can
+// only be a local copy.
+func (p program) checkMirror() {
+	upstream := p.t.TempDir()
+	flags := []string{
+		"--upstream", upstream, "--dir", filepath.Join(p.dir, "mirror"),
+		"--identity", readLines(p.t, filepath.Join(p.dir, "mirror-identity"))[0],
+	}
+	p.run(append([]string{"mirror", "verify"}, flags...)...)
+	url := p.serve(slices.Concat([]string{"mirror", "serve"}, flags, []string{"--scan-interval=-1s", "--anonymous", "--listen"})...)
+	if status, answer := request(p.t, http.MethodPut, url+"/mirror/new", "written later"); status != http.StatusOK {
+		p.t.Fatalf("PUT: %d %s", status, answer)
+	}
+	must(p.t, os.Remove(filepath.Join(upstream, "new")))
+	for path, want := range map[string]string{"docs/note.txt": "second\n", "new": "written later"} {
+		if status, got := request(p.t, http.MethodGet, url+"/mirror/"+path, ""); string(got) != want {
+			p.t.Errorf("%s: %d %s, want %q", path, status, got, want)
+		}
+	}
+}

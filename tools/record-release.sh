@@ -1,0 +1,83 @@
+#!/bin/sh
+# Records what a release offers and stores in internal/compat/testdata/NAME, where the tests
+# hold every later version to it. NAME is the release's tag or commit.
+# Needs GNU tar, coreutils and a few minutes.
+set -eu
+[ $# = 1 ] || { echo "usage: $0 NAME" >&2; exit 2; }
+cd "$(dirname -- "$0")/.."
+record=$PWD/internal/compat/testdata/$1
+[ ! -e "$record" ] || { echo "$record exists, and a record never changes" >&2; exit 1; }
+work=$(mktemp -d /tmp/release.XXXXXX) # its name ends up in the record
+trap 'rm -rf "$work"' EXIT
+
+mkdir "$work/source" "$work/stored" "$work/record" "$work/record/examples"
+git archive "$1" | tar -x -C "$work/source"
+(cd "$work/source" && ${GO:-go} build -o ../stardust ./cmd/stardust)
+${GO:-go} test -count=1 -vet=off ./internal/compat -run '^TestRecord$' -record "$work"
+cp "$work/source"/*example_test.go "$work/record/examples"
+cat >"$work/record/examples/helpers_test.go" <<'END'
+package stardust_test
+
+import "github.com/stardustdb/stardust"
+
+// withObjects is the one helper that the examples share with the release's tests.
+func withObjects() *stardust.Options {
+	return &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+}
+END
+
+stardust() { XDG_CACHE_HOME=$work/cache "$work/stardust" -q "$@" >/dev/null; }
+has() { grep -qxF "command $1" "$work/record/program.txt"; }
+
+# keep notes the latest revision of files.db, and the digests of what it must hold.
+keep() {
+	revision=$("$work/stardust" info files.db --json | sed -E 's/.*"lastRevision":([0-9]+).*/\1/')
+	(cd ../files && find . -type f -printf '%P\0' | sort -z | xargs -0 sha256sum) >"revisions/$revision"
+}
+
+cd "$work/stored"
+mkdir -p revisions ../files/docs/empty
+echo first >../files/docs/note.txt
+echo odd >"../files/docs/ünï cöde #1"
+: >../files/nothing
+yes 'a file of several chunks' | head -c 5000000 >../files/large
+stardust import files.db ../files && keep
+
+echo second >../files/docs/note.txt
+echo appended >>../files/large
+stardust import files.db ../files && keep
+
+mv ../files/large ../files/docs/moved && stardust mv files.db large docs/moved
+rm ../files/nothing && stardust rm files.db nothing
+stardust patch files.db docs/note.txt 'color red' && keep
+stardust backup files.db backup.db
+
+stardust store put ../files/docs/note.txt ./store/docs/note.txt
+stardust mirror warm --upstream "file://$PWD/store" --dir mirror
+echo "file://$PWD/store" >mirror-identity
+
+if has push; then
+	echo 'correct horse battery staple' >passphrase
+	stardust clone files.db encrypted.db --encrypt --new-passphrase-file passphrase
+	stardust push files.db "file://$PWD/encrypted-bucket" --encrypt --new-passphrase-file passphrase
+
+	# A log of 1,024 batches has a bundle, and 65,536 rows bring a snapshot.
+	bucket=file://$PWD/bucket
+	cp files.db ../long.db
+	stardust push ../long.db "$bucket"
+	stardust clone "$bucket" lazy.db --lazy
+	for count in $(seq 1024); do
+		stardust patch ../long.db docs "count $count"
+		stardust push ../long.db "$bucket?sync=false"
+	done
+	# The smallest rows are those of directories that an archive only implies.
+	mkdir ../many && (cd ../many && touch $(seq 660) && tar -c --transform "s|\$|$(printf '/a%.0s' $(seq 100))|" -- *) |
+		stardust untar ../long.db many
+	stardust push ../long.db "$bucket"
+	ls bucket/bundles/* bucket/snapshots/* >/dev/null
+fi
+
+tar --format=posix --pax-option=exthdr.name=%f,delete=atime,delete=ctime --sort=name --owner=0 --group=0 --numeric-owner \
+	-c -- * | gzip -9n >../record/stored.tar.gz
+mkdir -p "$(dirname -- "$record")"
+mv ../record "$record"
