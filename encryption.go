@@ -28,6 +28,8 @@ type Encryption struct {
 	// AnotherPassphrase, if not nil, is called when a passphrase does not open a database,
 	// with the number that have failed. It returns the next one to try, or "" to give up.
 	AnotherPassphrase func(failed int) (string, error)
+	// Opened, if not nil, is told the number of the [Key] that opened a database.
+	Opened func(number int)
 	// Identities are age secret keys. Each is either "AGE-SECRET-KEY-1…" or the
 	// contents of a key file written by age-keygen. Post-quantum identities open nothing,
 	// and a new file is refused with one.
@@ -69,7 +71,7 @@ func (e *Encryption) credentials() (*seal.Credentials, error) {
 		return nil, nil
 	}
 	list, err := e.identities()
-	c := &seal.Credentials{Identities: list, Another: e.AnotherPassphrase}
+	c := &seal.Credentials{Identities: list, Another: e.AnotherPassphrase, Opened: e.Opened}
 	if e.Passphrase != "" || e.AskPassphrase != nil {
 		c.Passphrase = func() (string, error) { return e.passphrase(false) }
 	}

@@ -71,7 +71,7 @@ forgotten.`,
 	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep all revisions within this duration of the latest")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
-	flags.BoolVar(&f.detach, "detach", false, "forget even if the file is a clone, which can then no longer push or pull")
+	flags.BoolVar(&f.detach, "detach", false, "forget even if the file is a clone or was pushed; it can then never push or pull again")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd
@@ -102,16 +102,21 @@ func (f *forget) parse() error {
 }
 
 func (f *forget) run(ctx context.Context, e *env, s *session) error {
-	origin, err := bucketdb.Origin(ctx, s.db)
-	if err != nil {
-		return err
-	}
-	if origin != "" && !f.detach && !f.DryRun && e.upstream == "" {
-		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", quote(origin))
+	if !f.detach && e.upstream == "" {
+		if err := checkUnattached(ctx, s.db); err != nil && f.DryRun {
+			e.notice("%s", explain(err))
+		} else if err != nil {
+			return err
+		}
 	}
 	report, err := s.db.Forget(ctx, &f.ForgetOptions)
 	if err != nil {
 		return stopped(ctx, err, "nothing was forgotten")
+	}
+	if !f.DryRun && report.Forgotten > 0 {
+		if err := bucketdb.ClearPushes(s.db); err != nil {
+			return err
+		}
 	}
 	if f.json {
 		return f.printJSON(e, report)
@@ -138,6 +143,22 @@ func (f *forget) run(ctx context.Context, e *env, s *session) error {
 	e.printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), plural(report.Chunks, "chunk", "chunks"), free,
 		f.phrase(report.LeftBytes), stay)
 	return nil
+}
+
+// checkUnattached refuses a file that exchanges commits with another place.
+func checkUnattached(ctx context.Context, db *stardust.DB) error {
+	origin, err := bucketdb.Origin(ctx, db)
+	if err != nil {
+		return err
+	}
+	if origin != "" {
+		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", quote(origin))
+	}
+	places, err := bucketdb.Pushes(db)
+	if err != nil || len(places) == 0 {
+		return err
+	}
+	return fmt.Errorf("the file was pushed to %s, and could never be pushed again after forgetting; --detach accepts that", quote(places[len(places)-1]))
 }
 
 // forgetFate is a revision as --json prints it.

@@ -14,6 +14,7 @@ func newKeyListCommand(e *env) *cobra.Command {
 		Example: `  stardust key list photos.stardust`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			inUse := e.keyInUse()
 			return e.withKeyring(cmd.Context(), args[0], false, func(ring keyring) error {
 				var keys []stardust.Key
 				if ring != nil {
@@ -30,6 +31,9 @@ func newKeyListCommand(e *env) *cobra.Command {
 				}
 				for _, k := range keys {
 					e.printf("%2d  %-10s  %s\n", k.Number, k.Kind, e.name(k.Label))
+				}
+				if len(keys) > 1 {
+					e.notice("key %d is the one that you gave", inUse())
 				}
 				return nil
 			})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -11,7 +12,9 @@ func newKeyRemoveCommand(e *env) *cobra.Command {
 		Use:   "remove FILE|URL NUMBER",
 		Short: "Remove a key, unless it is the last one",
 		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
-cannot be removed.`,
+cannot be removed. Open the database with a key that stays: that proves that it works.
+A passphrase that was typed cannot remove itself; one from a file or variable does, with
+a warning.`,
 		Example: `  stardust key remove photos.stardust 2`,
 		Args:    arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -19,11 +22,19 @@ cannot be removed.`,
 			if err != nil {
 				return usagef("%s is not the number of a key", quote(args[1]))
 			}
+			inUse := e.keyInUse()
 			return e.withKeyring(cmd.Context(), args[0], true, func(keys keyring) error {
 				if keys == nil {
 					return errPlain(args[0])
 				}
-				return keys.RemoveKey(number)
+				if number == inUse() && e.keys.asked != "" {
+					return fmt.Errorf("key %d is the passphrase that you typed; type one that stays, so that you are not locked out", number)
+				}
+				err := keys.RemoveKey(number)
+				if err == nil && number == inUse() { // even with --quiet
+					fmt.Fprintf(e.err, "key %d was the one that you gave, and does not open the database any more; try another one now\n", number)
+				}
+				return err
 			})
 		},
 		ValidArgsFunction: e.complete(completeFile, completeNothing),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -14,6 +15,13 @@ type keyring interface {
 	AddPassphrase(passphrase, label string) (stardust.Key, error)
 	AddRecipient(recipient string) (stardust.Key, error)
 	RemoveKey(number int) error
+}
+
+// keyInUse returns a function that tells which key opened the first database from now on.
+func (e *env) keyInUse() func() int {
+	var first atomic.Int64
+	e.keys.opened = func(number int) { first.CompareAndSwap(0, int64(number)) }
+	return func() int { return int(first.Load()) }
 }
 
 // withKeyring calls fn with the keys of a database, nil for one that is not encrypted.

@@ -31,6 +31,8 @@ type keySources struct {
 	asked  string // the passphrase that was typed
 	other  string // the file that it did not open, while that one's is asked for
 	silent bool   // nobody is to be asked
+
+	opened func(number int) // is told which key opened a database; may be nil
 }
 
 func (k *keySources) addFlags(flags *pflag.FlagSet) {
@@ -100,7 +102,7 @@ func (e *env) encryption(ctx context.Context) (*stardust.Encryption, error) {
 	if err := k.read(); err != nil {
 		return nil, err
 	}
-	o := &stardust.Encryption{Optional: true, Identities: k.identities}
+	o := &stardust.Encryption{Optional: true, Identities: k.identities, Opened: k.opened}
 	switch {
 	case k.passphrase != nil:
 		k.passphrase.give(o)

@@ -45,6 +45,10 @@ func (o *opened) close() (err error) {
 // openFile opens a database. If the passphrase that was typed for another one does not open
 // it, its own is asked for.
 func (e *env) openFile(file string, options *stardust.Options) (*opened, error) {
+	options.Upgraded = func(u stardust.Upgrade) { // even with --quiet
+		fmt.Fprintf(e.err, "upgraded %s: its %s format is now version %d, not %d; earlier releases of stardust refuse it\n",
+			printable(quote(file)), u.Format, u.To, u.From)
+	}
 	typedBefore := e.keys.asked != ""
 	db, err := stardust.Open(file, options)
 	if typedBefore && isKeyError(err) {
@@ -279,6 +283,7 @@ func (e *env) openToWrite(ctx context.Context, file string, options *stardust.Op
 	if err != nil {
 		return nil, errors.Join(err, end())
 	}
+	e.recordPush(db.DB, place{text: e.upstream})
 	return &opened{DB: db.DB, ends: []func() error{end, db.Close}}, nil
 }
 

@@ -20,6 +20,8 @@ type Credentials struct {
 	// Another, if not nil, is called after each passphrase that fails, with their number,
 	// until it returns "".
 	Another func(failed int) (string, error)
+	// Opened, if not nil, is told the number of the slot that gave the key.
+	Opened func(number int)
 }
 
 // ParseIdentities reads age's identities, as in a file that age-keygen made: one per
@@ -49,6 +51,7 @@ func (c *Credentials) Open(slots []Slot) (Key, error) {
 		}
 		for _, identity := range c.Identities {
 			if key, ok := slots[i].openWith(identity); ok {
+				c.tell(&slots[i])
 				return key, nil
 			}
 		}
@@ -70,6 +73,7 @@ func (c *Credentials) openWithPassphrase(slots []Slot) (Key, error) {
 				continue
 			}
 			if key, ok := slots[i].open(slots[i].cost().key(passphrase, slots[i].salt[:])); ok {
+				c.tell(&slots[i])
 				return key, nil
 			}
 		}
@@ -81,6 +85,12 @@ func (c *Credentials) openWithPassphrase(slots []Slot) (Key, error) {
 		}
 	}
 	return Key{}, err
+}
+
+func (c *Credentials) tell(opened *Slot) {
+	if c.Opened != nil {
+		c.Opened(int(opened.Number))
+	}
 }
 
 // opens describes the kinds of keys that open a file.
