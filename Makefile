@@ -60,25 +60,26 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 	$(GO) build -modfile=tools.mod -ldflags='-s -w' -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
 # "make lint" has vet in it: without it "go test" need not check every package again.
-TEST := $(GO) test -vet=off
+# Root runs the tests as an ordinary user, and then those that need root.
+TEST := $(GO) test -vet=off -timeout 30m -count=1 -exec $(BIN)/asuser
+unit race serial encrypted: $(BIN)/asuser
+
+$(BIN)/asuser: $(wildcard tools/asuser/*.go internal/need/*.go)
+	$(GO) build -o $@ ./tools/asuser
+
+# A test says itself how it is run: see internal/need/marks.go. MARKED prints a pattern for
+# the tests with a mark, and then their packages.
+MARKED       := $(GO) run ./tools/marked
+SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 
 # What takes long or runs other programs is left out.
 unit:
-	STARDUST_WITHOUT=programs $(TEST) -short -skip '$(SERIAL_TESTS)' ./...
+	STARDUST_WITHOUT=programs $(TEST) -short $(SKIP_NO_RACE) ./...
 
-# Every test runs once, under the race detector or without. Without run those
-# that it would only slow down: one goroutine's arithmetic, trials that damage a
-# file byte by byte, programs in other languages, and simulations, whose schedule
-# is their own. Those of our packages keep the invariants that the race detector
-# turns on.
+# Every test runs once, under the race detector or without. Without run the tests that
+# say so, and these packages: one goroutine's arithmetic, programs in other languages, and
+# simulations. They keep the invariants that the race detector turns on.
 SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/dust ./internal/lint ./mirror/simtest
-DAMAGE_TESTS    := TestSimulationOfRetention|TestSimulationOfSalvage|TestNoLostPageWriteCostsAFile|TestACopyOverWholeSessionsIsRefusedOrRight|TestSalvageBringsBackWhatIsNotHit|TestSalvageOfWhatIsLeft|TestSalvageBringsBackNothingThatWasForgotten|TestWorkOnADamagedCatalogDestroysNoContent|TestDamageIsReportedAndNeverShown|TestWalksAndExportsGoOnPastDamage|TestEveryCrashImageHoldsWhatWasAcknowledged|TestCrashImagesCatchAMissingSync|TestAfterAFailedOperationTheDatabaseGoesOn|TestDamageIsNeverReadAsData|TestAtRestTheFileIsAlone|TestEveryCrashKeepsWhatWasAcknowledged|TestAfterAFaultTheSessionGoesOn|TestLeavingOutASyncIsNoticed
-SIMULATIONS     := TestSimulation|TestSimulationOfLiveDatabases|TestSchedulesOfFiles|TestASeedRepeats
-LONG_TESTS      := $(SIMULATIONS)|$(DAMAGE_TESTS)|TestAttributesHaveALimit|TestTenThousandLevelsOfDirectories|TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded
-# These start a thousand commands, or move many bytes on paths that other tests run watched.
-BULK_TESTS      := TestScripts|TestASmallFileTakesLittleSpace|TestDocumentedExamples|TestConformance|TestMinIOClient|TestHolesAreNotRead|TestAFullDiskIsTriedAgainNowAndThenOnly|TestDamageOfCompressedChunksIsFound|TestCompressedChunksComeBack|TestChunksDoNotDependOnTheSizesOfWrites|TestEveryFlippedByteOfAFixtureIsSurvived
-SERIAL_TESTS    := ^($(LONG_TESTS)|$(BULK_TESTS))$$
-SERIAL_HOMES     = $(sort $(dir $(shell grep -rlwE --include='*_test.go' --exclude-dir=node_modules '^func ($(LONG_TESTS)|$(BULK_TESTS))' .)))
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.
@@ -88,26 +89,20 @@ UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 race:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" -timeout 30m -skip '$(SERIAL_TESTS)' $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
+	  $(TEST) "$$@" $(SKIP_NO_RACE) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
 
 serial:
-	$(TEST) -timeout 30m -skip '$(SERIAL_TESTS)' $(SERIAL_PACKAGES)
-	GOGC=400 $(TEST) -timeout 30m -run '$(SERIAL_TESTS)' $(SERIAL_HOMES)
+	$(TEST) $(SKIP_NO_RACE) $(SERIAL_PACKAGES)
+	tests=$$($(MARKED) NoRace) && GOGC=400 $(TEST) -run $$tests
 
 # The hardest tests once more, with encrypted files and buckets.
-ENCRYPTED_TESTS := ^(TestDatabaseAgreesWithTheModel|TestEveryCrashImageHoldsWhatWasAcknowledged|TestKilledProcessLosesNothingAcknowledged|TestDamageIsReportedAndNeverShown|TestAfterAFailedOperationTheDatabaseGoesOn|TestACopyOverWholeSessionsIsRefusedOrRight)$$
-ENCRYPTED_BUCKETS := ^(TestReplicasAreEqual|TestAPushGoesOnWhereItWasCutOff|TestACloneGoesOnWhereItWasCutOff|TestALostAnswerIsReadBack|TestACloneBeginsWithASnapshot|TestALongLogIsShort|TestGCRemovesWhatNoBatchNames|TestALazyCloneFetchesWhatIsRead|TestSeveralWriteAtTheSameTime)$$
 encrypted:
-	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_TESTS)' .
-	GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run '$(ENCRYPTED_BUCKETS)' ./bucketdb
+	tests=$$($(MARKED) AlsoEncrypted) && GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run $$tests
 
 # The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server:
 # about an hour.
 seeds:
-	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^(TestDatabaseAgreesWithTheModel|TestSimulationOfRetention|TestSimulationOfSalvage)$$' .
-	STARDUST_LONG=1 $(GO) test -timeout 3h ./mirror/simtest ./slatedb
-	STARDUST_LONG=1 $(GO) test -timeout 1h -run '^($(SIMULATIONS)|TestSimulationsCatchPlantedBugs)$$' -v ./bucketdb
-	STARDUST_LONG=1 $(GO) test -timeout 1h -run 'KilledWriters|EveryStoreHolds|SecondServer' -v ./bucketdb ./objectstore/s3
+	tests=$$($(MARKED) Long) && STARDUST_LONG=1 $(GO) test -timeout 3h -v -run $$tests
 
 # What has no need of 64 bits, on 32.
 small:

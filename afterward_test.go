@@ -107,6 +107,7 @@ const firstPage int64 = 3 * container.PageSize
 // Before they think of salvage, people go on using a damaged file. Whichever page is hit,
 // and whether their work fails or not, it must not cost them any content.
 func TestWorkOnADamagedCatalogDestroysNoContent(t *testing.T) {
+	need.NoRace(t)
 	a := newArchive(t, 150)
 	work := map[string]func(*DB){
 		"put":     func(db *DB) { _, _ = db.Tree().Put("/new", bytes.NewReader(noise.Bytes(0, 5000)), nil) },
@@ -168,6 +169,7 @@ func TestALostPageWriteCostsNoContent(t *testing.T) {
 
 // Pages that are free, or beyond the end after a compaction, once had rows that are no longer true.
 func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
+	need.NoRace(t)
 	u := newUser(t, nil)
 	for round := range 6 {
 		source := fstest.MapFS{}
@@ -228,6 +230,7 @@ func TestATrailerThatMovedDespiteAnErrorOverwritesNothing(t *testing.T) {
 }
 
 func TestAWriteAfterAFailedFinishIsRefusedOrCounts(t *testing.T) {
+	need.Also32Bit(t)
 	var full atomic.Bool
 	u := newUser(t, func(op container.Op, do func() error) error {
 		if op.Kind == container.OpWrite && full.Load() {
@@ -275,6 +278,7 @@ func TestAnExportThatFailsRemovesNoLastCopy(t *testing.T) {
 // The second session gives forgettable content a name again, and splits pages. Whichever of its
 // page writes is lost, salvage finds every file, before and after an attempt to forget.
 func TestNoLostPageWriteCostsAFile(t *testing.T) {
+	need.NoRace(t)
 	u, shared := newUser(t, nil), noise.Bytes(1, 20_000)
 	u.put("x", shared)
 	u.put("x", nil)
@@ -301,6 +305,7 @@ func TestNoLostPageWriteCostsAFile(t *testing.T) {
 }
 
 func TestADamagedPageOfPayloadsLeavesOtherFilesReadableAfterACrash(t *testing.T) {
+	need.Also32Bit(t)
 	u := newUser(t, nil)
 	for i := range 100 {
 		u.must(store(u.DB, []byte{byte(i)}))
@@ -366,6 +371,7 @@ func TestAnOlderPageWithAsManyChunksCostsNoContent(t *testing.T) {
 }
 
 func TestSalvageShowsWholePayloadsWhoseNamesAreLost(t *testing.T) {
+	need.Also32Bit(t)
 	u, small, large := newUser(t, nil), []byte("small"), twoChunks(1)
 	u.put("small", small)
 	u.put("large", large)

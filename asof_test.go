@@ -47,6 +47,7 @@ func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
 
 // TestAnEntityIsNoRevisionButShowsTheStateBefore reads as of an id that belongs to a node.
 func TestAnEntityIsNoRevisionButShowsTheStateBefore(t *testing.T) {
+	need.Also32Bit(t)
 	db := open(t)
 	create(t, db, `[{name a}]`)          // entity 1, revision 2
 	create(t, db, `[{name b} {name c}]`) // entities 3 and 4, revision 5

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"runtime"
 	"sync/atomic"
@@ -129,7 +130,7 @@ func TestMemoryComesBack(t *testing.T) {
 		t.Errorf("%+v, %v", report, err)
 	}
 	check("a check")
-	tree := fstest.MapFS{"a": {Data: noise.Bytes(5, 18<<20)}, "d/b": {Data: []byte("b")}}
+	tree := fstest.MapFS{"a": {Data: noise.Bytes(5, 18<<20)}, "d": {Mode: fs.ModeDir | 0o755}, "d/b": {Data: []byte("b")}}
 	if _, err := db.Tree().Import(t.Context(), tree, 0, nil); err != nil {
 		t.Fatal(err)
 	}

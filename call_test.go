@@ -143,6 +143,7 @@ func TestMalformedCallsNameTheMember(t *testing.T) {
 }
 
 func TestParseOptionsTakesTheOptionsOfTheSpec(t *testing.T) {
+	need.Also32Bit(t)
 	got, err := stardust.ParseOptions(parse(t, `plugins {objects {}} memoryBudget 1000 readOnly true mustExist true lockTimeout 1500`))
 	if err != nil || got.Plugins.Objects == nil || got.MemoryBudget != 1000 || !got.ReadOnly || !got.MustExist || got.LockTimeout != 1500*time.Millisecond {
 		t.Errorf("%+v, %v", got, err)

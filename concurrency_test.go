@@ -22,6 +22,7 @@ import (
 )
 
 func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
+	need.Also32Bit(t)
 	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	const uploads = 12
 	same := noise.Bytes(1, 700<<10)

@@ -63,6 +63,7 @@ func copySlowly(from, to string, random *rand.Rand) error {
 // written: with its log, without it, and in both orders. A copy either fails to open or
 // has everything acknowledged before copying began, with the exception of errOvertaken.
 func TestCopiesMadeWhileAWriterWorksAreRefusedOrRight(t *testing.T) {
+	need.Also32Bit(t)
 	trials := 20
 	if stardust.LongTests() {
 		trials = 1000
@@ -285,6 +286,9 @@ func TestACopyThatAForgetOvertakesSaysWhatItLacks(t *testing.T) {
 // writer sessions at every page boundary, simulating a slow copy that reads the start
 // before the sessions and the end after them.
 func TestACopyOverWholeSessionsIsRefusedOrRight(t *testing.T) {
+	need.NoRace(t)
+	need.AlsoEncrypted(t)
+	need.Also32Bit(t)
 	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")
 	var states [][]byte

@@ -202,6 +202,8 @@ func judge(what string, err error) error {
 // or hangs, no byte is wrong, and no listing is silently truncated. A rejected file is
 // left unchanged.
 func TestDamageIsReportedAndNeverShown(t *testing.T) {
+	need.NoRace(t)
+	need.AlsoEncrypted(t)
 	x := newExhibit(t)
 	trials := 100
 	if LongTests() {

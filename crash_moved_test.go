@@ -98,6 +98,9 @@ func (l *ledger) verify(path string, stranger *ledger) error {
 // the disk. A second writer then takes the name, if it may. Each file ends up whole, with
 // all that was acknowledged to its own writer.
 func TestAFileMayBeMovedAtAnyStep(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
+	need.AlsoEncrypted(t)
 	seed := newSession(filepath.Join(need.FastDir(t), "db"))
 	err := seed.open()
 	if err == nil {

@@ -323,6 +323,8 @@ func crashKinds(random *rand.Rand) map[string]func() bool {
 // or torn. Each image must open, check clean, and hold exactly the commits up to the
 // last acknowledged one or the one in progress.
 func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
+	need.NoRace(t)
+	need.AlsoEncrypted(t)
 	r := recordCrashScript(t)
 	const sample = 20 // images of each kind
 	random := rand.New(rand.NewPCG(1, 2))
@@ -351,6 +353,7 @@ func TestEveryCrashImageHoldsWhatWasAcknowledged(t *testing.T) {
 // TestCrashImagesCatchAMissingSync proves that the test above can fail: a disk
 // that skips one sync of an upload's commit loses the upload.
 func TestCrashImagesCatchAMissingSync(t *testing.T) {
+	need.NoRace(t)
 	r := recordCrashScript(t)
 	dir := need.FastDir(t)
 	for i, step := range r.steps {

@@ -9,6 +9,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestHugeDirectoriesListInBoundedMemory lists a directory of a few thousand nodes, or
@@ -48,6 +49,7 @@ func TestHugeDirectoriesListInBoundedMemory(t *testing.T) {
 
 // A listing shows one revision, regardless of concurrent writes.
 func TestAListingShowsOneRevision(t *testing.T) {
+	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	var text strings.Builder
 	for i := range 1500 { // three pages

@@ -53,6 +53,7 @@ func codeOfError(err error) string {
 
 // A key that a new file cannot have is refused by name, and not left out in silence.
 func TestPostQuantumKeysAreRefused(t *testing.T) {
+	need.Also32Bit(t)
 	hybrid, err := age.GenerateHybridIdentity()
 	classic, failed := age.GenerateX25519Identity()
 	if err = errors.Join(err, failed); err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // refusalCase is one row of an error table of the objects spec: a call on the
@@ -167,6 +168,7 @@ func refusals() []refusalCase {
 }
 
 func TestRefusedCallsReportTheirStatusAndChangeNothing(t *testing.T) {
+	need.Also32Bit(t)
 	for _, c := range refusals() {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)
@@ -369,6 +371,7 @@ func TestUploadThatDoesNotFitReportsOutOfMemory(t *testing.T) {
 }
 
 func TestTooManyNodesAreRefusedAndTheLimitIsNot(t *testing.T) {
+	need.Also32Bit(t)
 	db := open(t)
 	nodes := func(n int) string {
 		var b strings.Builder

@@ -167,6 +167,8 @@ func crashNow(dir string, s *session, before, after string) error {
 // sample unless STARDUST_LONG is set): the call reports io_error and has no effect,
 // later calls work, and acknowledged writes survive reopening.
 func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
+	need.NoRace(t)
+	need.AlsoEncrypted(t)
 	steps := faultScript()
 	states, operations := faultlessStates(t, steps)
 	stride := max(1, operations/9)

@@ -66,6 +66,7 @@ func digestOfRecord(t *testing.T, db *stardust.DB, digest stardust.Digest, want 
 // revision fails, content unique to those revisions is gone, and its space is reused;
 // content uploaded but never named remains.
 func TestForgottenRevisionsSaySo(t *testing.T) {
+	need.Also32Bit(t)
 	db, options, path := aging(t)
 	const size = 1 << 20
 	var contents [][]byte
@@ -229,6 +230,7 @@ func TestReadersOfForgottenContentGoOn(t *testing.T) {
 // TestAnEmptyTreeCountsAsARevision checks that this holds even when nothing remains of
 // the change that emptied the tree.
 func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
+	need.Also32Bit(t)
 	db, _, _ := aging(t)
 	if err := db.Tree().Remove(put(t, db, "a", []byte("a")).Entity, 0); err != nil {
 		t.Fatal(err)
@@ -244,6 +246,7 @@ func TestAnEmptyTreeCountsAsARevision(t *testing.T) {
 
 // TestTagsAreNotCountedAsRevisions checks that a tag does not displace a kept state.
 func TestTagsAreNotCountedAsRevisions(t *testing.T) {
+	need.Also32Bit(t)
 	db, _, _ := aging(t)
 	var records []stardust.Record
 	for i := range 4 {
@@ -435,6 +438,7 @@ func TestCopiesRememberWhatWasForgotten(t *testing.T) {
 }
 
 func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
+	need.Also32Bit(t)
 	db := open(t)
 	unnamed, old := upload(t, db, []byte("never named")), upload(t, db, []byte("named once"))
 	file, err := db.Tree().PutPublished("file", old, nil)

@@ -14,6 +14,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -189,6 +190,7 @@ func TestExportNeverLeavesItsDirectory(t *testing.T) {
 }
 
 func TestTenThousandLevelsOfDirectories(t *testing.T) {
+	need.NoRace(t)
 	db := open(t)
 	parent := int64(0)
 	for made := 0; made < 10_000; {

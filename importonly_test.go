@@ -10,6 +10,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestOnlySomePathsAreImported changes many paths and imports only some of them.
@@ -92,6 +93,7 @@ func TestOnlyRemovesDirectoriesThatAreIncludedAndNoticesACacheThatEnds(t *testin
 }
 
 func TestWhatBecameASpecialFileIsRemoved(t *testing.T) {
+	need.Also32Bit(t)
 	for _, only := range [][]string{nil, {"file", "directory/inside", "excluded"}} {
 		tree := open(t).Tree()
 		before := fstest.MapFS{"file": {}, "directory/inside": {}, "excluded": {}, "stays": {}}

@@ -203,6 +203,7 @@ func TestALogOfAnotherFileIsNeverPlayed(t *testing.T) {
 // TestAFileWithoutItsLogIsRefused opens what a killed process left after its log
 // was lost, in part or in whole.
 func TestAFileWithoutItsLogIsRefused(t *testing.T) {
+	need.Also32Bit(t)
 	killed := filepath.Join(t.TempDir(), "db")
 	killedAt(t, killed)
 	log, err := os.ReadFile(killed + "-wal")

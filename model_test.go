@@ -40,6 +40,8 @@ type model struct {
 }
 
 func TestDatabaseAgreesWithTheModel(t *testing.T) {
+	need.Long(t)
+	need.AlsoEncrypted(t)
 	dir := need.FastDir(t)
 	runs := 0
 	if !stardust.LongTests() {

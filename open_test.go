@@ -74,6 +74,7 @@ func newer(file []byte) []byte {
 }
 
 func TestFilesThatAreNotOursAreRefusedAndStayAsTheyAre(t *testing.T) {
+	need.Also32Bit(t)
 	dir := t.TempDir()
 	good, err := os.ReadFile(atRest(t, filepath.Join(dir, "good")))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // A text that breaks the rules is invalid_argument, and the message names the
@@ -39,6 +40,7 @@ func TestParseNamesLineAndColumn(t *testing.T) {
 
 // The requests printed in the objects spec parse as expected.
 func TestParseReadsTheRequestsOfTheSpec(t *testing.T) {
+	need.Also32Bit(t)
 	const digest = "95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb"
 	for text, want := range map[string]string{
 		`[{name hello.txt digest {#sha256 "` + digest + `"}}]`: `[{"name":"hello.txt","digest":{"#sha256":"` + digest + `"}}]`,

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestAttributesHaveALimit fills an entity's attributes exactly to the limit.
 func TestAttributesHaveALimit(t *testing.T) {
+	need.NoRace(t)
 	db := open(t)
 	create(t, db, `[{name d}]`)
 	full := fmt.Sprintf(`{a "%s"}`, strings.Repeat("x", stardust.MaxAttributesSize-3))

@@ -81,6 +81,7 @@ func comparePathHistories(t *testing.T, db *stardust.DB) {
 }
 
 func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
+	need.Also32Bit(t)
 	for seed := range uint64(3) {
 		db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 		tree, random := db.Tree(), rand.New(rand.NewPCG(seed, 0))

@@ -31,6 +31,7 @@ const (
 // TestChunksDoNotDependOnTheSizesOfWrites uploads payloads of all sizes around
 // the limits of chunks and buffers in one write, in small ones, and by io.Copy.
 func TestChunksDoNotDependOnTheSizesOfWrites(t *testing.T) {
+	need.NoRace(t)
 	whole, pieces, copied := openFast(t, withObjects()), openFast(t, withObjects()), openFast(t, withObjects())
 	for i, size := range []int{
 		0, 1, 1000, minChunk - 1, minChunk, minChunk + 1, 1 << 20, 3 << 19,
@@ -128,6 +129,7 @@ func checkManifest(t *testing.T, db *stardust.DB, digest stardust.Digest, data [
 }
 
 func TestEditsToALargePayloadShareMostChunks(t *testing.T) {
+	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	data := noise.Bytes(1, 12<<20)
 	upload(t, db, data)
@@ -144,6 +146,7 @@ func TestEditsToALargePayloadShareMostChunks(t *testing.T) {
 }
 
 func TestEqualBytesPublishOnePayload(t *testing.T) {
+	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	for _, size := range []int{0, 5, 3 << 20} {
 		data := noise.Bytes(1, size)
@@ -357,6 +360,7 @@ func TestZerosTakeConstantMemoryAndAFewChunks(t *testing.T) {
 }
 
 func TestPayloadsAreNeverDeleted(t *testing.T) {
+	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	digest, other := upload(t, db, []byte("one")), upload(t, db, []byte("two"))
 	made := create(t, db, fmt.Sprintf(`[{name f digest {#sha256 %q}}]`, digest))

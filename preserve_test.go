@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // preservedSource is a directory with a file that has two names and extended attributes.
@@ -64,6 +65,7 @@ func sys(t *testing.T, path string) *syscall.Stat_t {
 // TestWhatIsPreservedComesBack imports owners, extended attributes and hard links, and
 // exports them as files and as an archive.
 func TestWhatIsPreservedComesBack(t *testing.T) {
+	need.AlsoAsRoot(t)
 	dir := preservedSource(t)
 	root := os.Geteuid() == 0
 	if root {

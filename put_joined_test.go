@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/chunk"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/payload"
 )
@@ -34,6 +35,7 @@ func putInParts(t *testing.T, db *DB, data []byte, sizes ...int) Manifest {
 }
 
 func TestJoinedChunksHaveTheSizesOfTheSpecification(t *testing.T) {
+	need.Also32Bit(t)
 	s := openSession(t)
 	const least = chunk.Min
 	for i, sizes := range [][]int{{}, {0, 0}, {1, 0, 2}, {least - 1, 1}, {least, 1}, {1, least, least, 5}, {7, 3 * least, least - 1, 2}} {
@@ -79,6 +81,7 @@ func TestJoiningTakesAllItsBuffersFromTheBudget(t *testing.T) {
 }
 
 func TestAJoinedPayloadIsHealedByItsBytes(t *testing.T) {
+	need.Also32Bit(t)
 	s := openSession(t)
 	data := noise.Bytes(1, 3<<20)
 	m := putInParts(t, s.db, data, 300<<10, 724<<10, 2<<20)
@@ -114,6 +117,7 @@ func TestAJoinedPayloadIsHealedByItsBytes(t *testing.T) {
 }
 
 func TestHealingAPayloadThatIsForgottenMeanwhileLeavesNoChunk(t *testing.T) {
+	need.Also32Bit(t)
 	s, ctx := openSession(t), t.Context()
 	must := func(_ any, err error) {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestPutStoresAndNamesAFileInOneCommit creates a file and its parent directories,
@@ -43,6 +44,7 @@ func TestPutStoresAndNamesAFileInOneCommit(t *testing.T) {
 // TestARefusedPutLeavesNothing checks that a failed Put names nothing, publishes
 // nothing and allocates no id, and that a user-supplied name is treated only as a name.
 func TestARefusedPutLeavesNothing(t *testing.T) {
+	need.Also32Bit(t)
 	db := openFast(t, withObjects())
 	tree := db.Tree()
 	odd := `a parent 1 {name "x"}`

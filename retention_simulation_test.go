@@ -20,6 +20,8 @@ import (
 // TestSimulationOfRetention writes, forgets and compacts on a failing disk while others
 // read. The seed picks the calls and the faults, but not how the readers interleave.
 func TestSimulationOfRetention(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	first, end := uint64(7), uint64(9) // 8 fills the disk as the log is truncated
 	if LongTests() {
 		first, end = 0, 300

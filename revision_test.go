@@ -33,6 +33,7 @@ func wantStatus(t *testing.T, what string, err error, status stardust.Status, co
 }
 
 func TestARevisionThatWasReadRefusesAStaleWrite(t *testing.T) {
+	need.Also32Bit(t)
 	f := newFixture(t)
 	mine, err := f.objects.Tree().Get(f.file)
 	if err != nil {
@@ -66,6 +67,7 @@ func must[T any](value T, err error) T {
 }
 
 func TestWritesThatChangeNothingKeepTheRevision(t *testing.T) {
+	need.Also32Bit(t)
 	f := newFixture(t)
 	before, err := f.objects.Tree().Get(f.file)
 	if err != nil {
@@ -290,6 +292,7 @@ func TestTransactionsTellWhatEachCommitWrote(t *testing.T) {
 // TestWithoutThePluginPayloadsAndFilesStayAndReturn also checks what is allowed without
 // the plugin, using the error codes of refused writes.
 func TestWithoutThePluginPayloadsAndFilesStayAndReturn(t *testing.T) {
+	need.Also32Bit(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	digest := upload(t, db, []byte("one"))

@@ -12,12 +12,15 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestSimulationOfSalvage reuses a few names over and over, forgets now and then, and loses
 // pages or their last writes. Salvage must always make a sound file, and the same tree
 // whenever it says that nothing was lost.
 func TestSimulationOfSalvage(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	seeds := uint64(6)
 	if LongTests() {
 		seeds = 300

@@ -182,6 +182,7 @@ func (a *archive) hit(d Digest, begin, end int64) bool {
 // Undamaged data is recovered, and nothing is recovered incorrectly: no file has
 // anything but its latest content.
 func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
+	need.NoRace(t)
 	count, trials := 400, 40
 	if LongTests() {
 		count, trials = 11_112, 1000 // a tenth is removed again, which leaves 10,000
@@ -276,6 +277,7 @@ func (a *archive) compare(t *testing.T, path string, trial int, report *SalvageR
 // TestSalvageOfWhatIsLeft loses more than a page: the head, all of the catalog, the
 // end.
 func TestSalvageOfWhatIsLeft(t *testing.T) {
+	need.NoRace(t)
 	a := newArchive(t, 300)
 	for _, test := range []struct {
 		name string

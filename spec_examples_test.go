@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // specExample is an example of the objects spec: its code as printed there, and
@@ -19,6 +20,7 @@ type specExample struct {
 // TestSpecExamples runs every example of the objects spec on a new database and
 // compares the result byte for byte.
 func TestSpecExamples(t *testing.T) {
+	need.Also32Bit(t)
 	for _, example := range specExamples() {
 		t.Run(example.operation, func(t *testing.T) {
 			db := open(t)

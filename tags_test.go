@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestTagsNameRevisions sets, moves and removes tags, and verifies them in the history,
 // in a check and after reopening.
 func TestTagsNameRevisions(t *testing.T) {
+	need.Also32Bit(t)
 	path := filepath.Join(t.TempDir(), "db")
 	db := openAt(t, path, withObjects())
 	first := create(t, db, `[{name a}]`)[0].Revision
@@ -71,6 +73,7 @@ func TestTagsNameRevisions(t *testing.T) {
 
 // TestARevisionIsFoundByItsTime uses a clock that jumps backward once.
 func TestARevisionIsFoundByItsTime(t *testing.T) {
+	need.Also32Bit(t)
 	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
 	now := day(1)
 	options := withObjects()

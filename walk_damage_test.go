@@ -15,6 +15,7 @@ import (
 // a walk either shows it correctly or returns an error naming it or its incomplete
 // directory; an export writes what the walk shows.
 func TestWalksAndExportsGoOnPastDamage(t *testing.T) {
+	need.NoRace(t)
 	a := newArchive(t, 1500)
 	dir := need.FastDir(t)
 	path := filepath.Join(dir, "db")

@@ -18,6 +18,7 @@ import (
 // TestReplicasAreEqual pushes a database and clones it, writes to the two files in turn,
 // and checks that both match the bucket row for row.
 func TestReplicasAreEqual(t *testing.T) {
+	need.AlsoEncrypted(t)
 	store := newStore()
 	db := newDB(t)
 	fill(t, db)

@@ -70,6 +70,7 @@ func counting(store objectstore.Store, prefix string) (objectstore.Store, *atomi
 // TestALongLogIsShort clones a log of 39 batches, bundled as 1-16, 17-32 and 33-36. That
 // takes three bundle GETs and only a few batch GETs.
 func TestALongLogIsShort(t *testing.T) {
+	need.AlsoEncrypted(t)
 	db, inner := longLog(t, 39)
 	if got := pathsUnder(t, inner, bundlePrefix); len(got) != 2+9 || got[0] != "bundles/00000000000000000001-00000000000000000004" {
 		t.Errorf("bundles %q", got)

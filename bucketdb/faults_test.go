@@ -41,6 +41,7 @@ func cutAfter(n int, lost bool) (storetest.Script, *int) {
 // or the response, and lets the next push finish. The bucket must hold everything exactly
 // once.
 func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
+	need.AlsoEncrypted(t)
 	db := newDB(t)
 	fill(t, db)
 	for _, lost := range []bool{false, true} {
@@ -69,6 +70,7 @@ func TestAPushGoesOnWhereItWasCutOff(t *testing.T) {
 // TestACloneGoesOnWhereItWasCutOff interrupts a clone at every call until it completes.
 // Nothing is downloaded twice except within one batch, and the file does not appear early.
 func TestACloneGoesOnWhereItWasCutOff(t *testing.T) {
+	need.AlsoEncrypted(t)
 	store := newStore()
 	db := newDB(t)
 	fill(t, db)
@@ -96,6 +98,7 @@ func TestACloneGoesOnWhereItWasCutOff(t *testing.T) {
 // TestALostAnswerIsReadBack loses the response to each batch's PUT, with a transient error
 // as drivers return. The push still succeeds.
 func TestALostAnswerIsReadBack(t *testing.T) {
+	need.AlsoEncrypted(t)
 	store := newStore()
 	db := newDB(t)
 	fill(t, db)

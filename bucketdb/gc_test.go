@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
@@ -34,6 +35,7 @@ func interrupted(t *testing.T, db *stardust.DB, store objectstore.Store) {
 // TestGCRemovesWhatNoBatchNames checks that GC removes only unreferenced objects that are
 // old enough, and that a dry run only reports them.
 func TestGCRemovesWhatNoBatchNames(t *testing.T) {
+	need.AlsoEncrypted(t)
 	now := time.Unix(1_700_000_000, 0)
 	store := memory.New(&memory.Options{Now: func() time.Time { return now }})
 	db := newDB(t)

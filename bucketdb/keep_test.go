@@ -80,6 +80,7 @@ func isCode(err error, code string) bool {
 // TestALazyCloneFetchesWhatIsRead checks that content is fetched once and kept, and that
 // everything else is available without the bucket.
 func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
+	need.AlsoEncrypted(t)
 	store := &packReads{Store: newStore()}
 	origin := newDB(t)
 	fill(t, origin)

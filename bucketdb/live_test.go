@@ -98,6 +98,7 @@ func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 // Successful writes appear exactly once, those with an unknown outcome at most once, and
 // all replicas are equal.
 func TestSeveralWriteAtTheSameTime(t *testing.T) {
+	need.AlsoEncrypted(t)
 	const writers, each = 4, 8
 	inner := newStore()
 	var mu sync.Mutex

@@ -220,6 +220,7 @@ func (p *processes) run(role, path string, killAfter int, end <-chan struct{}) {
 // database, against a real server over a faulty network. Writers are killed repeatedly and
 // restart with the same file or none. With STARDUST_LONG=1 it takes ten minutes.
 func TestKilledWritersLoseAndDoubleNothing(t *testing.T) {
+	need.Long(t)
 	server := s3test.Start(t, nil)
 	address, err := url.Parse(server.Endpoint)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -225,6 +226,8 @@ func (w *world) closeAll() {
 // the bucket. Since each does more, it runs a third as many as TestSimulation, or just as
 // many with STARDUST_LONG=1.
 func TestSimulationOfLiveDatabases(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	count, first := schedules()
 	switch {
 	case os.Getenv("STARDUST_LONG") != "":

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // bug is a wrong text in place of a right one, and the simulation that must notice it.
@@ -45,6 +47,7 @@ func bugs() []bug {
 // a simulation to name a seed. That takes STARDUST_LONG=1; without it, the test only checks
 // that each bug can still be planted.
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
+	need.Long(t)
 	violation := regexp.MustCompile(`seed \d+: .{1,120}`)
 	for _, b := range bugs() {
 		t.Run(b.name, func(t *testing.T) {

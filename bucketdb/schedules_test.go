@@ -279,6 +279,8 @@ func (s *simulation) log() {
 // TestSchedulesOfFiles runs 16 seeded schedules, 6 in short tests,
 // 1,000 with STARDUST_LONG=1.
 func TestSchedulesOfFiles(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	count, first := 16, 1
 	if testing.Short() {
 		count = 6

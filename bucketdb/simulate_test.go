@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // simulate runs the schedule of a seed.
@@ -41,6 +42,8 @@ func schedules() (count, first int) {
 // 10,000 with STARDUST_LONG=1, as many as STARDUST_SCHEDULES says,
 // or the one that STARDUST_SEED names, whose trace it prints when it fails.
 func TestSimulation(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	count, first := schedules()
 	if os.Getenv("STARDUST_LONG") != "" {
 		count = 10000
@@ -73,6 +76,8 @@ func TestSimulation(t *testing.T) {
 
 // TestASeedRepeats runs schedules twice and compares what happened.
 func TestASeedRepeats(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	compressor, err := batch.NewCompressor()
 	if err != nil {
 		t.Fatal(err)

@@ -58,6 +58,7 @@ func snapshotsOf(t *testing.T, store objectstore.Store) []int64 {
 // TestACloneBeginsWithASnapshot checks that a clone reads no batch older than the
 // snapshot's own.
 func TestACloneBeginsWithASnapshot(t *testing.T) {
+	need.AlsoEncrypted(t)
 	store := newStore()
 	db := pushed(t, store)
 	numbers := snapshotsOf(t, store)

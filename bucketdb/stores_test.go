@@ -25,6 +25,7 @@ import (
 // including real servers, and clones the result. It then repeats this with an encrypted
 // database in a second location.
 func TestEveryStoreHoldsADatabase(t *testing.T) {
+	need.Long(t)
 	for name, open := range map[string]func(t *testing.T) (objectstore.Store, error){
 		"file": func(t *testing.T) (objectstore.Store, error) { return file.Open(need.FastDir(t), nil) },
 		"s3": func(t *testing.T) (objectstore.Store, error) {

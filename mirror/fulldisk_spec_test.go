@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -107,6 +108,7 @@ func (e *env) sleep(d time.Duration) {
 }
 
 func TestAFullDiskIsTriedAgainNowAndThenOnly(t *testing.T) {
+	need.NoRace(t)
 	bubble(t, func(e *env) {
 		const objects = 40
 		paths := e.crowd(objects)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
@@ -211,6 +212,7 @@ func TestEveryCutOfAFixtureIsATypedError(t *testing.T) {
 }
 
 func TestEveryFlippedByteOfAFixtureIsSurvived(t *testing.T) {
+	need.NoRace(t)
 	for _, f := range fixtures(t) {
 		files := f.metadataFiles()
 		for _, file := range files {

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -35,6 +36,8 @@ import (
 // nanosecond. Times are drawn so finely that this is rare, so a seed that fails
 // nearly always fails again. STARDUST_LONG=1 runs many more seeds.
 func TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
 	seeds := uint64(250)
 	switch {
 	case os.Getenv("STARDUST_LONG") != "":

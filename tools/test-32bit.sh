@@ -6,11 +6,11 @@ set -eu
 cd "$(dirname -- "$0")/.."
 native=true
 ${GO:-go} run ./tools/needs 386 2>/dev/null || native=false
+marked=$(${GO:-go} run ./tools/marked Also32Bit)
 export GOARCH=386 CGO_ENABLED=0
 # Few tests run here, so only the standard library is worth inlining.
 export GOFLAGS="${GOFLAGS:-} -buildmode=default -tags= '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
 packages="./internal/dust ./internal/heap ./internal/catalog ./objectstore ./objectstore/memory ./slatedb/internal/fb ./slatedb/internal/fbverify"
-root='Spec|Refused|Payload|Revision'
 
 # shellcheck disable=SC2046 # a list of words
 ${GO:-go} build $(${GO:-go} list -f '{{.ImportPath}} {{join .Deps " "}}' . ./bucketdb ./internal/... ./mirror/... ./objectstore/... ./slatedb/... |
@@ -19,7 +19,8 @@ ${GO:-go} build $(${GO:-go} list -f '{{.ImportPath}} {{join .Deps " "}}' . ./buc
 if $native; then
 	# shellcheck disable=SC2086 # a list of words
 	${GO:-go} test -vet=off -short $packages
-	${GO:-go} test -vet=off -run "$root" .
+	# shellcheck disable=SC2086 # a pattern and packages
+	${GO:-go} test -vet=off -run $marked
 	echo "32-bit tests: run on this kernel"
 else
 	for package in $packages .; do

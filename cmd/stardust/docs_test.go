@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 const docsFile = "../../docs/cli.md"
@@ -21,6 +23,7 @@ const updateFlag = "update"
 
 // Every example of docs/cli.md prints what the page says.
 func TestDocumentedExamples(t *testing.T) {
+	need.NoRace(t)
 	if runtime.GOOS == "windows" {
 		t.Skip("the examples are for a POSIX shell")
 	}

@@ -11,6 +11,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // startsFast is a GOGC value that lets a command exit before the first collection. The
@@ -28,6 +30,7 @@ func TestMain(m *testing.M) {
 
 // The scripts specify the command line's behavior; each file covers one topic.
 func TestScripts(t *testing.T) {
+	need.NoRace(t)
 	caches := t.TempDir()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",

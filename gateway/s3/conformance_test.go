@@ -38,6 +38,7 @@ var versions = regexp.MustCompile(`^Versioning_|^ListObjectVersions_[^V]|BucketV
 // its own. Without -conformance only those in testdata/conformance.txt run, which
 // all must pass; with it, all that apply.
 func TestConformance(t *testing.T) {
+	need.NoRace(t)
 	program := need.Program(t, need.VersitygwSuite)
 	names := regressions(t)
 	if *conformance {

@@ -12,11 +12,13 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestMinIOClient uses minio-go, which signs every chunk of a body over plain
 // HTTP and asks for lists with encoding-type=url.
 func TestMinIOClient(t *testing.T) {
+	need.NoRace(t)
 	for name, store := range stores(t) {
 		t.Run(name, func(t *testing.T) {
 			plain := start(t, store, s3.Options{})

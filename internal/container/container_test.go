@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // openTest opens a file in a test's own directory; the test closes it.
@@ -98,6 +100,7 @@ func names(t testing.TB, dir string) string {
 }
 
 func TestAtRestTheFileIsAlone(t *testing.T) {
+	need.NoRace(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a database?&%41#.stardust")
 	for i := range 3 {

@@ -18,6 +18,7 @@ import (
 // An operation fails, once or for a while; then the disk recovers. Acknowledged writes
 // survive, no torn write is visible, and the session continues.
 func TestAfterAFaultTheSessionGoesOn(t *testing.T) {
+	need.NoRace(t)
 	for _, cause := range []syscall.Errno{syscall.ENOSPC, syscall.EIO} {
 		for _, kind := range []container.OpKind{container.OpWrite, container.OpSync, container.OpTruncate, container.OpRemove} {
 			for _, length := range []int{1, 5} {

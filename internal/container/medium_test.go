@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // asNobody runs the other process as a user who cannot write in the directory.
@@ -51,6 +53,7 @@ func passable(t *testing.T, path string) {
 }
 
 func TestAReadOnlyMedium(t *testing.T) {
+	need.AlsoAsRoot(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	table(t, path)
@@ -123,6 +126,7 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 
 // A reader of a read-only file cannot take the lock that lets it remove the shared memory.
 func TestAReaderOfAReadOnlyFileLeavesNothingInAWritersWay(t *testing.T) {
+	need.AlsoAsRoot(t)
 	path := filepath.Join(t.TempDir(), "db")
 	table(t, path)
 	if err := os.Chmod(path, 0o400); err != nil {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // rows reads all rows; damage is an error.
@@ -82,7 +84,10 @@ func pageCopiedOverAnother(t *testing.T, o Options) {
 
 // Whatever happens to the file at rest, reading gives the right rows or a clean
 // error.
-func TestDamageIsNeverReadAsData(t *testing.T) { inBothForms(t, damageIsNeverReadAsData) }
+func TestDamageIsNeverReadAsData(t *testing.T) {
+	need.NoRace(t)
+	inBothForms(t, damageIsNeverReadAsData)
+}
 
 func damageIsNeverReadAsData(t *testing.T, o Options) {
 	good := sampleOf(t, o)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -53,7 +54,10 @@ func mixed(n int) []byte {
 	return p
 }
 
-func TestCompressedChunksComeBack(t *testing.T) { inAllForms(t, compressedChunksComeBack) }
+func TestCompressedChunksComeBack(t *testing.T) {
+	need.NoRace(t)
+	inAllForms(t, compressedChunksComeBack)
+}
 
 func compressedChunksComeBack(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	h := compressing(t, file(t, nil))
@@ -153,6 +157,7 @@ func TestLittleScratchMemoryStoresLargeChunksAsTheyAre(t *testing.T) {
 
 // TestDamageOfCompressedChunksIsFound flips bits all over a record.
 func TestDamageOfCompressedChunksIsFound(t *testing.T) {
+	need.NoRace(t)
 	inAllForms(t, damageOfCompressedChunksIsFound)
 }
 

@@ -129,9 +129,7 @@ func entries() []entry {
 func Ask(t testing.TB, things ...Thing) {
 	t.Helper()
 	for _, thing := range things {
-		if _, err := find(thing); err != nil {
-			t.Skip(err)
-		}
+		Program(t, thing)
 	}
 }
 
@@ -140,6 +138,7 @@ func Program(t testing.TB, thing Thing) string {
 	t.Helper()
 	path, err := find(thing)
 	if err != nil {
+		AlsoAsRoot(t) // who may have it
 		t.Skip(err)
 	}
 	return path

@@ -1,6 +1,7 @@
 package need
 
 import (
+	"errors"
 	"os"
 	"syscall"
 )
@@ -25,7 +26,15 @@ func fuse() (string, error) {
 		return "", err
 	}
 	_ = device.Close() // nothing was done with it
-	return program("fusermount3")()
+	path, err := program("fusermount3")()
+	if err != nil || os.Geteuid() == 0 {
+		return path, err
+	}
+	var helper syscall.Stat_t
+	if err := syscall.Stat(path, &helper); err != nil || helper.Uid != 0 || helper.Mode&syscall.S_ISUID == 0 {
+		return "", errors.Join(errors.New(path+" does not run as root"), err)
+	}
+	return path, nil
 }
 
 // davfs asks for davfs2 and for what it needs to mount.

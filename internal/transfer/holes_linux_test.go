@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/iotest"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // countedFile counts the bytes read from a file.
@@ -25,6 +27,7 @@ func (c *countedFile) ReadAt(p []byte, at int64) (int, error) {
 // TestHolesAreNotRead reads sparse files: every byte is correct, and little more than
 // the data is read.
 func TestHolesAreNotRead(t *testing.T) {
+	need.NoRace(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	for round := range 20 {
 		path := filepath.Join(t.TempDir(), "sparse")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror/simtest"
 )
 
@@ -28,6 +29,7 @@ const tail = 80
 // The guarantees hold for every seed, whatever the schedule, the faults and
 // the crashes.
 func TestEverySeedKeepsTheGuarantees(t *testing.T) {
+	need.Long(t)
 	count := *seeds
 	switch {
 	case count > 0:

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/prefix"
@@ -16,6 +17,7 @@ import (
 // first, except where it deviates from S3. It takes a minute or two, mostly waiting, so it
 // needs STARDUST_LONG=1.
 func TestStoreConformsOnASecondServer(t *testing.T) {
+	need.Long(t)
 	if os.Getenv("STARDUST_LONG") == "" {
 		t.Skip("set STARDUST_LONG=1")
 	}

@@ -27,7 +27,8 @@ func main() {
 func summary() {
 	answers, absent := need.All(), 0
 	for _, answer := range answers {
-		if answer.Absent != nil {
+		// Root's tests run as an ordinary user too: see tools/asuser.
+		if answer.Absent != nil && (answer.Thing != need.Ordinary || os.Geteuid() != 0) {
 			absent++
 			fmt.Printf("ABSENT  %v\n        not tested: %s\n", answer.Absent, answer.Loses)
 		}

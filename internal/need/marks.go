@@ -1,0 +1,54 @@
+package need
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// A test says with these marks how it is run. The Makefile finds them with tools/marked, so
+// the test itself must call them, not a helper of it.
+
+// Variables that the Makefile sets for some of its runs.
+const (
+	// LongVariable asks for all seeds, trials and crash images, which may take hours.
+	LongVariable = "STARDUST_LONG"
+	// EncryptedVariable asks tests to make their files and buckets encrypted.
+	EncryptedVariable = "STARDUST_ENCRYPTED"
+	// ForRootVariable names the file in which tools/asuser collects the tests for root.
+	ForRootVariable = "STARDUST_FOR_ROOT"
+)
+
+// NoRace marks a test that the race detector would only slow down: one goroutine's
+// arithmetic, a simulation with its own schedule, or many bytes on paths that other tests
+// run watched. "make test" runs it without the detector, and "make unit" leaves it out.
+func NoRace(testing.TB) {}
+
+// Long marks a test that does much more under [LongVariable]. "make seeds" runs it so.
+func Long(testing.TB) {}
+
+// AlsoEncrypted marks a test that "make test" runs again under [EncryptedVariable].
+func AlsoEncrypted(testing.TB) {}
+
+// Also32Bit marks a test that "make test" runs again as a 32-bit program.
+func Also32Bit(testing.TB) {}
+
+// AlsoAsRoot marks a test that checks more as root. When root runs "make test", tests run as
+// an ordinary user, and this one then runs again.
+func AlsoAsRoot(t testing.TB) {
+	t.Helper()
+	list := os.Getenv(ForRootVariable)
+	if list == "" {
+		return
+	}
+	f, err := os.OpenFile(list, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	test, _, _ := strings.Cut(t.Name(), "/")
+	if _, err := fmt.Fprintln(f, test); err != nil {
+		t.Fatal(err)
+	}
+}

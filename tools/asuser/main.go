@@ -1,0 +1,29 @@
+// Command asuser runs a test binary as an ordinary user, for "go test -exec". Root is bound
+// by no permission, so it would miss what fails for everybody else.
+//
+// Tests that lack something as that user, or that call need.AlsoAsRoot, then run as root.
+// For a caller who is not root it only runs the binary.
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+)
+
+func main() {
+	if len(os.Args) < 2 {
+		fmt.Fprintln(os.Stderr, "usage: asuser TEST-BINARY [FLAG...]")
+		os.Exit(2)
+	}
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "asuser:", err)
+		os.Exit(1)
+	}
+}
+
+func command(args []string) *exec.Cmd {
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	return cmd
+}

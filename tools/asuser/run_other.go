@@ -1,0 +1,5 @@
+//go:build !linux
+
+package main
+
+func run(args []string) error { return command(args).Run() }

@@ -1,0 +1,91 @@
+// Command marked finds the tests that call one of package need's marks, such as NoRace. It
+// prints a pattern for "go test -run" or "-skip", and then their packages, a line each:
+//
+//	go test -run $(go run ./tools/marked AlsoEncrypted)
+//
+// It fails when no test has the mark, or when something other than a test calls it.
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+)
+
+func main() {
+	if len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "usage: marked MARK")
+		os.Exit(2)
+	}
+	tests, packages, err := find(os.DirFS("."), os.Args[1])
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "marked:", err)
+		os.Exit(1)
+	}
+	fmt.Printf("^(%s)$\n%s\n", strings.Join(tests, "|"), strings.Join(packages, "\n"))
+}
+
+// find returns the names and the packages of the tests with a mark, sorted.
+func find(tree fs.FS, mark string) (tests, packages []string, err error) {
+	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", "node_modules", "testdata"}, entry.Name()):
+			return fs.SkipDir
+		case !strings.HasSuffix(name, "_test.go"):
+			return nil
+		}
+		source, err := fs.ReadFile(tree, name)
+		if err != nil {
+			return err
+		}
+		found, err := callers(name, source, mark)
+		if len(found) > 0 {
+			tests, packages = append(tests, found...), append(packages, "./"+path.Dir(name))
+		}
+		return err
+	})
+	if err == nil && len(tests) == 0 {
+		err = fmt.Errorf("no test calls need.%s", mark)
+	}
+	slices.Sort(tests)
+	slices.Sort(packages)
+	return slices.Compact(tests), slices.Compact(packages), err
+}
+
+// callers returns the tests of a file that call need's function of a name.
+func callers(name string, source []byte, mark string) (tests []string, err error) {
+	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, declaration := range file.Decls {
+		function, ok := declaration.(*ast.FuncDecl)
+		if !ok || !calls(function, mark) {
+			continue
+		}
+		if !strings.HasPrefix(function.Name.Name, "Test") {
+			return nil, fmt.Errorf("%s: %s calls need.%s, which only a test itself can", name, function.Name.Name, mark)
+		}
+		tests = append(tests, function.Name.Name)
+	}
+	return tests, nil
+}
+
+func calls(function *ast.FuncDecl, mark string) bool {
+	for node := range ast.Preorder(function) {
+		if selector, ok := node.(*ast.SelectorExpr); ok && selector.Sel.Name == mark {
+			if from, ok := selector.X.(*ast.Ident); ok && from.Name == "need" {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"slices"
+	"testing"
+	"testing/fstest"
+)
+
+func TestMarksAreFoundInTestsAlone(t *testing.T) {
+	tree := fstest.MapFS{
+		"a_test.go":          {Data: []byte("package a\nfunc TestB(t *T) { need.NoRace(t) }\nfunc TestC(t *T) {\n// need.NoRace(t)\n}")},
+		"b/b_test.go":        {Data: []byte("package b\nfunc TestA(t *T) { t.Parallel(); need.NoRace(t) }\nfunc help(t *T) { need.Long(t) }")},
+		"testdata/c_test.go": {Data: []byte("not Go")},
+	}
+	tests, packages, err := find(tree, "NoRace")
+	if err != nil || !slices.Equal(tests, []string{"TestA", "TestB"}) || !slices.Equal(packages, []string{"./.", "./b"}) {
+		t.Errorf("%v in %v, %v", tests, packages, err)
+	}
+	for _, mark := range []string{"Long", "Misspelled"} {
+		if _, _, err := find(tree, mark); err == nil {
+			t.Errorf("%s: no error", mark)
+		}
+	}
+}
