@@ -31,7 +31,7 @@ appears only when complete.`,
 				err := s.db.Backup(ctx, args[1], &stardust.BackupOptions{
 					Progress: func(p stardust.BackupProgress) {
 						last = p
-						b.check(stardust.CheckProgress(p))
+						b.check(p)
 					},
 				})
 				b.done(last.Bytes)

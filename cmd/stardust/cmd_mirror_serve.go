@@ -112,7 +112,7 @@ func (e *env) serve(ctx context.Context, f *serveFlags) error {
 	}
 	serverOptions := s3.ServerOptions{Logger: e.logger()}
 	if f.certFile != "" {
-		certificate, err := tls.LoadX509KeyPair(f.certFile, f.keyFile)
+		certificate, err := readCertificate(f.certFile, f.keyFile)
 		if err != nil {
 			return about("the TLS certificate", err)
 		}

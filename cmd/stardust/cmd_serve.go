@@ -136,7 +136,7 @@ func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseSer
 		return err
 	}
 	if f.certFile != "" {
-		certificate, err := tls.LoadX509KeyPair(f.certFile, f.keyFile)
+		certificate, err := readCertificate(f.certFile, f.keyFile)
 		if err != nil {
 			return about("the TLS certificate", err)
 		}

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -57,11 +55,8 @@ and --root / lift them.`,
 func (e *env) readPassword(ctx context.Context, name string) (string, error) {
 	file, ok := e.in.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
-		line, err := bufio.NewReader(interruptible(ctx, io.LimitReader(e.in, 4096))).ReadString('\n')
-		if err == io.EOF && line != "" {
-			err = nil
-		}
-		return strings.TrimRight(line, "\r\n"), about("the password on standard input", err)
+		line, err := readSecretLine(interruptible(ctx, io.LimitReader(e.in, 4096)))
+		return line, about("the password on standard input", err)
 	}
 	first, err := readHidden(ctx, file, e.err, "Password of "+name+": ")
 	if err != nil {

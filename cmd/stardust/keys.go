@@ -117,7 +117,7 @@ func (k *keySources) read() error {
 	for _, file := range k.identityFiles[len(k.identities):] {
 		text, err := readKeyFile(file)
 		if err != nil {
-			return err
+			return keyFileError(err)
 		}
 		k.identities = append(k.identities, text)
 	}

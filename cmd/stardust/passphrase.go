@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -16,9 +14,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/parse"
 )
-
-// longestSecret bounds what is read of a file with a passphrase or keys.
-const longestSecret = 1 << 20
 
 // passphraseTries is how often the terminal is asked for the passphrase of one database.
 const passphraseTries = 3
@@ -30,38 +25,11 @@ type passphrase struct {
 	raw  string // the bytes as they were saved, which an existing key may be made of
 }
 
-func readSecret(file string) ([]byte, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, errors.New("the key cannot be read: " + explain(err)) // it is not the database that is missing
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, longestSecret+1))
-	if err == nil && len(data) > longestSecret {
-		err = fmt.Errorf("%s: too large to be a key file", quote(file))
-	}
-	return data, err
-}
-
-// readKeyFile reads a text file with keys, in UTF-8 and with line feeds.
-func readKeyFile(file string) (string, error) {
-	data, err := readSecret(file)
-	if err != nil {
-		return "", err
-	}
-	text, err := parse.Text(data)
-	lines := parse.Lines(string(text))
-	for i := range lines {
-		lines[i] = strings.TrimSpace(lines[i])
-	}
-	return strings.Join(lines, "\n") + "\n", about(quote(file), err)
-}
-
 // passphraseIn returns the first line of a file.
 func passphraseIn(file string) (passphrase, error) {
 	data, err := readSecret(file)
 	if err != nil {
-		return passphrase{}, err
+		return passphrase{}, keyFileError(err)
 	}
 	raw, _, _ := strings.Cut(string(data), "\n")
 	p := passphrase{from: quote(file), raw: strings.TrimSuffix(raw, "\r")}

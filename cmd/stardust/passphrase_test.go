@@ -57,9 +57,3 @@ func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {
 		}
 	}
 }
-
-func TestAKeyFileIsDecoded(t *testing.T) {
-	if got, err := readKeyFile(saved(t, "\xff\xfe#\x00\r\x00K\x00 \x00")); got != "#\nK\n" || err != nil {
-		t.Errorf("%q, %v", got, err)
-	}
-}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // User may log in with a password.
@@ -84,7 +86,10 @@ func (f *File) read() error {
 		return err
 	}
 	c := new(content)
-	if err := json.Unmarshal(text, c); err != nil {
+	if text, err = parse.Text(text); err == nil {
+		err = json.Unmarshal(text, c)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: is not an accounts file: %w", f.path, err)
 	}
 	f.content, f.info = c, info

@@ -55,14 +55,17 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, route documentRo
 		text.Grow(int(min(most, max(r.ContentLength, 0)))) // doubling would take three times as much
 		_, err = text.ReadFrom(body)
 	}
-	if _, large := errors.AsType[*http.MaxBytesError](err); large || countValues(text.Bytes()) > maxValues {
+	document, undecoded := decodeText(text.Bytes())
+	if _, large := errors.AsType[*http.MaxBytesError](err); large || countValues(document) > maxValues {
 		return done, newProblem(stardust.StatusInvalidArgument, codeTooLarge,
 			fmt.Sprintf("a document has at most %d bytes and %d values", h.options.MaxDocument, maxValues), http.StatusRequestEntityTooLarge)
 	}
 	if err != nil && err != io.EOF {
 		return done, newProblem(stardust.StatusInvalidArgument, codeBody, "the document is incomplete: "+err.Error(), http.StatusBadRequest)
 	}
-	document := withoutMark(text.Bytes())
+	if undecoded != nil {
+		return done, undecoded
+	}
 	r.Body = io.NopCloser(bytes.NewReader(document))
 	if route.members == nil {
 		return done, nil

@@ -29,9 +29,9 @@ var calls = []call{
 }
 
 type callInput struct {
-	At          int64  `query:"at" minimum:"0" doc:"Read the tree as it was at this revision; 0 means now."`
-	ContentType string `header:"Content-Type" hidden:"true"`
-	Accept      string `header:"Accept" hidden:"true"`
+	At          revisionName `query:"at" doc:"Read the tree as it was at this revision; 0 means now."`
+	ContentType string       `header:"Content-Type" hidden:"true"`
+	Accept      string       `header:"Accept" hidden:"true"`
 	RawBody     []byte
 }
 
@@ -78,7 +78,11 @@ func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOu
 		return nil, problemOf(err)
 	}
 	defer request.Close()
-	objects, err := h.view(ctx, in.At)
+	at, err := h.revision("at", in.At, http.StatusUnprocessableEntity)
+	if err != nil {
+		return nil, problemOf(err)
+	}
+	objects, err := h.view(ctx, at)
 	if err != nil {
 		return nil, problemOf(err)
 	}

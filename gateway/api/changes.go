@@ -32,23 +32,10 @@ func (h *Handler) addChanges() {
 			"An event named ready, whose id is the latest revision, comes first.",
 		Parameters: []*huma.Param{
 			pathParam(), headerParam("Last-Event-ID"),
-			queryParam("from", integerSchema(0), "The first revision; without it and Last-Event-ID, what is committed from now on."),
+			queryParam("from", revisionSchema(), "The first revision; without it and Last-Event-ID, what is committed from now on."),
 		},
 		Responses: responses,
 	}, h.changes)
-}
-
-// revisionOf reads a revision from the query, zero if there is none.
-func revisionOf(r *http.Request, name string) (int64, error) {
-	text := r.URL.Query().Get(name)
-	if text == "" {
-		return 0, nil
-	}
-	revision, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || revision < 0 {
-		return 0, badRequest(name + ": " + strconv.Quote(text) + " is not a revision")
-	}
-	return revision, nil
 }
 
 // changes sends commits as they are made, until the client disconnects.
@@ -102,7 +89,7 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	if grant.From(r.Context()).At != 0 {
 		return 0, newProblem(stardust.StatusUnavailable, codeBounded, "this link shows one revision, which does not change", http.StatusForbidden)
 	}
-	from, err := revisionOf(r, "from")
+	from, err := h.revisionOf(r, "from")
 	if err != nil {
 		return 0, err
 	}

@@ -39,8 +39,8 @@ type Version struct {
 }
 
 type transactionsInput struct {
-	From  int64 `query:"from" minimum:"0" doc:"The first revision."`
-	Limit int   `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+	From  revisionName `query:"from" doc:"The first revision."`
+	Limit int          `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 }
 
 type transactionsOutput struct{ Body []Transaction }
@@ -70,15 +70,19 @@ func (h *Handler) addHistory() {
 		Description: "Commits that did nothing there are left out; a page may then be empty and still have a Link header of rel=next.",
 		Parameters: []*huma.Param{
 			pathParam(),
-			queryParam("before", integerSchema(0), "Only commits before this revision; 0 begins with the latest."),
+			queryParam("before", revisionSchema(), "Only commits before this revision; 0 begins with the latest."),
 			queryParam("limit", integerSchema(1), "How many commits to look at; the default is 100."),
 		},
 		Responses: h.responses(h.schema([]Commit{}), "200"),
 	}, h.commits)
 }
 
-func (h *Handler) transactions(ctx context.Context, from int64, limit int) ([]Transaction, error) {
+func (h *Handler) transactions(ctx context.Context, first revisionName, limit int) ([]Transaction, error) {
 	if err := whole(ctx); err != nil {
+		return nil, err
+	}
+	from, err := h.revision("from", first, http.StatusUnprocessableEntity)
+	if err != nil {
 		return nil, err
 	}
 	page := []Transaction{}
@@ -186,7 +190,7 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if err != nil {
 		return nil, 0, err
 	}
-	before, err := revisionOf(r, "before")
+	before, err := h.revisionOf(r, "before")
 	if err != nil {
 		return nil, 0, err
 	}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,13 +13,20 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // maxSmallDocument bounds a login or the request for a link, in bytes.
 const maxSmallDocument = 16 << 10
 
-// withoutMark drops the byte order mark that some editors and shells put before a text.
-func withoutMark(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
+// decodeText returns a document in UTF-8, however an editor or a shell saved it.
+func decodeText(data []byte) ([]byte, error) {
+	text, err := parse.Text(data)
+	if err != nil {
+		return nil, badRequest("the document " + err.Error())
+	}
+	return text, nil
+}
 
 // checkMembers refuses a text unless it is one JSON object with the members of a schema,
 // each at most once and spelled exactly. encoding/json alone takes "Path" for "path", the
@@ -60,7 +66,9 @@ func (h *Handler) readSmall(w http.ResponseWriter, r *http.Request, schema *huma
 	if err != nil {
 		return bodyError(err)
 	}
-	text = withoutMark(text)
+	if text, err = decodeText(text); err != nil {
+		return err
+	}
 	if err := h.checkMembers(text, schema); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func pathParam() *huma.Param {
 }
 
 func atParam() *huma.Param {
-	return queryParam("at", integerSchema(0), "Read the tree as it was at this revision; 0 means now.")
+	return queryParam("at", revisionSchema(), "Read the tree as it was at this revision; 0 means now.")
 }
 
 func queryParam(name string, schema *huma.Schema, description string) *huma.Param {

@@ -73,7 +73,7 @@ func (h *Handler) now(ctx context.Context) stardust.Tree { return h.db.Tree().Wi
 
 // at returns the tree at the revision that a request asks for.
 func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
-	revision, err := revisionOf(r, "at")
+	revision, err := h.revisionOf(r, "at")
 	if err != nil {
 		return stardust.Tree{}, err
 	}
@@ -83,7 +83,7 @@ func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
 
 // snapshot is like at, for a response that takes several reads of one revision.
 func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
-	at, err := revisionOf(r, "at")
+	at, err := h.revisionOf(r, "at")
 	if err == nil {
 		at, err = revisionFor(r.Context(), at)
 	}

@@ -1430,7 +1430,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description The first revision; without it and Last-Event-ID, what is committed from now on. */
-                from?: number;
+                from?: number | string;
             };
             header?: {
                 "Last-Event-ID"?: string;
@@ -1467,7 +1467,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Only commits before this revision; 0 begins with the latest. */
-                before?: number;
+                before?: number | string;
                 /** @description How many commits to look at; the default is 100. */
                 limit?: number;
             };
@@ -1581,7 +1581,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
                 /** @description For a file: display it rather than save it. */
                 inline?: boolean;
                 /** @description For a directory: everything beneath it as one stream. */
@@ -1766,7 +1766,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path: {
@@ -1831,7 +1831,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
                 /** @description The most to return; the default is 20. */
                 limit?: number;
             };
@@ -1933,7 +1933,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -1972,7 +1972,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2011,7 +2011,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2050,7 +2050,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2089,7 +2089,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2128,7 +2128,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2167,7 +2167,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2206,7 +2206,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2245,7 +2245,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2284,7 +2284,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path?: never;
@@ -2439,7 +2439,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
             };
             header?: never;
             path: {
@@ -2593,7 +2593,7 @@ export interface operations {
         parameters: {
             query: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
                 /** @description A part of the name. */
                 name: string;
                 /** @description The most to return; the default is 100. */
@@ -2785,7 +2785,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
-                at?: number;
+                at?: number | string;
                 /** @description Look at no more than this many nodes and chunks; 100000 is the default and the most. */
                 effort?: number;
             };
@@ -2823,7 +2823,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description The first revision. */
-                from?: number;
+                from?: number | string;
                 limit?: number;
             };
             header?: never;
