@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // bucket is the database under a prefix of a store.
@@ -272,18 +273,29 @@ func (b *bucket) put(ctx context.Context, n int64, data []byte) (bool, error) {
 		if err == nil {
 			return true, nil
 		}
-		late = late || objectstore.IsTransient(err)
+		late = late || objectstore.MayTakeEffect(err) || errors.Is(err, retry.ErrAmbiguous)
 		there, other := b.lookBack(ctx, n)
 		switch {
 		case other == nil:
 			return bytes.Equal(there, data), nil
-		case errors.Is(other, objectstore.ErrNotFound) && !late:
+		case refused(err) && !late:
+			return false, err
+		case errors.Is(other, objectstore.ErrNotFound) && !late && !objectstore.IsTransient(err):
 			return false, err
 		case (objectstore.IsTransient(err) || objectstore.IsTransient(other)) && b.again != nil && b.again(ctx, attempt):
 			continue // the same bytes: whichever of the two arrives first is ours
+		case objectstore.IsTransient(err) && !late: // no attempt was ever sent
+			return false, err
 		}
 		return false, fmt.Errorf("%w (%q in %s): %w", ErrUnknown, logPath(n), b.store, errors.Join(err, other))
 	}
+}
+
+// refused reports whether a store turned a write away for a reason that may keep it from
+// answering reads as well.
+func refused(err error) bool {
+	return errors.Is(err, objectstore.ErrUnauthenticated) || errors.Is(err, objectstore.ErrPermissionDenied) ||
+		errors.Is(err, objectstore.ErrNoBucket) || errors.Is(err, objectstore.ErrNoSpace)
 }
 
 // lookBack reads a batch back to learn the outcome of a write, even if the caller has

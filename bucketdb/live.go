@@ -23,7 +23,7 @@ import (
 
 // Error codes for writes to a [DB], in addition to those of the stardust package.
 const (
-	// CodeUnknownOutcome, with StatusIO: the bucket is not responding, so the write's
+	// CodeUnknownOutcome, with StatusIO: an attempt got no answer, so the write's
 	// outcome is unknown. If it succeeded, it becomes visible once the bucket responds.
 	CodeUnknownOutcome = "unknown_outcome"
 	// CodeNotWritten, with StatusIO: the bucket did not accept the write, and never

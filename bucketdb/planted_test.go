@@ -27,7 +27,7 @@ func bugs() []bug {
 			"batches replace what is there", pushes, "bucket.go",
 			"logPath(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "logPath(n), objectstore.Bytes(data), nil",
 		},
-		{"a batch that may still arrive counts as failed", pushes, "bucket.go", "ErrNotFound) && !late", "ErrNotFound)"},
+		{"a batch that may still arrive counts as failed", pushes, "bucket.go", "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
 		{"rows name chunks that are not written yet", pushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
 		{"a push forgets the horizon", pushes, "push.go", "p.last.sum, p.last.Horizon", "p.last.sum, 0"},
 		{"a lost pack counts as written", pushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},

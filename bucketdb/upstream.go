@@ -97,7 +97,7 @@ func outcome(err error) error {
 	case errors.Is(err, ErrUnknown):
 		return &stardust.Error{
 			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",
-			Message: "the bucket is not responding, so the write may or may not have succeeded; check once it responds", Err: err,
+			Message: "the bucket left a request unanswered, so the write may or may not have succeeded; check once it responds", Err: err,
 		}
 	}
 	return notWritten(err)

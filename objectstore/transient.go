@@ -78,3 +78,12 @@ func RetryAfter(err error) time.Duration {
 	}
 	return 0
 }
+
+// MayTakeEffect reports whether a write that failed with err may have happened, or may yet:
+// it was sent, as far as is known, and no refusal came back.
+func MayTakeEffect(err error) bool {
+	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" {
+		return false
+	}
+	return IsTransient(err) || errors.Is(err, context.Canceled)
+}

@@ -90,10 +90,14 @@ func (a *attempts) ambiguous(err error, because ...error) error {
 	}
 	for _, sentinel := range because {
 		if errors.Is(err, sentinel) {
-			return &objectstore.Error{Op: a.op, Path: string(a.path), Err: fmt.Errorf("%w: %w", ErrAmbiguous, err)}
+			return a.markAmbiguous(err)
 		}
 	}
 	return err
+}
+
+func (a *attempts) markAmbiguous(err error) error {
+	return &objectstore.Error{Op: a.op, Path: string(a.path), Err: fmt.Errorf("%w: %w", ErrAmbiguous, err)}
 }
 
 // do makes the call until it succeeds or is to be given up.

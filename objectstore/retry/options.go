@@ -13,7 +13,8 @@ import (
 
 // ErrAmbiguous is in the chain of an error, beside ErrAlreadyExists, ErrPrecondition,
 // ErrNotFound or ErrUploadNotFound, when an earlier attempt of the same call may have
-// succeeded and caused the last attempt's error.
+// succeeded and caused the last attempt's error. A Put has it beside any refusal that
+// follows an attempt that may still take effect.
 var ErrAmbiguous = errors.New("an earlier attempt may have succeeded")
 
 // Options are the options of [New]. The zero value has the defaults of Rust's

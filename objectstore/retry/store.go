@@ -54,8 +54,10 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	a := s.attempts(objectstore.OpPut, path)
 	var result *objectstore.PutResult
+	pending := false // an attempt may have taken effect, or may yet
 	err := a.do(ctx, func() (err error) {
 		result, err = s.Store.Put(ctx, path, body, options)
+		pending = pending || objectstore.MayTakeEffect(err)
 		return err
 	})
 	if err == nil {
@@ -66,6 +68,9 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		if meta, same := s.holds(ctx, path, body); same {
 			return &objectstore.PutResult{ETag: meta.ETag, Version: meta.Version}, nil
 		}
+	}
+	if pending && !objectstore.MayTakeEffect(err) && !errors.Is(err, ErrAmbiguous) {
+		err = a.markAmbiguous(err)
 	}
 	return nil, err
 }
