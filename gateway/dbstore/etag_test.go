@@ -78,7 +78,7 @@ func TestContentFromAnotherProgramHasNoOldMD5(t *testing.T) {
 	} {
 		old, stored := c.PutObject(t.Context(), &awss3.PutObjectInput{
 			Bucket: new("data"), Key: &key, Body: strings.NewReader("old"),
-			Metadata: map[string]string{"other": "stays"},
+			Metadata: map[string]string{"md5chksum": "of rclone", "s3cmd-attrs": "md5:of s3cmd", "other": "stays"},
 		})
 		_, written := write()
 		head, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: &key})

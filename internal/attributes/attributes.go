@@ -35,9 +35,13 @@ type Part struct {
 	Members   []string
 }
 
-// OfContent returns the members that hold for one content only.
+// OfContent returns the members that hold for one content only. rclone and s3cmd keep an MD5
+// in the last two.
 func OfContent() []Part {
-	return []Part{{NameHTTP, []string{"contentEncoding"}}, {NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts"}}}
+	return []Part{
+		{NameHTTP, []string{"contentEncoding"}},
+		{NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts", "md5chksum", "s3cmd-attrs"}},
+	}
 }
 
 // SharedNames returns the attributes of reserved names that may be patched.
