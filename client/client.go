@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/redact"
 )
 
 // Options are the options of [New]. Nil means the zero value.
@@ -37,7 +38,7 @@ type Client struct {
 func New(server string, options *Options) (*Client, error) {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, invalid("server: %q is not a URL such as http://127.0.0.1:8080/", server)
+		return nil, invalid("server: %q is not a URL such as http://127.0.0.1:8080/", redact.Endpoint(server))
 	}
 	c := &Client{base: strings.TrimRight(server, "/")}
 	if options != nil {
@@ -79,7 +80,7 @@ func (c *Client) do(ctx context.Context, r *request) (*http.Response, error) {
 	}
 	req, err := http.NewRequestWithContext(ctx, r.method, address, r.body)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, invalid("%s", redact.Text(err.Error()))
 	}
 	if r.size > 0 {
 		req.ContentLength = r.size

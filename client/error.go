@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/redact"
 )
 
 // maxProblem bounds how much of an error's document is read, in bytes.
@@ -50,6 +51,7 @@ func statusOf(code int) stardust.Status {
 
 // transportError is the error of a request that got no answer.
 func transportError(ctx context.Context, err error) error {
+	err = new(redact.Secrets).Hide(err) // the server's URL may have a user and password
 	if ctx.Err() != nil || errors.Is(err, context.Canceled) {
 		return &stardust.Error{Status: stardust.StatusCanceled, Op: "client", Message: "the request was canceled; a write may still have succeeded", Err: err}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/redact"
 )
 
 // env is the world as a command sees it. Only one goroutine may use it at a
@@ -80,7 +81,7 @@ func (e *env) println(line string) {
 // notice tells the person at the keyboard something besides the result.
 func (e *env) notice(format string, args ...any) {
 	if !e.quiet {
-		fmt.Fprintln(e.err, printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintln(e.err, printable(redact.Text(fmt.Sprintf(format, args...))))
 	}
 }
 

@@ -49,7 +49,7 @@ func (p place) lasting() (string, error) {
 	}
 	u, err := url.Parse(p.text)
 	if err != nil || u.Scheme != "file" || u.Opaque == "" {
-		return redacted(p.text), nil
+		return p.text, nil
 	}
 	name, err := url.PathUnescape(u.Opaque)
 	if err != nil {

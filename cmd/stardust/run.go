@@ -7,6 +7,8 @@ import (
 	"os/signal"
 	"regexp"
 	"syscall"
+
+	"github.com/stardustdb/stardust/internal/redact"
 )
 
 // The exit codes.
@@ -43,7 +45,7 @@ func run(ctx context.Context, e *env, args []string) int {
 		return exitOK
 	}
 	code := exitCode(ctx, err)
-	fmt.Fprintf(e.err, "%s: %s\n", command.CommandPath(), printable(withoutSecretKeys(complaint(code, err))))
+	fmt.Fprintf(e.err, "%s: %s\n", command.CommandPath(), printable(redact.Text(withoutSecretKeys(complaint(code, err)))))
 	if code == exitUsage {
 		fmt.Fprintf(e.err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/stardustdb/stardust"
 )
@@ -94,6 +95,9 @@ func openFailure(file string, err error) error {
 	var e *stardust.Error
 	info, failed := os.Stat(file)
 	if isMissing(err) && failed != nil {
+		if strings.Contains(file, "://") { // its directory would be no URL, and keep its credentials
+			return fmt.Errorf("%s: is a URL, and this command takes a database file; stardust clone makes one", redacted(file))
+		}
 		dir := filepath.Dir(file)
 		if _, none := os.Stat(dir); isMissing(none) {
 			return fmt.Errorf("%s: there is no directory %s", quote(file), quote(dir))

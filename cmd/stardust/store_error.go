@@ -3,9 +3,9 @@ package main
 import (
 	"errors"
 	"net"
-	"net/url"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -73,7 +73,7 @@ func storeReason(op string, err error) string {
 		return local.Op + ": " + explain(local.Source)
 	}
 	if reason := serverReason(err); reason != "" {
-		return reason
+		return redact.Detail(err, reason)
 	}
 	text := explain(err)
 	for _, label := range []string{objectstore.ErrInvalidOption.Error() + ": ", "invalid mirror configuration: "} {
@@ -119,12 +119,7 @@ func serverReason(err error) string {
 }
 
 // redacted returns a URL without the secret that somebody may have put into it.
-func redacted(rawURL string) string {
-	if u, err := url.Parse(rawURL); err == nil && u.User != nil {
-		return u.Redacted()
-	}
-	return rawURL
-}
+func redacted(rawURL string) string { return redact.Text(rawURL) }
 
 func withoutQuery(rawURL string) string {
 	if !isPlainPath(rawURL) {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -28,11 +29,8 @@ func locate(rawURL string, object bool) (location, error) {
 	if isPlainPath(rawURL) {
 		return locateFile(rawURL, rawURL, "", object)
 	}
-	u, err := url.Parse(rawURL)
+	u, err := redact.ParseURL(rawURL)
 	if err != nil {
-		if bad, ok := errors.AsType[*url.Error](err); ok {
-			err = bad.Err // its text repeats the URL, perhaps with a secret
-		}
 		return location{}, usagef("not a URL: %w", err)
 	}
 	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // it would name another object

@@ -10,6 +10,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -63,7 +64,7 @@ func (o Options) normalize() (Options, error) {
 	o.Endpoint = cmp.Or(o.Endpoint, "https://"+o.Account+".blob.core.windows.net")
 	u, err := url.Parse(o.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" {
-		return o, fmt.Errorf("%w: endpoint %q is not a URL such as http://127.0.0.1:10000/account", objectstore.ErrInvalidOption, o.Endpoint)
+		return o, fmt.Errorf("%w: endpoint %q is not a URL such as http://127.0.0.1:10000/account", objectstore.ErrInvalidOption, redact.Endpoint(o.Endpoint))
 	}
 	o.Endpoint = strings.TrimRight(o.Endpoint, "/")
 	return o, nil

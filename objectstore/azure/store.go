@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -26,6 +28,7 @@ const (
 type Store struct {
 	container *container.Client
 	name      string
+	secrets   *redact.Secrets
 }
 
 var (
@@ -37,17 +40,18 @@ var (
 // missing shows at the first call. It returns ErrInvalidOption for invalid
 // options, and ErrUnauthenticated without credentials.
 func New(options Options) (*Store, error) {
-	s := &Store{name: "az://" + options.Container}
+	s := &Store{name: "az://" + options.Container, secrets: new(redact.Secrets)}
 	o, err := options.normalize()
 	if err == nil {
 		s.name += "?account=" + o.Account
 		if options.Endpoint != "" {
-			s.name += "&endpoint=" + o.Endpoint
+			s.name += "&endpoint=" + redact.URL(o.Endpoint)
 		}
+		s.secrets.Add(o.Key, signature(o.SAS))
 		s.container, err = client(o)
 	}
 	if err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: err}
+		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: s.secrets.Hide(err)}
 	}
 	return s, nil
 }
@@ -76,9 +80,15 @@ func client(o Options) (*container.Client, error) {
 		}
 		return container.NewClientWithSharedKeyCredential(address, key, options)
 	case o.SAS != "":
-		return container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(o.SAS, "?"), options)
+		return container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(strings.TrimSpace(o.SAS), "?"), options)
 	}
 	return nil, fmt.Errorf("%w: set %s or %s, or pass a credential", objectstore.ErrUnauthenticated, KeyVariable, SASVariable)
+}
+
+// signature returns the part of a shared access signature that is secret.
+func signature(sas string) string {
+	query, _ := url.ParseQuery(strings.TrimPrefix(sas, "?")) // it has what is well formed
+	return query.Get("sig")
 }
 
 // transport returns a transport that notices when a server does not answer, and
@@ -104,7 +114,7 @@ func (s *Store) blob(path objectstore.Path) *blockblob.Client {
 }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
-	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: classify(err)}
+	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(classify(err))}
 }
 
 // check refuses what the service would take for another name or could not list:

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -67,7 +68,7 @@ func (o Options) normalize() (Options, error) {
 	}
 	u, err := url.Parse(o.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" {
-		return o, fmt.Errorf("%w: endpoint %q is not a URL such as http://host:4443", objectstore.ErrInvalidOption, o.Endpoint)
+		return o, fmt.Errorf("%w: endpoint %q is not a URL such as http://host:4443", objectstore.ErrInvalidOption, redact.Endpoint(o.Endpoint))
 	}
 	o.Endpoint = strings.TrimRight(o.Endpoint, "/")
 	return o, nil

@@ -2,6 +2,7 @@ package gcs
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -22,12 +24,13 @@ const (
 
 // Store is a bucket. It may be used concurrently and needs no closing.
 type Store struct {
-	client *http.Client
-	base   string // of the API
-	upload string // of uploads
-	bucket string
-	name   string
-	now    func() time.Time
+	client  *http.Client
+	base    string // of the API
+	upload  string // of uploads
+	bucket  string
+	name    string
+	now     func() time.Time
+	secrets *redact.Secrets
 }
 
 var (
@@ -47,19 +50,19 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	s := &Store{
 		base:   o.Endpoint + "/storage/v1",
 		upload: o.Endpoint + "/upload/storage/v1",
-		bucket: o.Bucket, name: "gs://" + o.Bucket, now: o.Now,
+		bucket: o.Bucket, name: "gs://" + o.Bucket, now: o.Now, secrets: new(redact.Secrets),
 	}
 	if o.Endpoint != defaultEndpoint {
-		s.name += "?endpoint=" + o.Endpoint
+		s.name += "?endpoint=" + redact.URL(o.Endpoint)
 	}
-	if s.client, err = client(ctx, o); err != nil {
-		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: err}
+	if s.client, err = client(ctx, o, s.secrets); err != nil {
+		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: s.secrets.Hide(err)}
 	}
 	return s, nil
 }
 
-// client returns the HTTP client that adds the credentials.
-func client(ctx context.Context, o Options) (*http.Client, error) {
+// client returns the HTTP client that adds the credentials, and notes them in secrets.
+func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Client, error) {
 	if o.HTTPClient != nil && o.Tokens == nil {
 		return o.HTTPClient, nil
 	}
@@ -78,9 +81,29 @@ func client(ctx context.Context, o Options) (*http.Client, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 		}
+		var file struct {
+			RefreshToken string `json:"refresh_token"`
+			ClientSecret string `json:"client_secret"`
+		}
+		_ = json.Unmarshal(credentials.JSON, &file) // a machine's own credentials have no file
+		secrets.Add(file.RefreshToken, file.ClientSecret)
 		o.Tokens = credentials.TokenSource
 	}
-	return oauth2.NewClient(ctx, o.Tokens), nil
+	return oauth2.NewClient(ctx, notedTokens{o.Tokens, secrets}), nil
+}
+
+// notedTokens notes the tokens of a source as secrets.
+type notedTokens struct {
+	source  oauth2.TokenSource
+	secrets *redact.Secrets
+}
+
+func (n notedTokens) Token() (*oauth2.Token, error) {
+	token, err := n.source.Token()
+	if token != nil {
+		n.secrets.Add(token.AccessToken, token.RefreshToken)
+	}
+	return token, err
 }
 
 // transport returns a transport that notices when a server does not answer, and
@@ -103,7 +126,7 @@ func transport() *http.Transport {
 func (s *Store) String() string { return s.name }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
-	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: classify(err)}
+	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(classify(err))}
 }
 
 // check refuses what cannot be sent to the service.

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -62,6 +64,7 @@ type Store struct {
 	maxCopy  int64
 	// anonymous requests carry no signature.
 	anonymous bool
+	secrets   *redact.Secrets
 }
 
 var (
@@ -78,15 +81,16 @@ const maxCopySize = 5 << 30
 // environment but sends no request: a bucket that does not exist, or refuses
 // these credentials, shows at the first call.
 func New(ctx context.Context, options Options) (*Store, error) {
+	secrets := new(redact.Secrets)
 	fail := func(err error) error {
-		return &objectstore.Error{Op: objectstore.OpOpen, Store: "s3://" + options.Bucket, Err: err}
+		return &objectstore.Error{Op: objectstore.OpOpen, Store: "s3://" + options.Bucket, Err: secrets.Hide(err)}
 	}
 	if options.Bucket == "" || strings.ContainsAny(options.Bucket, "/?#") {
 		return nil, fail(fmt.Errorf("%w: bucket name %q", objectstore.ErrInvalidOption, options.Bucket))
 	}
 	if options.Endpoint != "" {
 		if u, err := url.Parse(options.Endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, fail(fmt.Errorf("%w: endpoint %q is not an http or https URL", objectstore.ErrInvalidOption, options.Endpoint))
+			return nil, fail(fmt.Errorf("%w: endpoint %q is not an http or https URL", objectstore.ErrInvalidOption, redact.Endpoint(options.Endpoint)))
 		}
 	}
 	if options.SDKRetries < 0 || options.PartSize < 0 {
@@ -102,9 +106,9 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	if options.Anonymous {
 		loaded.Credentials = aws.AnonymousCredentials{}
 	} else if loaded.Credentials != nil {
-		loaded.Credentials = aws.NewCredentialsCache(&provider{loaded.Credentials})
+		loaded.Credentials = aws.NewCredentialsCache(&provider{loaded.Credentials, secrets})
 	}
-	s := &Store{bucket: &options.Bucket, partSize: options.PartSize, maxCopy: maxCopySize, anonymous: options.Anonymous}
+	s := &Store{bucket: &options.Bucket, partSize: options.PartSize, maxCopy: maxCopySize, anonymous: options.Anonymous, secrets: secrets}
 	if s.partSize == 0 {
 		s.partSize = 1 << 30
 	}
@@ -119,7 +123,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	})
 	s.name = "s3://" + options.Bucket
 	if endpoint := s.client.Options().BaseEndpoint; endpoint != nil {
-		s.name += "?endpoint=" + redact(*endpoint)
+		s.name += "?endpoint=" + redact.Endpoint(*endpoint)
 	}
 	return s, nil
 }
@@ -171,18 +175,21 @@ func needsPathStyle(endpoint *string) bool {
 	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()) != nil
 }
 
-func redact(endpoint string) string {
-	if u, err := url.Parse(endpoint); err == nil {
-		return u.Redacted()
-	}
-	return "(not a URL)"
+// provider says clearly when there are no credentials, and notes those that there are as secrets.
+type provider struct {
+	aws.CredentialsProvider
+	secrets *redact.Secrets
 }
 
-// provider says clearly when there are no credentials.
-type provider struct{ aws.CredentialsProvider }
+// badProcessOutput is how the SDK begins an error that quotes what a credential_process printed.
+const badProcessOutput = "parse failed of process output"
 
 func (p *provider) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	value, err := p.CredentialsProvider.Retrieve(ctx)
+	p.secrets.Add(value.SecretAccessKey, value.SessionToken)
+	if err != nil && strings.Contains(err.Error(), badProcessOutput) {
+		err = errors.New("the output of the profile's credential_process is not the JSON of credentials")
+	}
 	if err != nil && ctx.Err() == nil && !objectstore.IsTransient(err) {
 		err = fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 	}
@@ -193,7 +200,7 @@ func (p *provider) Retrieve(ctx context.Context) (aws.Credentials, error) {
 func (s *Store) String() string { return s.name }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
-	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: classify(err)}
+	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(classify(err))}
 }
 
 // check refuses paths that are not valid, and those with a segment "." or "..":

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
@@ -88,7 +89,7 @@ func (r *Registry) Open(ctx context.Context, rawURL string, options *Options) (o
 	}
 	store, closer, err := r.open(ctx, rawURL, *options)
 	if err != nil {
-		return nil, nil, &objectstore.Error{Op: objectstore.OpOpen, Store: redact(rawURL), Err: err}
+		return nil, nil, &objectstore.Error{Op: objectstore.OpOpen, Store: redact.URL(rawURL), Err: err}
 	}
 	return store, closer, nil
 }
@@ -144,26 +145,14 @@ func parse(rawURL string) (*url.URL, error) {
 			return &url.URL{Scheme: "file", Path: rawURL, OmitHost: true}, nil
 		}
 	}
-	u, err := url.Parse(rawURL)
+	u, err := redact.ParseURL(rawURL)
 	if err != nil {
-		if bad, ok := errors.AsType[*url.Error](err); ok {
-			err = bad.Err // its text repeats the URL, perhaps with a secret
-		}
 		return nil, fmt.Errorf("%w: not a URL: %w", objectstore.ErrInvalidOption, err)
 	}
 	if u.Scheme == "" {
 		return nil, fmt.Errorf("%w: it must begin with a scheme (such as file: or s3:)", objectstore.ErrInvalidOption)
 	}
 	return u, nil
-}
-
-// redact leaves out a password.
-func redact(rawURL string) string {
-	u, err := url.Parse(rawURL)
-	if err != nil {
-		return "an invalid URL"
-	}
-	return u.Redacted()
 }
 
 type nothing struct{}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
@@ -59,8 +60,8 @@ func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) erro
 		return &RefusedError{Message: name + " is not the lock file of a mirror; choose another directory", Source: err}
 	case doc.Format > dirFormat:
 		return &RefusedError{Message: fmt.Sprintf("%s has format %d, this version knows up to %d; upgrade, or choose another directory", name, doc.Format, dirFormat)}
-	case !sameRemote(doc.Identity, identity):
-		return &RefusedError{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, doc.Identity, identity)}
+	case !sameRemote(doc.Identity, identity) && !sameRemote(redact.URL(doc.Identity), identity): // LOCK may have credentials that the store hides
+		return &RefusedError{Message: fmt.Sprintf("%s says that the directory mirrors %q, not %q; choose another directory, or give that identity if it is the same remote at another address", name, redact.URL(doc.Identity), identity)}
 	}
 	return nil
 }
