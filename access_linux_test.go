@@ -231,7 +231,7 @@ func TestWhatIsLeftOutGrantsNoAccess(t *testing.T) {
 			t.Skipf("no access lists here: %v", err)
 		}
 	}
-	all, none := stardust.PreserveAll(), stardust.Preserve{}
+	all, none := stardust.Preserve{Xattrs: true, Privileges: true}, stardust.Preserve{}
 	// The lists are left out at each step in turn, and at none.
 	for without := range 5 {
 		keep := []stardust.Preserve{all, all, all, all, all}

@@ -27,7 +27,7 @@ func keepsChangeTimes(file *os.File) bool {
 	if unix.Fstatfs(int(file.Fd()), &st) != nil {
 		return false
 	}
-	switch uint32(st.Type) { //nolint:unconvert // differs by system
+	switch uint32(st.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, zfsMagic, unix.F2FS_SUPER_MAGIC,
 		unix.BCACHEFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.ECRYPTFS_SUPER_MAGIC,
 		unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC:

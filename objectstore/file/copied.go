@@ -13,10 +13,10 @@ import (
 // The files of a copied store have other inodes, and so other ETags than those that their
 // details are kept under. A version is then recognized by what the copy has kept.
 
-// timeMarker is an empty file that is given markerTime. If it has another time, the store
+// timeMarker is a file that holds and is given markerTime. If it has another time, the store
 // was copied without its files' times.
 const (
-	timeMarker = metaDir + "/time"
+	timeMarker = metaDir + "/time.json"
 	markerTime = 1_600_000_000 // seconds since 1970; even, as FAT needs
 )
 
@@ -25,7 +25,7 @@ func (s *Store) writeTimeMarker() error {
 	if _, err := s.root.Lstat(timeMarker); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	t, err := s.writeTemp("", false, func(*os.File) error { return nil })
+	t, err := s.writeTemp("", false, func(f *os.File) error { _, err := fmt.Fprint(f, markerTime); return err })
 	if err != nil {
 		return err
 	}
