@@ -126,14 +126,14 @@ ls
 untar db unpacked --json
 tag db first
 tag db --json
+salvage db salvaged.db --json
+forget salvaged.db --keep-last 1 --json
+compact salvaged.db --json
 push db file:bucket --json
 clone file:bucket clone.db --json
 pull clone.db --json
 fsck file:bucket --json
 gc file:bucket --json
-salvage db salvaged.db --json
-forget salvaged.db --keep-last 1 --json
-compact salvaged.db --json
 create encrypted.db --encrypt --new-passphrase-file other.txt
 key list encrypted.db --passphrase-file other.txt --json
 user add accounts ada
