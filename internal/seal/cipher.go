@@ -62,7 +62,6 @@ func newCipher(key []byte, watch Watch) *Cipher {
 // Seal seals messages under one salt. Each has a number of its own, which is a part
 // of its nonce. It may be used concurrently.
 type Seal struct {
-	key   [KeySize]byte
 	block cipher.Block
 	aead  cipher.AEAD
 	salt  [SaltSize]byte
@@ -79,8 +78,9 @@ func (c *Cipher) New() *Seal {
 // At returns the seal with a salt of SaltSize bytes, to open what was sealed.
 func (c *Cipher) At(salt []byte) *Seal {
 	s := &Seal{salt: [SaltSize]byte(salt), watch: c.watch}
+	var key [KeySize]byte
 	for i := range 2 {
-		half := s.key[i*aes.BlockSize:][:aes.BlockSize]
+		half := key[i*aes.BlockSize:][:aes.BlockSize]
 		half[1], half[2] = byte(i+1), 'X'
 		copy(half[aes.BlockSize-saltInKey:], salt[:saltInKey])
 		for j := range half {
@@ -89,7 +89,7 @@ func (c *Cipher) At(salt []byte) *Seal {
 		c.block.Encrypt(half, half)
 	}
 	var err error
-	if s.block, err = aes.NewCipher(s.key[:]); err == nil {
+	if s.block, err = aes.NewCipher(key[:]); err == nil {
 		s.aead, err = cipher.NewGCM(s.block)
 	}
 	if err != nil {
@@ -137,12 +137,8 @@ func (s *Seal) Decrypt(dst, sealed []byte, number uint32) {
 	n := s.nonce(number)
 	const first = 2 // GCM's counter for the first block of a message
 	var counter [aes.BlockSize]byte
-	count := counter[copy(counter[:], n[saltInKey:]):]
-	binary.BigEndian.PutUint32(count, first)
-	if done := decryptWide(&s.key, &counter, dst, sealed); done < len(dst) {
-		binary.BigEndian.PutUint32(count, uint32(first+done/aes.BlockSize))
-		cipher.NewCTR(s.block, counter[:]).XORKeyStream(dst[done:], sealed[done:len(dst)])
-	}
+	binary.BigEndian.PutUint32(counter[copy(counter[:], n[saltInKey:]):], first)
+	cipher.NewCTR(s.block, counter[:]).XORKeyStream(dst, sealed[:len(dst)])
 }
 
 // alone seals one message under a salt of its own, which comes first.

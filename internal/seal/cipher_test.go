@@ -64,7 +64,7 @@ func TestOnlyWhatWasSealedOpens(t *testing.T) {
 	}
 }
 
-// The standard library encrypts, so this compares our counter mode with it.
+// Decrypt must begin at the counter with which GCM encrypts.
 func FuzzDecryptUndoesSeal(f *testing.F) {
 	for _, size := range []uint32{0, 1, 16, 255, 256, 257, 4095, 4096, 4113, 1 << 16, 1<<18 + 300} {
 		f.Add(uint64(size), size, ^size)
