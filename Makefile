@@ -79,7 +79,7 @@ unit:
 # Every test runs once, under the race detector or without. Without run the tests that
 # say so, and these packages: one goroutine's arithmetic, programs in other languages, and
 # simulations. They keep the invariants that the race detector turns on.
-SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/dust ./internal/lint ./mirror/simtest
+SERIAL_PACKAGES := ./cmd/libstardust ./e2e/... ./examples/... ./internal/chunk ./internal/compat ./internal/dust ./internal/lint ./mirror/simtest
 
 # The race detector leaves SQLite, zstd, Argon2 and the search for cut points alone: they
 # compute on memory of their own, and watching them took three quarters of the time.

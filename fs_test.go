@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -117,6 +118,15 @@ func TestImportReportsWhatItCannotTakeAndGoesOn(t *testing.T) {
 	}
 }
 
+// writable returns the files with directories that can be written. Those that MapFS makes up cannot.
+func writable(files fstest.MapFS, directories ...string) fstest.MapFS {
+	all := maps.Clone(files)
+	for _, name := range directories {
+		all[name] = &fstest.MapFile{Mode: fs.ModeDir | 0o755}
+	}
+	return all
+}
+
 func TestExportWritesTheTreeAndResumes(t *testing.T) {
 	db := open(t)
 	from := fstest.MapFS{
@@ -125,7 +135,7 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 		"empty":   {Data: nil},
 		"d/other": {Data: []byte("x")},
 	}
-	if _, err := db.Tree().Import(context.Background(), from, 0, nil); err != nil {
+	if _, err := db.Tree().Import(context.Background(), writable(from, "d", "d/e"), 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "new", "target")
@@ -155,7 +165,7 @@ func TestExportWritesTheTreeAndResumes(t *testing.T) {
 func TestExportNeverLeavesItsDirectory(t *testing.T) {
 	db := open(t)
 	from := fstest.MapFS{"d/a": {Data: []byte("payload")}, "f": {Data: []byte("payload")}}
-	if _, err := db.Tree().Import(context.Background(), from, 0, nil); err != nil {
+	if _, err := db.Tree().Import(context.Background(), writable(from, "d"), 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	outside, dir := t.TempDir(), t.TempDir()

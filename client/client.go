@@ -158,6 +158,9 @@ type Version struct {
 	Time    time.Time
 	Until   int64
 	Removed bool
+	// Path is where it was from the revision Since on.
+	Path  string
+	Since int64
 }
 
 // UnmarshalJSON reads a version.
@@ -166,6 +169,8 @@ func (v *Version) UnmarshalJSON(text []byte) error {
 		Time    time.Time `json:"time"`
 		Until   int64     `json:"until"`
 		Removed bool      `json:"removed"`
+		Path    string    `json:"path"`
+		Since   int64     `json:"since"`
 	}{}
 	if err := json.Unmarshal(text, &v.Record); err != nil {
 		return err
@@ -173,6 +178,6 @@ func (v *Version) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &rest); err != nil {
 		return err
 	}
-	v.Time, v.Until, v.Removed = rest.Time, rest.Until, rest.Removed
+	v.Time, v.Until, v.Removed, v.Path, v.Since = rest.Time, rest.Until, rest.Removed, rest.Path, rest.Since
 	return nil
 }

@@ -141,7 +141,7 @@ func (c *Client) Copy(ctx context.Context, from string, at int64, to string, rep
 	return record, err
 }
 
-// History returns the versions of the node at a path, the oldest first.
+// History returns every version that a path had, the oldest first.
 func (c *Client) History(ctx context.Context, path string) (versions []Version, err error) {
 	err = c.call(ctx, &request{method: http.MethodGet, path: under("history", path)}, &versions)
 	return versions, err

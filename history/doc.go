@@ -1,3 +1,8 @@
 // Package history works with the past of a database, in the same way for Go programs, the
 // command line and the HTTP API. It uses only the API of package stardust.
+//
+//   - [Resolve] finds the revision that a number, a tag or a time names.
+//   - [ChangesOf] says what a commit did, and [Diff] how two revisions differ.
+//   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
+//   - [Restore] and [Copy] bring files and directories back, without moving content.
 package history

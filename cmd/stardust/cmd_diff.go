@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"errors"
-	"iter"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 )
 
 func newDiffCommand(e *env) *cobra.Command {
@@ -53,7 +55,7 @@ would change. Files unchanged since an import are not read.`,
 					return err
 				}
 				for i := range differences {
-					if err := differences[i].print(e, &size, asJSON); err != nil {
+					if err := newDifference(&differences[i]).print(e, &size, asJSON); err != nil {
 						return err
 					}
 				}
@@ -71,11 +73,26 @@ would change. Files unchanged since an import are not read.`,
 
 // difference is one difference between two revisions.
 type difference struct {
-	Change string `json:"change"`
-	Path   string `json:"path"`
-	From   string `json:"from,omitempty"` // where it was, when it moved
-	Before *node  `json:"before,omitempty"`
-	After  *node  `json:"after,omitempty"`
+	Change     history.Action `json:"change"`
+	Path       string         `json:"path"`
+	From       string         `json:"from,omitempty"` // where it was, when it moved
+	Before     *node          `json:"before,omitempty"`
+	After      *node          `json:"after,omitempty"`
+	Attributes []string       `json:"attributes,omitempty"`
+}
+
+func newDifference(d *history.Difference) *difference {
+	side := func(entry *stardust.Entry) *node {
+		if entry == nil {
+			return nil
+		}
+		return new(newNode(cleanPath(entry.Path), entry.Record))
+	}
+	out := &difference{Change: d.Action, Path: d.Path(), Before: side(d.Before), After: side(d.After), Attributes: d.Attributes}
+	if d.Action == history.Moved {
+		out.From = d.Before.Path
+	}
+	return out
 }
 
 func (d *difference) print(e *env, size *sizes, asJSON bool) error {
@@ -94,18 +111,20 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 	switch {
 	case n.Kind == stardust.KindDirectory:
 		line += "/"
-	case d.Change == actionChanged:
+	case d.Change == history.Changed:
 		line += "  (" + size.format(e, *d.Before.Size) + " -> " + size.format(e, *n.Size) + ")"
 	default:
 		line += "  (" + size.format(e, *n.Size) + ")"
+	}
+	if names := slices.DeleteFunc(d.Attributes, func(name string) bool { return name == history.AttributeFile }); len(names) > 0 {
+		line += "  " + e.name(strings.Join(names, ", "))
 	}
 	e.println(line)
 	return nil
 }
 
-// diff compares a part of the tree at two revisions. It walks both at once and
-// keeps only what differs.
-func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]difference, error) {
+// diff compares a part of the tree at two revisions.
+func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]history.Difference, error) {
 	old, err := from.view(s.db)
 	if err != nil {
 		return nil, err
@@ -114,33 +133,5 @@ func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]
 	if err != nil {
 		return nil, err
 	}
-	c := comparison{path: path, before: old.Tree().WithContext(ctx), after: now.Tree().WithContext(ctx)}
-	before, missing1, err := walkIfThere(c.before, path)
-	if err != nil {
-		return nil, err
-	}
-	after, missing2, err := walkIfThere(c.after, path)
-	if err != nil {
-		return nil, err
-	}
-	if missing1 != nil && missing2 != nil {
-		return nil, missing2
-	}
-	if err := c.merge(before, after); err != nil {
-		return nil, err
-	}
-	return c.result()
-}
-
-// walkIfThere walks a path. If nothing is there the walk is empty; the
-// error is shown if nothing is there at the other revision either.
-func walkIfThere(tree stardust.Tree, path string) (walk iter.Seq2[stardust.Entry, error], missing, err error) {
-	top, err := tree.Resolve(path)
-	if isMissing(err) {
-		return func(func(stardust.Entry, error) bool) {}, err, nil
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	return tree.Walk(top.Entity), nil, nil
+	return history.Diff(old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), path)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/treepath"
 )
 
 func newFindCommand(e *env) *cobra.Command {
@@ -122,7 +123,7 @@ func (s *session) findDigest(e *env, path string, c *conditions, l *listing) err
 			found = append(found, stardust.Entry{Path: p, Record: r})
 		}
 	}
-	slices.SortFunc(found, func(a, b stardust.Entry) int { return comparePaths(a.Path, b.Path) })
+	slices.SortFunc(found, func(a, b stardust.Entry) int { return treepath.Compare(a.Path, b.Path) })
 	for _, f := range found {
 		if err := l.print(e, f.Path, absolute(f.Path), f.Record); err != nil {
 			return err

@@ -20,10 +20,11 @@ const logChanges = 8
 
 // logFlags holds the flags of log.
 type logFlags struct {
-	from revision
-	last int
-	all  bool
-	json bool
+	from   revision
+	last   int
+	all    bool
+	entity bool
+	json   bool
 	sizes
 	tags map[int64][]string // names of revisions
 }
@@ -37,8 +38,9 @@ func newLogCommand(e *env) *cobra.Command {
 		Long: `Show the database's transactions, oldest first, and what each did: + created, -
 removed, > moved, ~ changed content, = patched.
 
-With PATH, show the versions of that file or directory. If it was removed, use --at
-to give a revision at which it existed.`,
+With PATH, show every version that the path had, also if programs saved it by renaming,
+or it was removed. --entity follows the one file or directory that has the path (at the
+revision of --at) through all of its names instead.`,
 		Example: `  stardust log notes.stardust -n 5
   stardust log notes.stardust todo.txt`,
 		Args:    arguments(1, 2),
@@ -56,7 +58,7 @@ to give a revision at which it existed.`,
 					}
 				}
 				if len(args) == 2 {
-					return h.versions(ctx, e, s, cleanPath(args[1]))
+					return h.versions(ctx, e, s, cleanPath(args[1]), at.set)
 				}
 				return h.transactions(ctx, e, s, &at)
 			})
@@ -67,6 +69,7 @@ to give a revision at which it existed.`,
 	cmd.Flags().Var(&h.from, "from", "start at this revision, tag or time")
 	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the most recent entries (0: all)")
 	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes in each transaction, not just the first few")
+	cmd.Flags().BoolVar(&h.entity, "entity", false, "with PATH, follow that file or directory through its renames, not the path")
 	jsonFlag(cmd, &h.json)
 	h.addFlags(cmd)
 	return cmd
@@ -90,8 +93,8 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *rev
 			if i+1 < len(kept) {
 				next = kept[i+1].Time
 			}
-			if err := h.transaction(e, s, &kept[i], next); err != nil {
-				return s.overtaken(kept[i].ID, err)
+			if err := h.transaction(ctx, e, s, &kept[i], next); err != nil {
+				return err
 			}
 		}
 		kept = kept[:0]
@@ -116,36 +119,17 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *rev
 	return flush()
 }
 
-// overtaken explains why a node that a revision changed is missing, if a forget has removed it
-// since the revision was listed. What a revision removed is looked up in the state before it.
-func (s *session) overtaken(revision int64, err error) error {
-	if !isMissing(err) {
-		return err
-	}
-	for _, r := range []int64{revision, revision - 1} {
-		_, gone := s.db.AsOf(r)
-		if coded, ok := errors.AsType[*stardust.Error](gone); ok && coded.Code == stardust.CodeForgotten {
-			return fmt.Errorf("what revision %d changed was forgotten while the history was being listed; run the command again", revision)
-		}
-	}
-	return err
-}
-
 // transaction prints a transaction; next is the time of the following one, if there is any.
-func (h *logFlags) transaction(e *env, s *session, t *stardust.Transaction, next time.Time) error {
-	changes := changesOf(t)
-	if err := findBirths(s, t.ID, changes); err != nil {
+func (h *logFlags) transaction(ctx context.Context, e *env, s *session, t *stardust.Transaction, next time.Time) error {
+	var options history.ChangesOptions
+	if !h.all && !h.json {
+		options.Limit = logChanges
+	}
+	changes, err := history.ChangesOf(ctx, s.db, t, &options)
+	if err != nil {
 		return err
 	}
-	show := changes
-	if !h.all && !h.json {
-		show = changes[:min(len(changes), logChanges)]
-	}
-	for i := range show {
-		if err := show[i].locate(s, t.ID); err != nil {
-			return err
-		}
-	}
+	show := newChanges(changes.List)
 	if h.json {
 		return e.printJSON(struct {
 			Revision int64     `json:"revision"`
@@ -154,9 +138,9 @@ func (h *logFlags) transaction(e *env, s *session, t *stardust.Transaction, next
 			Tags     []string  `json:"tags,omitempty"`
 			Changes  []change  `json:"changes"`
 			Gone     bool      `json:"forgotten,omitempty"`
-		}{t.ID, t.Time, t.Message(), h.tags[t.ID], changes, t.Forgotten})
+		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten})
 	}
-	e.printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes))
+	e.printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes.Counts))
 	for line := range strings.Lines(t.Message()) {
 		e.println("    " + e.name(strings.TrimSuffix(line, "\n")))
 	}
@@ -167,16 +151,16 @@ func (h *logFlags) transaction(e *env, s *session, t *stardust.Transaction, next
 		}
 		e.println("    " + mark(c.Action) + " " + e.name(c.Path) + suffix)
 	}
-	if more := len(changes) - len(show); more > 0 {
+	if more := changes.Total - len(show); more > 0 {
 		e.printf("    and %d more; --all shows them\n", more)
 	}
 	return nil
 }
 
 // headline says in one line what a transaction did, and which tags name it.
-func (h *logFlags) headline(t *stardust.Transaction, changes []change) string {
+func (h *logFlags) headline(t *stardust.Transaction, counts map[history.Action]int) string {
 	parts := []string{}
-	if text := summarize(changes); text != "" {
+	if text := summarize(counts); text != "" {
 		parts = append(parts, text)
 	}
 	for _, name := range t.TagNames() {
@@ -193,13 +177,9 @@ func (h *logFlags) headline(t *stardust.Transaction, changes []change) string {
 }
 
 // summarize counts changes by what they did.
-func summarize(changes []change) string {
-	counts := make(map[string]int)
-	for _, c := range changes {
-		counts[c.Action]++
-	}
+func summarize(counts map[history.Action]int) string {
 	var parts []string
-	for _, action := range []string{actionCreated, actionChanged, actionMoved, actionRemoved, actionPatched} {
+	for _, action := range []history.Action{history.Created, history.Changed, history.Moved, history.Removed, history.Patched} {
 		if counts[action] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[action], action))
 		}
@@ -211,53 +191,47 @@ func summarize(changes []change) string {
 type version struct {
 	node
 	Time    time.Time `json:"time,omitzero"`
+	Since   int64     `json:"since"`
 	Until   int64     `json:"until,omitempty"`
 	Removed bool      `json:"removed,omitempty"`
 }
 
-// versions prints the history of one node.
-func (h *logFlags) versions(ctx context.Context, e *env, s *session, path string) error {
-	r, err := s.resolve(path)
-	if err != nil {
-		return err
+// versions prints the history of a path or of its node, also after the revision of --at.
+func (h *logFlags) versions(ctx context.Context, e *env, s *session, path string, mustExist bool) error {
+	if path == "" {
+		return about("/", errors.New("the root directory has no versions; leave the path out to see the whole history"))
 	}
-	if r.Entity == 0 {
-		return about("/", fmt.Errorf("the root directory has no versions; leave the path out to see the whole history"))
+	r, absent := s.resolve(path)
+	if absent != nil && (h.entity || mustExist) {
+		return absent
 	}
-	// All of them, also those after the revision at which the path was found.
-	versions, err := s.db.Tree().WithContext(ctx).History(r.Entity)
-	if err != nil {
-		return err
+	var versions []history.Version
+	var err error
+	if h.entity {
+		versions, err = history.EntityVersions(ctx, s.db, r.Entity, history.Scope{})
+	} else {
+		versions, err = history.Versions(ctx, s.db, path, history.Scope{})
+	}
+	if err != nil || len(versions) == 0 {
+		return cmp.Or(err, absent)
 	}
 	if h.last > 0 {
 		versions = versions[max(0, len(versions)-h.last):]
 	}
 	for i := range versions {
-		if versions[i].Revision < h.from.number {
+		if versions[i].Since < h.from.number {
 			continue
 		}
 		if err := h.version(e, s, &versions[i]); err != nil {
-			return s.overtaken(versions[i].Revision, err)
+			return err
 		}
 	}
 	return nil
 }
 
-func (h *logFlags) version(e *env, s *session, v *stardust.Version) error {
-	view, err := s.db.KeptFrom(v.Revision)
-	if err != nil {
-		return err
-	}
-	path, err := pathOf(view.Tree(), v.Entity)
-	if err != nil {
-		return err
-	}
-	when, err := s.timeOf(v.Revision)
-	if err != nil {
-		return err
-	}
+func (h *logFlags) version(e *env, s *session, v *history.Version) error {
 	if h.json {
-		return e.printJSON(version{newNode(cleanPath(path), v.Record), when, v.Until, v.Removed})
+		return e.printJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
 	}
 	size, digest := "-", "-"
 	if v.Kind == stardust.KindFile {
@@ -267,6 +241,6 @@ func (h *logFlags) version(e *env, s *session, v *stardust.Version) error {
 	if v.Removed {
 		end = fmt.Sprintf("  (removed by revision %d)", v.Until)
 	}
-	e.printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Revision, s.timestamp(v.Revision, when), size, digest, e.name(path), end)
+	e.printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Since, s.timestamp(v.Since, v.Time), size, digest, e.name(v.Path), end)
 	return nil
 }

@@ -18,7 +18,7 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 		"the revision":     {"log", "--keep-last=1"},
 		"the state before": {"log --from=5", "--keep-last=2"},
 		"the last few":     {"log --last=9", "--keep-last=1"},
-		"versions":         {"log c --at=5", "--keep-last=1"},
+		"versions":         {"log c --at=5", "--keep-last=1"}, // which are all read before the first is printed
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "db")
@@ -38,9 +38,14 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 			}
 			e, _ := testEnv()
 			forget := sync.OnceFunc(func() { must("forget " + test.forget) })
-			e.out = bufio.NewWriterSize(writerFunc(func(p []byte) (int, error) { forget(); return len(p), nil }), 1)
+			var out strings.Builder
+			e.out = bufio.NewWriterSize(writerFunc(func(p []byte) (int, error) { forget(); return out.Write(p) }), 1)
 			code := command(e, test.log)
-			if said := e.err.(*strings.Builder).String(); code != exitFailed || !strings.Contains(said, "was forgotten") {
+			if name == "versions" {
+				if code != exitOK || !strings.Contains(out.String(), " /b\n") || !strings.Contains(out.String(), " /c  (removed by revision 6)") {
+					t.Errorf("exit code %d, %q", code, &out)
+				}
+			} else if said := e.err.(*strings.Builder).String(); code != exitFailed || !strings.Contains(said, "was forgotten") {
 				t.Errorf("exit code %d, %q", code, said)
 			}
 		})

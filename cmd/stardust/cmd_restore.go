@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/history"
 )
 
 func newRestoreCommand(e *env) *cobra.Command {
@@ -44,36 +46,22 @@ stored, so restoring is fast and needs no space for content.`,
 }
 
 func (s *session) restore(ctx context.Context, e *env, path string, at *revision, to string) error {
-	view, err := at.view(s.db)
+	revision, err := at.of(s.db)
 	if err != nil {
 		return err
 	}
-	old := view.Tree().WithContext(ctx)
-	r, err := old.Resolve(path)
-	if err != nil {
-		return err
-	}
-	if to == "" && !isDirectory(r) {
-		return about("/", errors.New("a file cannot take the place of the root directory"))
-	}
-	directory, name := splitPath(to)
-	parent, err := s.makeDirectories(directory)
-	if err != nil {
-		return err
-	}
-	g := &graft{s: s, old: old, to: to, parent: parent, name: name, inPlace: to == path}
-	err = g.run(ctx, r.Entity)
-	for _, problem := range g.problems {
-		e.notice("failed: %s", explain(problem))
+	report, err := history.Restore(ctx, s.db, revision, path, to)
+	for _, conflict := range report.Conflicts {
+		e.notice("failed: %s", explain(conflict))
 	}
 	if err != nil {
 		return err
 	}
 	e.printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
-		e.name(absolute(to)), at.number, g.created, g.changed.Load(), g.unchanged.Load())
-	e.notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", shellWord(absolute(path)), at.number)
-	if len(g.problems) > 0 {
-		return errors.New(plural(int64(len(g.problems)), "thing", "things") + " could not be restored; the others were")
+		e.name(absolute(to)), revision, report.Created, report.Changed, report.Unchanged)
+	e.notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", shellWord(absolute(path)), revision)
+	if len(report.Conflicts) > 0 {
+		return errors.New(plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
 	}
 	return nil
 }

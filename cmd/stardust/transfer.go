@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 )
 
 // transferFlags are those that import and export share.
@@ -116,7 +117,7 @@ func done(r *stardust.TransferReport) int64 { return r.Created + r.Updated + r.M
 // changeLine is a change as log and diff print them. Place returns the path to print
 // for a path within the transfer.
 func changeLine(e *env, place func(string) string, c *stardust.TransferChange) string {
-	line := mark(string(c.Action)) + " "
+	line := mark(history.Action(c.Action)) + " "
 	if c.From != "" {
 		line += e.name(place(c.From)) + " -> "
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -76,22 +75,4 @@ func (s *session) directoryAt(p string) (stardust.Record, error) {
 		err = about(absolute(p), errNotDirectory)
 	}
 	return r, err
-}
-
-// comparePaths orders paths as a walk does: by names, not by bytes, so that a
-// directory's contents follow it immediately.
-func comparePaths(a, b string) int {
-	for i := 0; i < len(a) && i < len(b); i++ {
-		if a[i] == b[i] {
-			continue
-		}
-		if a[i] == '/' {
-			return -1
-		}
-		if b[i] == '/' {
-			return 1
-		}
-		return cmp.Compare(a[i], b[i])
-	}
-	return cmp.Compare(len(a), len(b))
 }

@@ -24,7 +24,7 @@ type CopyRequest struct {
 	From    string `json:"from" doc:"The path of a file or directory."`
 	At      int64  `json:"at,omitempty" minimum:"0" doc:"Copy it as it was at this revision, for example to restore it. 0 means now."`
 	To      string `json:"to" doc:"The path of the copy, in a directory that exists."`
-	Replace bool   `json:"replace,omitempty" doc:"Overwrite an existing file instead of refusing."`
+	Replace bool   `json:"replace,omitempty" doc:"Overwrite an existing file, or merge into an existing directory, instead of refusing. What the source lacks stays."`
 }
 
 type recordOutput struct{ Body Record }

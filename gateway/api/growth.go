@@ -139,6 +139,20 @@ func (h *Handler) count(ctx context.Context, t *stardust.Transaction) error {
 	return nil
 }
 
+// around returns the trees before and after a transaction, as far as they were
+// not forgotten.
+func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
+	old, err := h.db.KeptBefore(t.ID)
+	if err != nil {
+		return before, after, err
+	}
+	now, err := h.db.KeptFrom(t.ID)
+	if err != nil {
+		return before, after, err
+	}
+	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), nil
+}
+
 // file returns a file, nil when there is none.
 func file(tree stardust.Tree, entity int64) (*stardust.Record, error) {
 	record, err := tree.Get(entity)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 )
 
 // maxTransactions bounds one page of transactions.
@@ -34,8 +36,10 @@ type Transaction struct {
 // Version is a node as it was from its revision on.
 type Version struct {
 	TimedRecord
-	Until   int64 `json:"until,omitempty" doc:"The revision that ended it; absent for the current version."`
-	Removed bool  `json:"removed,omitempty" doc:"The revision in until removed the node rather than changing it."`
+	Path    string `json:"path" doc:"Where it was from the revision in since on. It begins with a slash."`
+	Since   int64  `json:"since" doc:"Its own revision, or the later one that moved a directory above it there."`
+	Until   int64  `json:"until,omitempty" doc:"The revision that ended it; absent for the current version."`
+	Removed bool   `json:"removed,omitempty" doc:"The revision in until removed the node rather than changing it."`
 }
 
 type transactionsInput struct {
@@ -59,10 +63,14 @@ func (h *Handler) addHistory() {
 	})
 	h.describe(huma.Operation{
 		OperationID: "versions-list", Method: http.MethodGet, Path: "/v1/history/{path}", Tags: []string{"history"},
-		Summary:     "List the versions of a file or directory, the oldest first.",
-		Description: "The node is the one at the path, now or at a revision; versions under other names and before moves are among them.",
-		Parameters:  []*huma.Param{pathParam(), atParam()},
-		Responses:   h.responses(h.schema([]Version{}), "200"),
+		Summary: "List the versions of a file or directory, the oldest first.",
+		Description: "Every version that the path had, also if it was saved by renaming, or removed. " +
+			"The first node that had it is followed back through its earlier names, and the last one through its later names.",
+		Parameters: []*huma.Param{
+			pathParam(), atParam(),
+			queryParam("entity", &huma.Schema{Type: "boolean"}, "Follow the node that has the path, now or at the revision, instead of the path."),
+		},
+		Responses: h.responses(h.schema([]Version{}), "200"),
 	}, fresh(h.versions))
 	h.describe(huma.Operation{
 		OperationID: "commits-list", Method: http.MethodGet, Path: "/v1/commits/{path}", Tags: []string{"history"},
@@ -110,64 +118,49 @@ func newTransaction(t *stardust.Transaction) Transaction {
 // timedVersion is a Version with what the database has.
 type timedVersion struct {
 	timedRecord
-	Until   int64 `json:"until,omitempty"`
-	Removed bool  `json:"removed,omitempty"`
+	Path    string `json:"path"`
+	Since   int64  `json:"since"`
+	Until   int64  `json:"until,omitempty"`
+	Removed bool   `json:"removed,omitempty"`
 }
 
 func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
-	_, record, err := h.resolve(r)
-	if err != nil {
-		return nil, err
+	ctx, g := r.Context(), grant.From(r.Context())
+	_, record, absent := h.resolve(r)
+	if absent != nil && (flag(r, "entity") || r.URL.Query().Has("at") || g.At != 0) {
+		return nil, absent
 	}
-	if record.Entity == 0 {
+	if pathOf(r) == "" {
 		return nil, badRequest("path: the root has no versions; see /v1/commits/")
 	}
-	old, err := h.now(r.Context()).History(record.Entity)
+	top, err := h.root(ctx)
 	if err != nil {
 		return nil, err
 	}
-	g := grant.From(r.Context())
-	top, since, err := h.visible(r.Context(), old[0].Revision)
+	var all []history.Version
+	if flag(r, "entity") {
+		all, err = history.EntityVersions(ctx, h.db, record.Entity, top.scope(top.path))
+	} else {
+		all, err = history.Versions(ctx, h.db, pathOf(r), top.scope(top.path))
+	}
+	if err != nil || len(all) == 0 {
+		return []timedVersion{}, cmp.Or(absent, err)
+	}
+	since, err := h.since(ctx, top, all[0].Since)
 	if err != nil {
 		return nil, err
 	}
 	versions := []timedVersion{}
-	for i := range old {
-		if g.At != 0 && old[i].Revision > g.At || old[i].Until != 0 && old[i].Until <= since {
+	for _, v := range all {
+		if g.At != 0 && v.Since > g.At || v.Until != 0 && v.Until <= since {
 			continue
 		}
-		inside, err := h.inside(r.Context(), &old[i], top)
-		if err != nil {
-			return nil, err
-		}
-		if !inside {
-			continue
-		}
-		when, err := h.times.Of(h.db, old[i].Revision)
-		if err != nil {
-			return nil, err
-		}
-		versions = append(versions, timedVersion{newTimedRecord(old[i].Record, when), old[i].Until, old[i].Removed})
+		versions = append(versions, timedVersion{newTimedRecord(v.Record, v.Time.UTC()), cmp.Or(v.Path, "/"), v.Since, v.Until, v.Removed})
+	}
+	if len(versions) == 0 && absent != nil {
+		return nil, absent
 	}
 	return versions, nil
-}
-
-// inside reports whether a version of a node was beneath a root.
-func (h *Handler) inside(ctx context.Context, v *stardust.Version, top root) (bool, error) {
-	if top.path == "" {
-		return true, nil
-	}
-	view, err := h.db.KeptFrom(v.Revision)
-	if err != nil {
-		return false, err
-	}
-	then, err := newPaths(view.Tree().WithContext(ctx), top)
-	if err != nil {
-		return false, err
-	}
-	_, path, err := then.find(v.Entity)
-	_, ok := beneath(path, top.path)
-	return ok, err
 }
 
 func (h *Handler) commits(w http.ResponseWriter, r *http.Request) {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 )
 
 // past returns the tree at a revision, if a request may see its root there.
@@ -75,6 +77,14 @@ func (r root) in(tree stardust.Tree) (bool, error) {
 	return entity == r.entity && entity != noEntity, err
 }
 
+// scope returns what the root lets a request see of the history of a path beneath it.
+func (r root) scope(path string) history.Scope {
+	if r.path == "" {
+		return history.Scope{Path: path}
+	}
+	return history.Scope{Path: path, Visible: r.in}
+}
+
 func entityAt(tree stardust.Tree, path string) (int64, error) {
 	record, err := tree.Resolve(path)
 	if isNotFound(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
@@ -118,21 +128,11 @@ const attributeParent = "stardust/object/parent"
 
 // removes reports whether a transaction, which follows a revision, deleted something beneath
 // a root or moved it out.
-func (h *Handler) removes(ctx context.Context, t *stardust.Transaction, previous int64, top root) (removes bool, err error) {
-	var before, after *paths
-	for i := range t.Facts {
-		fact := &t.Facts[i]
-		if fact.Attribute != attributeParent || fact.Entity > previous { // then it is new
-			continue
-		}
-		if before == nil {
-			if before, after, err = h.visibleAround(ctx, t, top); err != nil {
-				return false, err
-			}
-		}
-		if change, _, err := compare(before, after, fact.Entity, top.path); err != nil || change.Action == actionRemoved {
-			return err == nil, err
-		}
+func (h *Handler) removes(ctx context.Context, t *stardust.Transaction, previous int64, top root) (bool, error) {
+	moves := func(fact stardust.Fact) bool { return fact.Attribute == attributeParent && fact.Entity <= previous }
+	if !slices.ContainsFunc(t.Facts, moves) {
+		return false, nil
 	}
-	return false, nil
+	changes, err := history.ChangesOf(ctx, h.db, t, &history.ChangesOptions{Scope: top.scope(top.path), Limit: 1})
+	return changes.Counts[history.Removed] > 0, err
 }

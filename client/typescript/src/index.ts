@@ -157,8 +157,10 @@ export class Stardust {
 
   copy(request: Schemas['CopyRequest']): Promise<Node> { return this.#post('v1/copy', request); }
 
-  /** The versions of what is at a path, the oldest first. */
-  async history(path: string, at?: number): Promise<Version[]> { return await this.#json<Version[] | null>(address('history', path, { at })) ?? []; }
+  /** Every version that a path had, the oldest first; with entity, those of the one node that has the path. */
+  async history(path: string, at?: number, options: { entity?: boolean } = {}): Promise<Version[]> {
+    return await this.#json<Version[] | null>(address('history', path, { at, entity: options.entity ? 'true' : undefined })) ?? [];
+  }
 
   /** What commits did beneath a path, the newest first. */
   async commits(path: string, options: { before?: number; limit?: number } = {}): Promise<Commit[]> {

@@ -192,7 +192,7 @@ export interface paths {
         };
         /**
          * List the versions of a file or directory, the oldest first.
-         * @description The node is the one at the path, now or at a revision; versions under other names and before moves are among them.
+         * @description Every version that the path had, also if it was saved by renaming, or removed. The first node that had it is followed back through its earlier names, and the last one through its later names.
          */
         get: operations["versions-list"];
         put?: never;
@@ -817,7 +817,7 @@ export interface components {
             at?: number;
             /** @description The path of a file or directory. */
             from: string;
-            /** @description Overwrite an existing file instead of refusing. */
+            /** @description Overwrite an existing file, or merge into an existing directory, instead of refusing. What the source lacks stays. */
             replace?: boolean;
             /** @description The path of the copy, in a directory that exists. */
             to: string;
@@ -1307,6 +1307,8 @@ export interface components {
              * @description The parent directory's entity, 0 for the root.
              */
             parent: number;
+            /** @description Where it was from the revision in since on. It begins with a slash. */
+            path: string;
             /** @description The revision in until removed the node rather than changing it. */
             removed?: boolean;
             /**
@@ -1314,6 +1316,11 @@ export interface components {
              * @description The transaction that last changed the node.
              */
             revision: number;
+            /**
+             * Format: int64
+             * @description Its own revision, or the later one that moved a directory above it there.
+             */
+            since: number;
             /**
              * Format: int64
              * @description A file's size in bytes.
@@ -1767,6 +1774,8 @@ export interface operations {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number | string;
+                /** @description Follow the node that has the path, now or at the revision, instead of the path. */
+                entity?: boolean;
             };
             header?: never;
             path: {

@@ -138,7 +138,7 @@ function note(...parts) { $('empty').hidden = !parts[0]; $('empty').replaceChild
 // lost tells what became of the directory that was shown and is no longer there. last is
 // a revision that had it.
 async function lost(last) {
-  const path = state.path, { entity, until, removed } = (await client.history(path, last)).at(-1);
+  const path = state.path, { entity, until, removed } = (await client.history(path, last, { entity: true })).at(-1);
   if (removed) return note('Somebody deleted this directory. ', restorable() && h('button', { onclick: () => attempt(() => undo.directory(path, until - 1), 'Restored') }, 'Restore'));
   const now = await client.call('path', { entity });
   say(`This directory is /${now.join('/')} now`);

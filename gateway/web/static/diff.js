@@ -82,12 +82,12 @@ function line(row, a, b) {
 }
 
 // compare shows what changed from one version of a file to another.
-export async function compare(path, name, older, newer) {
+export async function compare(name, older, newer) {
   try {
-    const [a, b] = (await Promise.all([older, newer].map(version => api.text(path, version.revision, mostText)))).map(text => text.split('\n'));
+    const [a, b] = (await Promise.all([older, newer].map(version => api.text(version.path.slice(1), version.since, mostText)))).map(text => text.split('\n'));
     const dialog = $('wide');
     dialog.replaceChildren(h('div', { class: 'title' }, h('h2', { id: 'wide-title', tabindex: '-1' }, name), h('button', { 'aria-label': 'Close the comparison', onclick: () => dialog.close() }, '✕')),
-      h('div', { class: 'diff', tabindex: '0', role: 'region', 'aria-label': `From revision ${older.revision} to ${newer.revision}` },
+      h('div', { class: 'diff', tabindex: '0', role: 'region', 'aria-label': `From revision ${older.since} to ${newer.since}` },
         h('table', {}, h('colgroup', {}, ...['number', '', 'number', ''].map(name => h('col', { class: name }))), h('thead', {}, h('tr', {}, h('th', { colspan: '2', scope: 'col' }, `Revision ${older.revision}`), h('th', { colspan: '2', scope: 'col' }, `Revision ${newer.revision}`))), table(a, b))));
     dialog.showModal();
     dialog.querySelector('h2').focus();

@@ -44,19 +44,22 @@ export async function details(path, item, { at, write, restorable, whole, action
   if (!directory) fill(preview, path, at, item);
   try {
     const all = item.entity ? await client.history(path, at) : [];
-    versions.append(...all.reverse().map((version, i) => h('li', {}, h('span', {}, `Revision ${version.revision}`, h('small', {}, `${when(version.time)}${version.size == null ? '' : ` · ${size(version.size)}`}${version.name === item.name ? '' : ` · as ${version.name}`}`)),
+    versions.append(...all.reverse().map((version, i) => h('li', {}, h('span', {}, `Revision ${version.since}`, h('small', {}, `${when(version.time)}${version.size == null ? '' : ` · ${size(version.size)}`}${version.name === item.name ? '' : ` · as ${version.name}`}`)),
       directory ? null : h('span', { class: 'buttons' },
-        i + 1 < all.length && kindOf(name) === 'text' ? h('button', { onclick: () => compare(path, name, all[i + 1], version) }, 'Diff') : null,
-        h('button', { onclick: () => fill(preview, path, version.revision, version) }, 'View'),
-        h('button', { onclick: () => save(path, false, version.revision) }, 'Save'),
-        i > 0 && restorable ? h('button', { onclick: () => restore(path, version.revision) }, 'Restore') : null))));
-    if (!directory) await drawSharing(sharing, path, all.filter(version => !at || version.revision <= at), { at, whole });
+        i + 1 < all.length && kindOf(name) === 'text' ? h('button', { onclick: () => compare(name, all[i + 1], version) }, 'Diff') : null,
+        h('button', { onclick: () => fill(preview, pathOf(version), version.since, version) }, 'View'),
+        h('button', { onclick: () => save(pathOf(version), false, version.since) }, 'Save'),
+        i > 0 && restorable ? h('button', { onclick: () => restore(path, version.since, pathOf(version)) }, 'Restore') : null))));
+    if (!directory) await drawSharing(sharing, path, all.filter(version => !at || version.since <= at), { at, whole });
   } catch (error) { say(error.message); }
 }
 
-async function restore(path, revision) {
+// pathOf returns where a version was, which may be an earlier name.
+const pathOf = version => version.path.slice(1);
+
+async function restore(path, revision, from = path) {
   try {
-    await client.copy({ from: path, at: revision, to: path, replace: true });
+    await client.copy({ from, at: revision, to: path, replace: true });
     say(`Restored as it was at revision ${revision}`);
   } catch (error) { say(error.message); }
 }

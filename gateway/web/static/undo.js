@@ -11,7 +11,7 @@ export async function removal(paths, remove) {
   await remove();
   return async () => {
     for (const path of paths) {
-      const gone = (await client.history(path, lastRevision)).at(-1).until;
+      const gone = (await client.history(path, lastRevision, { entity: true })).at(-1).until;
       await client.copy({ from: path, at: gone - 1, to: path });
     }
   };

@@ -1,0 +1,164 @@
+package history
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Action is what happened to a file or directory.
+type Action string
+
+// The actions. A node that moved and changed in one commit counts as moved.
+const (
+	Created Action = "created"
+	Changed Action = "changed" // its content
+	Moved   Action = "moved"
+	Removed Action = "removed"
+	Patched Action = "patched" // other attributes
+)
+
+// The attributes that make up the tree.
+const (
+	attributeParent = "stardust/object/parent"
+	attributeName   = "stardust/object/name"
+	attributeDigest = "stardust/object/digest"
+)
+
+// Change is what a commit did to one node.
+type Change struct {
+	Action Action
+	// Record and Path are the node's after the commit, or before it for a removed one.
+	// From is where a moved node was. Paths begin with a slash, and are relative to the scope's.
+	Record     stardust.Record
+	Path, From string
+}
+
+// Changes is what a commit did.
+type Changes struct {
+	// List has the first changes, in the order in which they were written.
+	List []Change
+	// Counts has all of them, by action; Total is their sum.
+	Counts map[Action]int
+	Total  int
+}
+
+// ChangesOptions are the options of [ChangesOf]. A nil pointer means the zero value.
+type ChangesOptions struct {
+	// Scope bounds what is seen. A node that moved into it counts as created, and one that
+	// moved out as removed.
+	Scope Scope
+	// Limit bounds the list; zero lists all. Without a scope, the rest costs next to nothing.
+	Limit int
+}
+
+// ChangesOf returns what a transaction did. For one that was forgotten it is what remains of
+// that, with the paths of the next kept revision.
+//
+// It returns the errors of reading a tree, such as CodeForgotten when a Forget overtakes it.
+// It is safe for concurrent use.
+func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
+	var o ChangesOptions
+	if options != nil {
+		o = *options
+	}
+	all := Changes{Counts: make(map[Action]int)}
+	old, err := db.KeptBefore(t.ID)
+	if err != nil {
+		return all, err
+	}
+	now, err := db.KeptFrom(t.ID)
+	if err != nil {
+		return all, err
+	}
+	before, err := o.Scope.view(ctx, old)
+	if err != nil {
+		return all, err
+	}
+	after, err := o.Scope.view(ctx, now)
+	if err != nil {
+		return all, err
+	}
+	for _, c := range actions(t, old.Revision()) {
+		listed := o.Limit == 0 || len(all.List) < o.Limit
+		if listed || !o.Scope.whole() {
+			switch seen, err := c.locate(before, after); {
+			case err != nil:
+				return all, err
+			case !seen && o.Scope.whole():
+				return all, &stardust.Error{
+					Status: stardust.StatusNotFound, Code: stardust.CodeForgotten,
+					Message: fmt.Sprintf("what revision %d changed was forgotten while the history was being read; try again", t.ID),
+				}
+			case !seen:
+				continue
+			}
+		}
+		if listed {
+			all.List = append(all.List, c)
+		}
+		all.Counts[c.Action]++
+		all.Total++
+	}
+	return all, nil
+}
+
+// actions reads from a transaction's facts what it did to each entity. Entities and revisions
+// come from one sequence, so an entity above the previous revision is new.
+func actions(t *stardust.Transaction, previous int64) []Change {
+	var changes []Change
+	positions := make(map[int64]int)
+	for i := range t.Facts {
+		fact := &t.Facts[i]
+		if fact.Entity == 0 {
+			continue // a tag or a message
+		}
+		at, seen := positions[fact.Entity]
+		if !seen {
+			at, positions[fact.Entity] = len(changes), len(changes)
+			changes = append(changes, Change{Action: Patched, Record: stardust.Record{Entity: fact.Entity}})
+		}
+		c := &changes[at]
+		placed := fact.Attribute == attributeParent || fact.Attribute == attributeName
+		switch {
+		case c.Action == Removed, placed && fact.Retracted:
+			c.Action = Removed
+		case placed && fact.Entity > previous:
+			c.Action = Created
+		case placed:
+			c.Action = Moved
+		case fact.Attribute == attributeDigest && c.Action == Patched:
+			c.Action = Changed
+		}
+	}
+	return changes
+}
+
+// locate fills in a change's record and paths, and reports whether the scope has the node.
+func (c *Change) locate(before, after *view) (seen bool, err error) {
+	var old, now *located
+	entity := c.Record.Entity
+	if c.Action != Removed {
+		if now, err = after.find(entity); err != nil {
+			return false, err
+		}
+	}
+	if c.Action == Removed || c.Action == Moved {
+		if old, err = before.find(entity); err != nil {
+			return false, err
+		}
+	}
+	switch {
+	case now == nil && old == nil:
+		return false, nil
+	case now == nil:
+		c.Action, now = Removed, old
+	case c.Action == Moved && old == nil:
+		c.Action = Created
+	case c.Action == Moved:
+		c.From = old.path
+	}
+	c.Record, c.Path = now.record, now.path
+	return true, nil
+}

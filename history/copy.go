@@ -1,0 +1,226 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust"
+)
+
+// parallelUpdates is how many existing nodes are updated at a time; their commits share the
+// wait for the disk.
+const parallelUpdates = 64
+
+// CopyOptions are the options of [Copy]. A nil pointer means the zero value.
+type CopyOptions struct {
+	// Merge lays the copy over what is there: files and directories that exist get the
+	// source's content and attributes, and what the source lacks stays.
+	Merge bool
+	// Parents makes the directories above the copy that are missing.
+	Parents bool
+}
+
+// CopyReport says what a copy did. It is valid after an error, too.
+type CopyReport struct {
+	// Top is the copy itself.
+	Top stardust.Record
+	// Created counts new files and directories; Changed and Unchanged, files that were there.
+	Created, Changed, Unchanged int64
+	// Conflicts has an error of CodeOtherKind for each file that a directory is in the way
+	// of, and the reverse. They are left as they are.
+	Conflicts []error
+}
+
+// Restore gives a path, or another one, the state that it had at a revision: it is [Copy]
+// from that revision with Merge and Parents, and also returns the errors of [stardust.DB.AsOf].
+func Restore(ctx context.Context, db *stardust.DB, revision int64, from, to string) (*CopyReport, error) {
+	then, err := db.AsOf(revision)
+	if err != nil {
+		return new(CopyReport), err
+	}
+	return Copy(ctx, db, then.Tree(), from, to, &CopyOptions{Merge: true, Parents: true})
+}
+
+// Copy copies a file or directory of a tree of the database, such as a snapshot's, to a path
+// in its present tree, with all attributes. No content is read or stored. New nodes are made
+// [stardust.MaxNodes] to a commit. Without Merge, a copy that fails part way is removed;
+// with it, the same call continues.
+//
+// It returns StatusNotFound when from or the directory of to is missing, StatusConflict with
+// CodeNameTaken when to exists and Merge is not set, StatusInvalidArgument for a file in
+// place of the root, and the errors of a commit. It is safe for concurrent use.
+func Copy(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string, options *CopyOptions) (*CopyReport, error) {
+	c := copier{db: db, source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), to: absolute(to), report: new(CopyReport)}
+	if options != nil {
+		c.options = *options
+	}
+	c.inPlace = c.to == absolute(from)
+	top, err := c.source.Resolve(from)
+	if err != nil {
+		return c.report, err
+	}
+	if c.to == "" && (top.Kind == stardust.KindFile || !c.options.Merge) {
+		return c.report, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
+	}
+	c.updates.SetLimit(parallelUpdates)
+	err = cmp.Or(c.walk(ctx, top), c.updates.Wait(), ctx.Err())
+	if err != nil && !c.options.Merge && c.report.Top.Entity != 0 {
+		// Part of a copy is of no use, even when the caller has gone.
+		err = errors.Join(err, c.tree.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.report.Top.Entity))
+	}
+	return c.report, err
+}
+
+// copier is a copy under way.
+type copier struct {
+	db           *stardust.DB
+	source, tree stardust.Tree
+	to           string // absolute
+	inPlace      bool   // the copy goes where the source was, and so keeps its hard links
+	options      CopyOptions
+
+	batch   []stardust.NewNode
+	parents []*directory // of the walk's current node, from the one above the top
+	updates errgroup.Group
+
+	mu     sync.Mutex // guards the report's counts of updates
+	report *CopyReport
+}
+
+// directory is one of the present tree, or of the batch. Nil stands for one in conflict.
+type directory struct {
+	entity   int64
+	position int // from 1, in the batch; zero when it exists
+}
+
+func (c *copier) walk(ctx context.Context, top stardust.Record) error {
+	above, name := path.Split(c.to)
+	parent, err := c.tree.Resolve(above)
+	if err != nil && c.options.Parents {
+		parent, _, err = c.tree.MakeDirectories(above)
+	}
+	if err != nil {
+		return err
+	}
+	c.parents = []*directory{{entity: parent.Entity}}
+	for entry, err := range c.source.Walk(top.Entity) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		depth := 0
+		if entry.Path == "" {
+			entry.Record.Name = name
+		} else {
+			depth = 1 + strings.Count(entry.Path, "/")
+		}
+		made, err := c.copy(entry, c.parents[depth])
+		if err != nil {
+			return err
+		}
+		c.parents = append(c.parents[:depth+1], made)
+		if len(c.batch) == stardust.MaxNodes {
+			if err := c.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return c.flush()
+}
+
+// copy decides what becomes of one node, and returns the directory for its children.
+func (c *copier) copy(entry stardust.Entry, parent *directory) (*directory, error) {
+	r := entry.Record
+	if parent == nil || r.Name == "" { // the present root is always there
+		return parent, nil
+	}
+	attributes, err := c.source.AttributesToCopy(r.Entity, c.inPlace)
+	if err != nil {
+		return nil, err
+	}
+	if c.options.Merge && parent.position == 0 {
+		switch now, err := c.tree.Lookup(parent.entity, r.Name); {
+		case err == nil:
+			return c.merge(entry, now, attributes), nil
+		case !isAbsent(err):
+			return nil, err
+		}
+	}
+	node := stardust.NewNode{Name: r.Name, Parent: parent.entity, Under: parent.position, Attributes: attributes}
+	if r.Kind == stardust.KindFile {
+		node.Digest = &r.Digest
+	}
+	c.batch = append(c.batch, node)
+	return &directory{position: len(c.batch)}, nil
+}
+
+// merge makes a node that exists like the source's.
+func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *stardust.Document) *directory {
+	at := path.Join(c.to, source.Path)
+	if source.Path == "" {
+		c.report.Top = now
+	}
+	if now.Kind != source.Record.Kind {
+		c.report.Conflicts = append(c.report.Conflicts, &stardust.Error{
+			Status: stardust.StatusConflict, Code: stardust.CodeOtherKind,
+			Message: fmt.Sprintf("%q is a %s now and was a %s", path.Join(path.Base("."+c.to), source.Path), now.Kind, source.Record.Kind),
+		})
+		return nil
+	}
+	c.updates.Go(func() (err error) {
+		after := now
+		switch {
+		case source.Record == now:
+		case now.Kind == stardust.KindFile:
+			after, err = c.tree.PutPublished(at, source.Record.Digest, &stardust.PutOptions{Attributes: attributes})
+		default:
+			_, err = c.db.Patch(now.Entity, attributes, 0)
+		}
+		if err == nil && now.Kind == stardust.KindFile {
+			c.count(source.Path == "", now, after)
+		}
+		return err
+	})
+	return &directory{entity: now.Entity}
+}
+
+func (c *copier) count(top bool, before, after stardust.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if top {
+		c.report.Top = after
+	}
+	if after.Revision == before.Revision {
+		c.report.Unchanged++
+	} else {
+		c.report.Changed++
+	}
+}
+
+// flush creates the batch's nodes in one commit.
+func (c *copier) flush() error {
+	if len(c.batch) == 0 {
+		return nil
+	}
+	records, err := c.tree.Create(c.batch...)
+	if err != nil {
+		return err
+	}
+	if c.report.Top.Entity == 0 && c.to != "" {
+		c.report.Top = records[0]
+	}
+	for _, d := range c.parents {
+		if d != nil && d.position > 0 {
+			d.entity, d.position = records[d.position-1].Entity, 0
+		}
+	}
+	c.report.Created += int64(len(c.batch))
+	c.batch = c.batch[:0]
+	return nil
+}

@@ -1,0 +1,202 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/treepath"
+)
+
+// AttributeFile is the attribute with a node's permissions, owner and the like.
+const AttributeFile = "stardust/file"
+
+// Difference is one difference between two trees.
+type Difference struct {
+	Action Action
+	// Before and After are the node in each tree, with its absolute path; nil where it is not.
+	Before, After *stardust.Entry
+	// Attributes names those that differ, sorted, when the action is Patched.
+	Attributes []string
+}
+
+// Path returns where the node is, or was if it is removed.
+func (d *Difference) Path() string { return cmp.Or(d.After, d.Before).Path }
+
+// Diff compares what is at and beneath a path in two trees of one database, such as two
+// snapshots', and returns the differences in the order of a walk. A node that moved and
+// changed has two. What is in a moved directory is not listed, nor a modification time alone.
+// Memory grows with the differences, not with the trees.
+//
+// It returns StatusNotFound when neither tree has the path, and the errors of reading a tree.
+// It is safe for concurrent use.
+func Diff(before, after stardust.Tree, path string) ([]Difference, error) {
+	c := comparison{before: before, after: after}
+	old, errOld := walkPath(before, path)
+	now, errNew := walkPath(after, path)
+	for _, err := range []error{errOld, errNew} {
+		if err != nil && !isAbsent(err) {
+			return nil, err
+		}
+	}
+	if errOld != nil && errNew != nil {
+		return nil, errNew
+	}
+	if err := c.merge(old, now); err != nil {
+		return nil, err
+	}
+	return c.pairMoves()
+}
+
+// walkPath walks with absolute paths. After an error the walk is empty.
+func walkPath(tree stardust.Tree, path string) (iter.Seq2[stardust.Entry, error], error) {
+	top, err := tree.Resolve(path)
+	prefix := absolute(path)
+	return func(yield func(stardust.Entry, error) bool) {
+		if err != nil {
+			return
+		}
+		for entry, err := range tree.Walk(top.Entity) {
+			if entry.Path != "" {
+				entry.Path = "/" + entry.Path
+			}
+			if entry.Path = cmp.Or(prefix+entry.Path, "/"); !yield(entry, err) {
+				return
+			}
+		}
+	}, err
+}
+
+// comparison collects what differs between two walks.
+type comparison struct {
+	before, after  stardust.Tree
+	removed, added []stardust.Entry
+	changed        []Difference
+}
+
+// merge goes through two walks side by side.
+func (c *comparison) merge(before, after iter.Seq2[stardust.Entry, error]) error {
+	nextOld, stopOld := iter.Pull2(before)
+	defer stopOld()
+	nextNew, stopNew := iter.Pull2(after)
+	defer stopNew()
+	old, errOld, moreOld := nextOld()
+	now, errNew, moreNew := nextNew()
+	for moreOld || moreNew {
+		if err := cmp.Or(errOld, errNew); err != nil {
+			return err
+		}
+		order := treepath.Compare(old.Path, now.Path)
+		switch {
+		case !moreNew, moreOld && order < 0:
+			c.removed = append(c.removed, old)
+			old, errOld, moreOld = nextOld()
+		case !moreOld, order > 0:
+			c.added = append(c.added, now)
+			now, errNew, moreNew = nextNew()
+		default:
+			if err := c.compare(old, now); err != nil {
+				return err
+			}
+			old, errOld, moreOld = nextOld()
+			now, errNew, moreNew = nextNew()
+		}
+	}
+	return nil
+}
+
+// compare looks at two nodes of the same path, or at one that moved.
+func (c *comparison) compare(old, now stardust.Entry) error {
+	switch was, is := &old.Record, &now.Record; {
+	case was.Kind != is.Kind:
+		c.removed, c.added = append(c.removed, old), append(c.added, now)
+	case was.Digest != is.Digest:
+		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now)})
+	case was.Revision != is.Revision, was.Entity != is.Entity:
+		names, err := c.differingAttributes(was.Entity, is.Entity)
+		if len(names) > 0 {
+			c.changed = append(c.changed, Difference{Action: Patched, Before: new(old), After: new(now), Attributes: names})
+		}
+		return err
+	}
+	return nil
+}
+
+func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
+	was, errOld := otherAttributes(c.before, old)
+	is, errNew := otherAttributes(c.after, now)
+	if err := cmp.Or(errOld, errNew); err != nil {
+		return nil, err
+	}
+	differing := make(map[string]bool)
+	for _, side := range []map[string]json.RawMessage{was, is} {
+		for name := range side {
+			if !bytes.Equal(was[name], is[name]) {
+				differing[name] = true
+			}
+		}
+	}
+	if differing[AttributeFile] {
+		was, errOld := c.before.FileAttributes(old)
+		is, errNew := c.after.FileAttributes(now)
+		if err := cmp.Or(errOld, errNew); err != nil {
+			return nil, err
+		}
+		was.ModTime = is.ModTime // or every directory with a change in it would be listed
+		if reflect.DeepEqual(was, is) {
+			delete(differing, AttributeFile)
+		}
+	}
+	return slices.Sorted(maps.Keys(differing)), nil
+}
+
+// otherAttributes returns a node's attributes other than its place and content.
+func otherAttributes(tree stardust.Tree, entity int64) (members map[string]json.RawMessage, err error) {
+	document, err := tree.Attributes(entity)
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(document)
+	if err == nil {
+		err = json.Unmarshal(text, &members)
+	}
+	for _, name := range []string{attributeParent, attributeName, attributeDigest} {
+		delete(members, name)
+	}
+	return members, err
+}
+
+// pairMoves joins what was removed in one place and added in another, and returns everything.
+func (c *comparison) pairMoves() ([]Difference, error) {
+	removed := make(map[int64]*stardust.Entry, len(c.removed))
+	for i := range c.removed {
+		removed[c.removed[i].Record.Entity] = &c.removed[i]
+	}
+	var placed []Difference
+	for i := range c.added {
+		now := &c.added[i]
+		old, moved := removed[now.Record.Entity]
+		if !moved {
+			placed = append(placed, Difference{Action: Created, After: now})
+			continue
+		}
+		delete(removed, now.Record.Entity)
+		if err := c.compare(*old, *now); err != nil { // a node never changes its kind
+			return nil, err
+		}
+		if old.Record.Parent != now.Record.Parent || old.Record.Name != now.Record.Name {
+			placed = append(placed, Difference{Action: Moved, Before: old, After: now})
+		}
+	}
+	for _, old := range removed {
+		placed = append(placed, Difference{Action: Removed, Before: old})
+	}
+	all := append(c.changed, placed...)
+	slices.SortStableFunc(all, func(a, b Difference) int { return treepath.Compare(a.Path(), b.Path()) })
+	return all, nil
+}

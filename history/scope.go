@@ -1,0 +1,92 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Scope is the part of the history that a caller may see. The zero value is all of it.
+type Scope struct {
+	// Path is a node's; only it and what is beneath it is seen.
+	Path string
+	// Visible, if not nil, says whether anything of the tree at a revision is seen.
+	Visible func(stardust.Tree) (bool, error)
+}
+
+func (s Scope) whole() bool { return absolute(s.Path) == "" && s.Visible == nil }
+
+// beneath returns the part of an absolute path within the scope, and whether it lies there.
+func (s Scope) beneath(path string) (string, bool) {
+	rest, ok := strings.CutPrefix(path, absolute(s.Path))
+	return rest, ok && (rest == "" || rest[0] == '/')
+}
+
+// absolute returns a path with a slash before each name, which is empty for the root.
+func absolute(path string) string {
+	var b strings.Builder
+	for name := range strings.SplitSeq(path, "/") {
+		if name != "" {
+			b.WriteString("/" + name)
+		}
+	}
+	return b.String()
+}
+
+// view finds the nodes of a scope at one revision.
+type view struct {
+	scope       Scope
+	tree        stardust.Tree
+	visible     bool
+	directories map[int64]string // absolute paths
+}
+
+// located is a node with its path within the scope.
+type located struct {
+	record stardust.Record
+	path   string
+}
+
+func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *view, err error) {
+	v = &view{scope: s, tree: at.Tree().WithContext(ctx), visible: true, directories: map[int64]string{0: ""}}
+	if s.Visible != nil {
+		v.visible, err = s.Visible(v.tree)
+	}
+	return v, err
+}
+
+// find returns nil for a node that is not there, or not in the scope.
+func (v *view) find(entity int64) (*located, error) {
+	if !v.visible {
+		return nil, nil
+	}
+	record, err := v.tree.Get(entity)
+	if isAbsent(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	directory, known := v.directories[record.Parent]
+	if !known {
+		names, err := v.tree.Path(record.Parent)
+		if err != nil {
+			return nil, err
+		}
+		directory = "/" + strings.Join(names, "/")
+		v.directories[record.Parent] = directory
+	}
+	path, within := v.scope.beneath(directory + "/" + record.Name)
+	if !within {
+		return nil, nil
+	}
+	return &located{record, path}, nil
+}
+
+// isAbsent reports whether an error says that a node is not there, and not that the revision is gone.
+func isAbsent(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Status == stardust.StatusNotFound && e.Code != stardust.CodeForgotten
+}
