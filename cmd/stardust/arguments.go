@@ -3,6 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // arguments demands between low and high arguments; high < 0 means no upper
@@ -13,9 +15,9 @@ func arguments(low, high int) cobra.PositionalArgs {
 		case len(args) == 0 && cmd.Flags().Changed("human"): // -h alone
 			return pflag.ErrHelp
 		case len(args) < low:
-			return usagef("too few arguments; it takes %s", cmd.Use)
+			return ui.Usagef("too few arguments; it takes %s", cmd.Use)
 		case high >= 0 && len(args) > high:
-			return usagef("too many arguments; it takes %s", cmd.Use)
+			return ui.Usagef("too many arguments; it takes %s", cmd.Use)
 		}
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -15,7 +16,7 @@ func (b *byteSize) String() string {
 	if *b == 0 {
 		return ""
 	}
-	return humanSize(int64(*b))
+	return ui.Size(int64(*b))
 }
 
 // Set implements pflag.Value.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // carried is a report of push, pull or clone as --json prints it.
@@ -22,26 +24,23 @@ func carriedReport(r *bucketdb.Report) carried {
 	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed}
 }
 
-// problem reports a nonfatal problem with a bucket.
-func (e *env) problem(err error) { e.notice("%s", explain(err)) }
-
 // carry runs a push, pull or clone with a bar, and says what it did.
-func (e *env) carry(label, did string, other place, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
-	b := e.newBar(label, 0)
+func carry(e *env, label, did string, other open.Place, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+	b := e.NewBar(label, 0)
 	report, err := run(func(p bucketdb.Progress) {
 		if p.Chunks > 0 {
-			b.setTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // as if they were all alike
+			b.SetTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // as if they were all alike
 		}
-		b.set(p.Bytes)
+		b.Set(p.Bytes)
 	})
-	b.done(report.Bytes)
+	b.Done(report.Bytes)
 	if err != nil {
 		return err
 	}
 	if asJSON {
-		return e.printJSON(carriedReport(report))
+		return e.PrintJSON(carriedReport(report))
 	}
-	e.println(carriedText(label, did, e.name(redacted(other.text)), report))
+	e.Println(carriedText(label, did, e.Name(open.Redacted(other.Text)), report))
 	return nil
 }
 
@@ -57,10 +56,10 @@ func carriedText(label, did, other string, r *bucketdb.Report) string {
 		return fmt.Sprintf("Nothing to %s: it is the same as %s, at revision %d.", label, other, r.Revision)
 	}
 	preposition := map[string]string{"push": "to", "pull": "from", "clone": "of"}[label]
-	text := fmt.Sprintf("%s %s with %s (%s", did, plural(r.Transactions, "transaction", "transactions"),
-		plural(r.Chunks, "chunk", "chunks"), humanSize(r.Bytes))
+	text := fmt.Sprintf("%s %s with %s (%s", did, ui.Plural(r.Transactions, "transaction", "transactions"),
+		ui.Plural(r.Chunks, "chunk", "chunks"), ui.Size(r.Bytes))
 	if r.Bytes > 1<<20 && r.Stored < r.Bytes {
-		text += ", " + humanSize(r.Stored) + " in packs"
+		text += ", " + ui.Size(r.Stored) + " in packs"
 	}
 	return text + fmt.Sprintf(") %s %s, up to revision %d.", preposition, other, r.Revision)
 }

@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newBackupCommand(e *env) *cobra.Command {
@@ -20,33 +22,33 @@ appears only when complete.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.read(ctx, args[0], nil, func(s *session) error {
-				if !s.db.Encrypted() {
-					if err := e.checkPlainCopy(args[1], ""); err != nil {
+			return e.Read(ctx, args[0], nil, func(s *open.Session) error {
+				if !s.DB.Encrypted() {
+					if err := e.CheckPlainCopy(args[1], ""); err != nil {
 						return err
 					}
 				}
-				b := e.newBar("backup", 0)
+				b := e.NewBar("backup", 0)
 				var last stardust.BackupProgress
-				err := s.db.Backup(ctx, args[1], &stardust.BackupOptions{
+				err := s.DB.Backup(ctx, args[1], &stardust.BackupOptions{
 					Progress: func(p stardust.BackupProgress) {
 						last = p
-						b.check(p)
+						b.Check(p)
 					},
 				})
-				b.done(last.Bytes)
+				b.Done(last.Bytes)
 				if err != nil {
-					return stopped(ctx, err, "no backup was made")
+					return ui.Stopped(ctx, err, "no backup was made")
 				}
 				info, err := os.Stat(args[1])
 				if err != nil {
 					return err
 				}
-				e.printf("Backed up %s of content to %s (%s).\n", humanSize(last.Bytes), e.name(args[1]), humanSize(info.Size()))
+				e.Printf("Backed up %s of content to %s (%s).\n", ui.Size(last.Bytes), e.Name(args[1]), ui.Size(info.Size()))
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	return cmd
 }

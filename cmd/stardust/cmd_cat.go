@@ -4,6 +4,9 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // reading is the range of bytes that cat prints.
@@ -24,9 +27,9 @@ verified against its digest before it is printed.`,
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.offset < 0 || r.length < -1 {
-				return usagef("--offset and --length cannot be negative")
+				return ui.Usagef("--offset and --length cannot be negative")
 			}
-			return e.read(cmd.Context(), args[0], &at, func(s *session) error {
+			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
 				for _, path := range args[1:] {
 					if err := r.print(e, s, path); err != nil {
 						return err
@@ -35,7 +38,7 @@ verified against its digest before it is printed.`,
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	cmd.Flags().Var((*byteCount)(&r.offset), "offset", "start at this byte offset in each file")
@@ -43,12 +46,12 @@ verified against its digest before it is printed.`,
 	return cmd
 }
 
-func (r reading) print(e *env, s *session, path string) error {
-	record, err := s.fileAt(path)
+func (r reading) print(e *env, s *open.Session, path string) error {
+	record, err := fileAt(s, path)
 	if err != nil {
 		return err
 	}
-	stream, err := s.tree.Open(record.Digest)
+	stream, err := s.Tree.Open(record.Digest)
 	if err != nil {
 		return err
 	}
@@ -59,9 +62,9 @@ func (r reading) print(e *env, s *session, path string) error {
 		}
 	}
 	if r.length < 0 {
-		_, err = stream.WriteTo(e.out)
+		_, err = stream.WriteTo(e.Out)
 	} else {
-		_, err = io.Copy(e.out, io.LimitReader(stream, r.length))
+		_, err = io.Copy(e.Out, io.LimitReader(stream, r.length))
 	}
-	return about(absolute(cleanPath(path)), err)
+	return ui.About(absolute(cleanPath(path)), err)
 }

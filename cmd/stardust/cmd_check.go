@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // checkOutcome is a check's report as --json prints it.
@@ -41,21 +43,21 @@ FILE.damaged.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if mend && asJSON {
-				return &usageError{errors.New("--repair and --json: choose one of them")}
+				return ui.Usage(errors.New("--repair and --json: choose one of them"))
 			}
 			damaged := false
-			e.acceptMissingContent = true
-			err := e.read(cmd.Context(), args[0], nil, func(s *session) (err error) {
+			e.AcceptMissingContent = true
+			err := e.Read(cmd.Context(), args[0], nil, func(s *open.Session) (err error) {
 				damaged, err = runCheck(cmd.Context(), e, s, asJSON)
 				return err
 			})
 			if mend && (damaged || errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)) {
-				e.notice("%s", diagnosis(err))
+				e.Notice("%s", diagnosis(err))
 				return repair(cmd.Context(), e, args[0])
 			}
 			return err
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	jsonFlag(cmd, &asJSON)
 	cmd.Flags().BoolVar(&mend, "repair", false, "replace a damaged database with a salvaged copy")
@@ -65,22 +67,22 @@ FILE.damaged.`,
 // diagnosis says what is wrong with a database, without the advice that a repair makes needless.
 func diagnosis(err error) string {
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Err != nil {
-		return explain(e.Err)
+		return ui.Explain(e.Err)
 	}
-	text, _, _ := strings.Cut(explain(err), "; ")
+	text, _, _ := strings.Cut(ui.Explain(err), "; ")
 	return text
 }
 
 // runCheck reports what is damaged, and whether anything is.
-func runCheck(ctx context.Context, e *env, s *session, asJSON bool) (damaged bool, err error) {
-	b := e.newBar("check", 0)
-	report, err := s.db.Check(ctx, &stardust.CheckOptions{
-		Progress: b.check,
-		Problem:  func(err error) { b.printf("damaged: %s", explain(err)) },
+func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (damaged bool, err error) {
+	b := e.NewBar("check", 0)
+	report, err := s.DB.Check(ctx, &stardust.CheckOptions{
+		Progress: b.Check,
+		Problem:  func(err error) { b.Printf("damaged: %s", ui.Explain(err)) },
 	})
-	b.done(report.Bytes)
+	b.Done(report.Bytes)
 	if err != nil {
-		return false, stopped(ctx, err, "the check did not finish; what it found damaged so far is listed above")
+		return false, ui.Stopped(ctx, err, "the check did not finish; what it found damaged so far is listed above")
 	}
 	if asJSON {
 		outcome := checkOutcome{
@@ -88,14 +90,14 @@ func runCheck(ctx context.Context, e *env, s *session, asJSON bool) (damaged boo
 			report.Versions, report.Transactions, report.Missing, report.Damaged, nil,
 		}
 		for _, problem := range report.Problems {
-			outcome.Problems = append(outcome.Problems, explain(problem))
+			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
 		}
-		err = e.printJSON(outcome)
+		err = e.PrintJSON(outcome)
 	} else if report.Damaged == 0 {
-		e.println(checked(report))
+		e.Println(checked(report))
 	}
 	if err == nil && report.Damaged > 0 {
-		err = errors.New(plural(report.Damaged, "thing is damaged", "things are damaged") +
+		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged") +
 			"; heal --from BACKUP|DIR restores damaged content; salvage or check --repair saves everything else")
 	}
 	return report.Damaged > 0, err
@@ -103,19 +105,13 @@ func runCheck(ctx context.Context, e *env, s *session, asJSON bool) (damaged boo
 
 // checked says what a check without problems saw.
 func checked(r *stardust.CheckReport) string {
-	text := "No damage: " + plural(r.Chunks, "chunk", "chunks") + " (" + humanSize(r.Bytes) + ") of " +
-		plural(r.Payloads, "payload", "payloads") + ", " +
-		plural(r.Nodes, "file and directory", "files and directories") + " with " +
-		plural(r.Versions, "earlier version", "earlier versions") + ", " +
-		plural(r.Transactions, "transaction", "transactions") + "."
+	text := "No damage: " + ui.Plural(r.Chunks, "chunk", "chunks") + " (" + ui.Size(r.Bytes) + ") of " +
+		ui.Plural(r.Payloads, "payload", "payloads") + ", " +
+		ui.Plural(r.Nodes, "file and directory", "files and directories") + " with " +
+		ui.Plural(r.Versions, "earlier version", "earlier versions") + ", " +
+		ui.Plural(r.Transactions, "transaction", "transactions") + "."
 	if r.Missing > 0 {
-		text += " " + plural(r.Missing, "chunk is", "chunks are") + " in the bucket only; fsck verifies that."
+		text += " " + ui.Plural(r.Missing, "chunk is", "chunks are") + " in the bucket only; fsck verifies that."
 	}
 	return text
-}
-
-// check shows the progress of a check or backup.
-func (b *bar) check(p stardust.CheckProgress) {
-	b.setTotal(p.TotalBytes)
-	b.set(p.Bytes)
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -38,63 +40,63 @@ encrypted one.`,
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			from, err := findPlace(args[0])
+			from, err := open.FindPlace(args[0])
 			if err != nil {
 				return err
 			}
-			options := bucketdb.PullOptions{Problem: e.problem, Keep: keep.Keep, Plain: plain}
+			options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}
 			if lazy && options.Keep == 0 {
 				options.Keep = bucketdb.KeepRead
 			}
-			if from.file != "" && options.Keep != 0 {
-				return usagef("--lazy and --keep are for a bucket; %s is a file", quote(args[0]))
+			if from.File != "" && options.Keep != 0 {
+				return ui.Usagef("--lazy and --keep are for a bucket; %s is a file", ui.Quote(args[0]))
 			}
-			if options.Encryption, err = e.newEncryption(ctx); err != nil {
+			if options.Encryption, err = e.NewEncryption(ctx); err != nil {
 				return err
 			}
 			if options.At, err = at.in(ctx, e, from, nil); err != nil {
 				return err
 			}
-			if options.URL, err = from.lasting(); err != nil {
+			if options.URL, err = from.Absolute(); err != nil {
 				return err
 			}
-			err = onFullDisk(args[1], e.clone(ctx, from, args[1], asJSON, &options))
-			return stopped(ctx, err, "run the same command again to continue")
+			err = open.OnFullDisk(args[1], runClone(ctx, e, from, args[1], asJSON, &options))
+			return ui.Stopped(ctx, err, "run the same command again to continue")
 		},
-		ValidArgsFunction: e.complete(completeLocal, completeFile),
+		ValidArgsFunction: complete(e, completeLocal, completeFile),
 	}
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time")
 	cmd.Flags().BoolVar(&lazy, "lazy", false, "leave the content in the bucket until it is read")
 	keep.addFlag(cmd)
-	e.keys.addNewFlags(cmd.Flags())
+	e.Keys.AddNewFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the clone of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
 
-func (e *env) clone(ctx context.Context, from place, file string, asJSON bool, options *bucketdb.PullOptions) error {
+func runClone(ctx context.Context, e *env, from open.Place, file string, asJSON bool, options *bucketdb.PullOptions) error {
 	likeSource := options.Encryption == nil && !options.Plain
-	if from.file != "" {
-		return from.inFile(ctx, e, false, func(other *stardust.DB) error {
+	if from.File != "" {
+		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
 			if likeSource && !other.Encrypted() {
-				if err := e.checkPlainCopy(file, "add --encrypt"); err != nil {
+				if err := e.CheckPlainCopy(file, "add --encrypt"); err != nil {
 					return err
 				}
 			}
-			return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+			return carry(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
 				return bucketdb.CloneFile(ctx, other, file, options)
 			})
 		})
 	}
-	return from.inBucket(ctx, e, nil, func(store objectstore.Store) error {
-		if _, encrypted := store.(*bucketdb.EncryptedStore); likeSource && !encrypted && e.keys.given() && checkDatabase(ctx, store) == nil {
-			if err := e.checkPlainCopy(file, "add --encrypt"); err != nil {
+	return from.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
+		if _, encrypted := store.(*bucketdb.EncryptedStore); likeSource && !encrypted && e.Keys.Given() && open.CheckDatabase(ctx, store) == nil {
+			if err := e.CheckPlainCopy(file, "add --encrypt"); err != nil {
 				return err
 			}
 		}
-		return e.carry("clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return carry(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Clone(ctx, store, file, options)
 		})

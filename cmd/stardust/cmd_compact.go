@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newCompactCommand(e *env) *cobra.Command {
@@ -26,28 +28,28 @@ It is safe to interrupt compact and run it again.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.write(ctx, args[0], false, func(s *session) error { return s.compact(ctx, e, asJSON) })
+			return e.Write(ctx, args[0], false, func(s *open.Session) error { return runCompact(ctx, s, e, asJSON) })
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
 
-func (s *session) compact(ctx context.Context, e *env, asJSON bool) error {
-	b := e.newBar("compact", 0)
+func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error {
+	b := e.NewBar("compact", 0)
 	var last stardust.CompactProgress
-	report, err := s.db.Compact(ctx, &stardust.CompactOptions{Progress: func(p stardust.CompactProgress) {
+	report, err := s.DB.Compact(ctx, &stardust.CompactOptions{Progress: func(p stardust.CompactProgress) {
 		last = p
-		b.setTotal(p.TotalBytes)
-		b.set(p.Bytes)
+		b.SetTotal(p.TotalBytes)
+		b.Set(p.Bytes)
 	}})
-	b.done(last.Bytes)
+	b.Done(last.Bytes)
 	if err != nil {
-		return stopped(ctx, err, "the space freed so far stays free; compact again for the rest")
+		return ui.Stopped(ctx, err, "the space freed so far stays free; compact again for the rest")
 	}
 	if asJSON {
-		return e.printJSON(struct {
+		return e.PrintJSON(struct {
 			SizeBefore   int64 `json:"sizeBefore"`
 			SizeAfter    int64 `json:"sizeAfter"`
 			StoredBefore int64 `json:"storedBefore"`
@@ -58,13 +60,13 @@ func (s *session) compact(ctx context.Context, e *env, asJSON bool) error {
 			Waiting      bool  `json:"waiting"`
 		}(*report))
 	}
-	e.printf("The file took %s of the disk and takes %s; its length was %s and is %s.\n",
-		humanSize(report.StoredBefore), humanSize(report.StoredAfter), humanSize(report.SizeBefore), humanSize(report.SizeAfter))
+	e.Printf("The file took %s of the disk and takes %s; its length was %s and is %s.\n",
+		ui.Size(report.StoredBefore), ui.Size(report.StoredAfter), ui.Size(report.SizeBefore), ui.Size(report.SizeAfter))
 	if report.Waiting {
-		e.notice("another process is reading the database; run compact again later to shrink its tables")
+		e.Notice("another process is reading the database; run compact again later to shrink its tables")
 	}
 	if !report.Holes {
-		e.notice("the file system can't make holes: %s within the file stay free for new content; a backup has no free space", humanSize(report.FreeBytes))
+		e.Notice("the file system can't make holes: %s within the file stay free for new content; a backup has no free space", ui.Size(report.FreeBytes))
 	}
 	return nil
 }

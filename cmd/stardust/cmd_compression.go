@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newCompressionCommand(e *env) *cobra.Command {
@@ -21,23 +23,23 @@ and stays readable with any setting.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return e.printCompression(cmd.Context(), args[0])
+				return printCompression(cmd.Context(), e, args[0])
 			}
 			if err := checkCompression(args[1]); err != nil {
 				return err
 			}
-			e.compression = stardust.Compression(args[1])
-			return e.write(cmd.Context(), args[0], false, func(*session) error { return nil })
+			e.Compression = stardust.Compression(args[1])
+			return e.Write(cmd.Context(), args[0], false, func(*open.Session) error { return nil })
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 }
 
-func (e *env) printCompression(ctx context.Context, file string) error {
-	return e.read(ctx, file, nil, func(s *session) error {
-		info, err := s.db.Info()
+func printCompression(ctx context.Context, e *env, file string) error {
+	return e.Read(ctx, file, nil, func(s *open.Session) error {
+		info, err := s.DB.Info()
 		if err == nil {
-			e.println(string(info.Compression))
+			e.Println(string(info.Compression))
 		}
 		return err
 	})
@@ -51,5 +53,5 @@ func checkCompression(name string) error {
 	if slices.Contains(compressions(), name) {
 		return nil
 	}
-	return &usageError{fmt.Errorf("unknown compression %s; use zstd or none", quote(name))}
+	return ui.Usage(fmt.Errorf("unknown compression %s; use zstd or none", ui.Quote(name)))
 }

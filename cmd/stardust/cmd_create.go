@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newCreateCommand(e *env) *cobra.Command {
@@ -29,14 +31,14 @@ without a key.`,
 				return err
 			}
 			if _, err := os.Lstat(args[0]); err == nil {
-				return about(quote(args[0]), fs.ErrExist)
+				return ui.About(ui.Quote(args[0]), fs.ErrExist)
 			}
-			e.compression = stardust.Compression(compression)
-			return e.write(cmd.Context(), args[0], true, func(*session) error { return nil })
+			e.Compression = stardust.Compression(compression)
+			return e.Write(cmd.Context(), args[0], true, func(*open.Session) error { return nil })
 		},
-		ValidArgsFunction: e.complete(completeNothing),
+		ValidArgsFunction: complete(e, completeNothing),
 	}
-	e.keys.addNewFlags(cmd.Flags())
+	e.Keys.AddNewFlags(cmd.Flags())
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd

@@ -2,25 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
-	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/demo"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
-
-// act is one part of the demo. It plays on a stage and cleans up nothing: the
-// stage does.
-type act struct {
-	title string
-	play  func(ctx context.Context, s *stage) error
-}
-
-// acts are the parts of the demo in their order.
-func acts() []act {
-	return []act{databaseAct(), mirrorAct()}
-}
 
 // demoFlags are the flags of demo.
 type demoFlags struct {
@@ -46,7 +34,7 @@ interrupted.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runDemo(cmd.Context(), e, argument(args, 0), &f)
 		},
-		ValidArgsFunction: e.complete(completeLocal),
+		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVar(&f.keep, "keep", false, "keep the directory and its database to experiment with")
 	cmd.Flags().BoolVar(&f.serve, "serve", false, "serve the web page with the demo data until interrupted")
@@ -54,7 +42,7 @@ interrupted.`,
 	return cmd
 }
 
-func runDemo(ctx context.Context, e *env, source string, f *demoFlags) (err error) {
+func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
 	if source != "" {
 		root, err := openLocalDirectory(source)
 		if err != nil {
@@ -63,62 +51,21 @@ func runDemo(ctx context.Context, e *env, source string, f *demoFlags) (err erro
 		if err := root.Close(); err != nil {
 			return err
 		}
-	} else {
-		source = ownSource()
 	}
-	dir, err := os.MkdirTemp("", "stardust-demo-")
-	if err != nil {
-		return err
+	// Its databases are plain, and what it imports is removed with its directory: no key, no index.
+	inner := func(t ui.Terminal) *env {
+		return &env{Opener: open.Opener{Terminal: t, LockTimeout: defaultLockTimeout}}
 	}
-	if !f.keep {
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	}
-	s := newStage(e, dir, source)
-	s.say("Everything happens in a new directory. What you see are real commands:\n")
-	s.prompt("cd " + dir)
-	played := acts()
+	options := demo.Options{Source: source, Keep: f.keep, Run: func(ctx context.Context, t ui.Terminal, args []string) error {
+		root := newRootCommand(inner(t))
+		root.SetArgs(args)
+		return root.ExecuteContext(ctx)
+	}}
 	if f.serve {
-		played = played[:1]
-	}
-	for _, a := range played {
-		s.say("\n=== %s ===", a.title)
-		if err := a.play(ctx, s); err != nil {
-			return stopped(ctx, err, "the demo stopped early; nothing of yours was touched")
+		options.Serve = func(ctx context.Context, t ui.Terminal, file string, ready func(address string)) error {
+			flags := databaseServeFlags{listen: []string{f.listen}, memory: defaultServeMemory, api: true, page: true, webdav: true, announce: ready}
+			return serveDatabases(ctx, inner(t), []string{file}, &flags)
 		}
 	}
-	if f.serve {
-		return servePage(ctx, s, f)
-	}
-	s.epilogue(f.keep)
-	return nil
-}
-
-// servePage serves what the first act left, until ctx ends.
-func servePage(ctx context.Context, s *stage, f *demoFlags) error {
-	s.say("\n=== The page ===")
-	s.prompt("stardust serve demo.stardust")
-	flags := databaseServeFlags{listen: []string{f.listen}, memory: defaultServeMemory, api: true, page: true, webdav: true}
-	flags.announce = func(address string) {
-		s.say("Open %s in a browser. Ctrl-C ends it%s.", address, map[bool]string{false: " and removes the directory"}[f.keep])
-		s.show()
-	}
-	return s.env.serveDatabases(ctx, []string{s.path(demoDatabase)}, &flags)
-}
-
-// ownSource returns the source tree of this module, when the working directory is in
-// it, or empty.
-func ownSource() string {
-	dir, err := os.Getwd()
-	for err == nil {
-		text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-		if err == nil && strings.HasPrefix(string(text), "module github.com/stardustdb/stardust\n") {
-			return dir
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			break
-		}
-		dir = parent
-	}
-	return ""
+	return demo.Run(ctx, e.Terminal, options)
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -37,20 +39,20 @@ would change. Files unchanged since an import are not read.`,
 				return local.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
 			}
 			if len(local.patterns.list) > 0 || local.skipCaches || local.oneDevice {
-				return usagef("--exclude, --include and the other flags of an import apply only to a local directory, not to two revisions")
+				return ui.Usagef("--exclude, --include and the other flags of an import apply only to a local directory, not to two revisions")
 			}
 			var from, to revision
 			for i, r := range []*revision{&from, &to}[:min(2, len(args)-1)] {
 				if err := r.Set(args[1+i]); err != nil {
-					return &usageError{err}
+					return ui.Usage(err)
 				}
 			}
 			ctx := cmd.Context()
-			return e.read(ctx, args[0], nil, func(s *session) error {
-				if _, err := from.of(s.db); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
-					return usagef("%s is not a local directory, and %s", quote(args[1]), explain(err))
+			return e.Read(ctx, args[0], nil, func(s *open.Session) error {
+				if _, err := from.of(s.DB); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
+					return ui.Usagef("%s is not a local directory, and %s", ui.Quote(args[1]), ui.Explain(err))
 				}
-				differences, err := s.diff(ctx, &from, &to, cleanPath(argument(args, 3)))
+				differences, err := diffRevisions(ctx, s, &from, &to, cleanPath(argument(args, 3)))
 				if err != nil {
 					return err
 				}
@@ -62,7 +64,7 @@ would change. Files unchanged since an import are not read.`,
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal, completeNothing, completePath),
+		ValidArgsFunction: complete(e, completeFile, completeLocal, completeNothing, completePath),
 	}
 	jsonFlag(cmd, &asJSON)
 	local.addSelection(cmd)
@@ -97,13 +99,13 @@ func newDifference(d *history.Difference) *difference {
 
 func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 	if asJSON {
-		return e.printJSON(d)
+		return e.PrintJSON(d)
 	}
 	line := mark(d.Change) + " "
 	if d.From != "" {
-		line += e.name(d.From) + " -> "
+		line += e.Name(d.From) + " -> "
 	}
-	line += e.name(d.Path)
+	line += e.Name(d.Path)
 	n := d.After
 	if n == nil {
 		n = d.Before
@@ -117,19 +119,19 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 		line += "  (" + size.format(e, *n.Size) + ")"
 	}
 	if names := slices.DeleteFunc(d.Attributes, func(name string) bool { return name == history.AttributeFile }); len(names) > 0 {
-		line += "  " + e.name(strings.Join(names, ", "))
+		line += "  " + e.Name(strings.Join(names, ", "))
 	}
-	e.println(line)
+	e.Println(line)
 	return nil
 }
 
-// diff compares a part of the tree at two revisions.
-func (s *session) diff(ctx context.Context, from, to *revision, path string) ([]history.Difference, error) {
-	old, err := from.view(s.db)
+// diffRevisions compares a part of the tree at two revisions.
+func diffRevisions(ctx context.Context, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
+	old, err := from.View(s.DB)
 	if err != nil {
 		return nil, err
 	}
-	now, err := to.view(s.db)
+	now, err := to.View(s.DB)
 	if err != nil {
 		return nil, err
 	}

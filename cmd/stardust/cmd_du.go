@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newDuCommand(e *env) *cobra.Command {
@@ -28,7 +30,7 @@ the parts may add up to more than the total.`,
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.read(ctx, args[0], &at, func(s *session) error {
+			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
 				u := usage{summary: summary}
 				if err := u.measure(ctx, s, cleanPath(argument(args, 1))); err != nil {
 					return err
@@ -36,7 +38,7 @@ the parts may add up to more than the total.`,
 				return u.print(e, &size, asJSON)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVarP(&summary, "summary", "s", false, "show the total only")
@@ -72,15 +74,15 @@ func newSpace(path string) *space {
 	}
 }
 
-func (u *usage) measure(ctx context.Context, s *session, path string) error {
-	top, err := s.tree.Resolve(path)
+func (u *usage) measure(ctx context.Context, s *open.Session, path string) error {
+	top, err := s.Tree.Resolve(path)
 	if err != nil {
 		return err
 	}
 	u.total = newSpace(path)
 	var part *space // the top-level directory that the walk is in
 	prefix := ""
-	for entry, err := range s.tree.Walk(top.Entity) {
+	for entry, err := range s.Tree.Walk(top.Entity) {
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -101,7 +103,7 @@ func (u *usage) measure(ctx context.Context, s *session, path string) error {
 		}
 		for _, space := range into {
 			if err := space.add(s, &entry.Record); err != nil {
-				return about(absolute(join(path, entry.Path)), err)
+				return ui.About(absolute(join(path, entry.Path)), err)
 			}
 		}
 	}
@@ -109,14 +111,14 @@ func (u *usage) measure(ctx context.Context, s *session, path string) error {
 }
 
 // add counts a file.
-func (s *space) add(from *session, r *stardust.Record) error {
+func (s *space) add(from *open.Session, r *stardust.Record) error {
 	s.Files++
 	s.Logical += r.Size
 	if _, counted := s.payloads[r.Digest]; counted {
 		return nil
 	}
 	s.payloads[r.Digest] = struct{}{}
-	for chunk, err := range from.tree.Chunks(r.Digest) {
+	for chunk, err := range from.Tree.Chunks(r.Digest) {
 		if err != nil {
 			return err
 		}
@@ -137,16 +139,16 @@ func (u *usage) print(e *env, size *sizes, asJSON bool) error {
 	all := append(u.parts, u.total)
 	if asJSON {
 		for _, s := range all {
-			if err := e.printJSON(s); err != nil {
+			if err := e.PrintJSON(s); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	e.printf("%12s %12s %12s %9s  %s\n", "LOGICAL", "UNIQUE", "STORED", "FILES", "PATH")
+	e.Printf("%12s %12s %12s %9s  %s\n", "LOGICAL", "UNIQUE", "STORED", "FILES", "PATH")
 	for _, s := range all {
-		e.println(fmt.Sprintf("%12s %12s %12s %9d  %s",
-			size.format(e, s.Logical), size.format(e, s.Unique), size.format(e, s.Stored), s.Files, e.name(s.Path)))
+		e.Println(fmt.Sprintf("%12s %12s %12s %9d  %s",
+			size.format(e, s.Logical), size.format(e, s.Unique), size.format(e, s.Stored), s.Files, e.Name(s.Path)))
 	}
 	return nil
 }

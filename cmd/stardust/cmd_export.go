@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newExportCommand(e *env) *cobra.Command {
@@ -48,12 +50,12 @@ reported.`,
 			if len(args) == 3 {
 				path = cleanPath(args[1])
 			}
-			return e.read(cmd.Context(), args[0], &at, func(s *session) (err error) {
-				if options.Exclude, err = exclude.under(args[len(args)-1], path, s.has(path)); err != nil {
+			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) (err error) {
+				if options.Exclude, err = exclude.under(args[len(args)-1], path, hasBelow(s, path)); err != nil {
 					return err
 				}
 				options.Preserve = stardust.Preserve(keep)
-				options.KeyFiles = append([]string{e.keys.passphraseFile}, e.keys.identityFiles...)
+				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
 				if (options.Delete || options.DeleteExcluded) && !allowEmpty {
 					if err := checkFilled(s, args[0], path, args[len(args)-1], &options); err != nil {
 						return err
@@ -62,7 +64,7 @@ reported.`,
 				return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
 	}
 	flags.addFlags(cmd)
 	atFlag(cmd, &at)
@@ -79,15 +81,15 @@ reported.`,
 
 // checkFilled refuses to mirror a directory without files into a local one with some, which
 // have no history.
-func checkFilled(s *session, file, path, to string, options *stardust.ExportOptions) error {
-	r, err := s.resolve(path)
+func checkFilled(s *open.Session, file, path, to string, options *stardust.ExportOptions) error {
+	r, err := resolvePath(s, path)
 	if err != nil || r.Kind != stardust.KindDirectory {
 		return err
 	}
 	if info, err := os.Stat(to); err != nil || !info.IsDir() {
 		return nil // it has nothing to lose
 	}
-	source, err := s.directoryFS(r.Entity)
+	source, err := directoryFS(s, r.Entity)
 	if err != nil {
 		return err
 	}
@@ -95,13 +97,13 @@ func checkFilled(s *session, file, path, to string, options *stardust.ExportOpti
 	return m.check(s, file+":"+absolute(path), "a new database")
 }
 
-func (t *transferFlags) runExport(ctx context.Context, e *env, s *session, path, to string, options *stardust.ExportOptions) error {
-	t.quiet = e.quiet
-	r, err := s.resolve(path)
+func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, path, to string, options *stardust.ExportOptions) error {
+	t.quiet = e.Quiet
+	r, err := resolvePath(s, path)
 	if err != nil {
 		return err
 	}
-	b := e.newBar("export", 0)
+	b := e.NewBar("export", 0)
 	summed := sum(ctx, s, r.Entity, b)
 	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problem(b)
 	options.Change = t.change(e, func(path string) string { return filepath.Join(to, path) }, options.DryRun)
@@ -109,29 +111,29 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *session, path,
 	if options.DryRun {
 		verb = "Would export"
 	}
-	report, err := s.tree.Export(ctx, r.Entity, to, options)
+	report, err := s.Tree.Export(ctx, r.Entity, to, options)
 	summed()
-	b.done(report.Bytes)
-	return t.finish(ctx, e, verb, "to "+to, report, onFullDisk(to, err))
+	b.Done(report.Bytes)
+	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
 }
 
 // sum counts the bytes for the bar, if it is shown, while the export goes on.
 // The caller calls the function returned to end it and wait for it.
-func sum(ctx context.Context, s *session, entity int64, b *bar) (end func()) {
-	if b.progress == nil {
+func sum(ctx context.Context, s *open.Session, entity int64, b *ui.Bar) (end func()) {
+	if !b.Visible() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		total := int64(0)
-		for entry, err := range s.tree.WithContext(ctx).Walk(entity) {
+		for entry, err := range s.Tree.WithContext(ctx).Walk(entity) {
 			if err != nil || ctx.Err() != nil {
 				return // the export reports the error
 			}
 			if entry.Record.Kind == stardust.KindFile {
 				total += entry.Record.Size
-				b.setTotal(total)
+				b.SetTotal(total)
 			}
 		}
 	})

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 	"github.com/stardustdb/stardust/internal/treepath"
 )
@@ -37,14 +39,14 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 				return err
 			}
 			if cmd.Flags().Changed("since") && !c.since.set {
-				return usagef("--since latest: nothing is newer than that")
+				return ui.Usagef("--since latest: nothing is newer than that")
 			}
 			ctx := cmd.Context()
-			return e.read(ctx, args[0], &at, func(s *session) error {
+			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
 				return runFind(ctx, e, s, cleanPath(argument(args, 1)), &c, &l)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	l.addFlags(cmd)
@@ -52,35 +54,35 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 	return cmd
 }
 
-func runFind(ctx context.Context, e *env, s *session, path string, c *conditions, l *listing) error {
-	top, err := s.tree.Resolve(path)
+func runFind(ctx context.Context, e *env, s *open.Session, path string, c *conditions, l *listing) error {
+	top, err := s.Tree.Resolve(path)
 	if err != nil {
 		return err
 	}
-	if c.since.number, err = c.since.of(s.db); err != nil {
+	if c.since.number, err = c.since.of(s.DB); err != nil {
 		return err
 	}
-	if when, err := parse.Time(c.since.text, e.now()); err == nil && when.After(e.now()) {
-		e.notice("--since %s means after %s, which is still to come", c.since.text, when.Format(time.DateTime))
+	if when, err := parse.Time(c.since.text, e.Now()); err == nil && when.After(e.Now()) {
+		e.Notice("--since %s means after %s, which is still to come", c.since.text, when.Format(time.DateTime))
 	}
 	if c.top = path; len(c.digest) == wholeDigest {
-		return s.findDigest(e, path, c, l)
+		return findDigest(s, e, path, c, l)
 	}
 	damaged := int64(0)
-	for entry, err := range s.tree.Walk(top.Entity) {
+	for entry, err := range s.Tree.Walk(top.Entity) {
 		if err == nil {
 			err = ctx.Err()
 		}
 		p := join(path, entry.Path)
 		if errors.Is(err, stardust.StatusEvaluationFailed) {
 			damaged++
-			e.notice("damaged: %s: %s", absolute(p), explain(err))
+			e.Notice("damaged: %s: %s", absolute(p), ui.Explain(err))
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		ok, err := c.accept(s.tree, p, &entry.Record)
+		ok, err := c.accept(s.Tree, p, &entry.Record)
 		if ok && p != "" {
 			err = l.print(e, p, absolute(p), entry.Record)
 		}
@@ -89,33 +91,33 @@ func runFind(ctx context.Context, e *env, s *session, path string, c *conditions
 		}
 	}
 	if damaged > 0 {
-		return errors.New(plural(damaged, "place is damaged", "places are damaged") + "; the listing is incomplete")
+		return errors.New(ui.Plural(damaged, "place is damaged", "places are damaged") + "; the listing is incomplete")
 	}
 	return nil
 }
 
 // findDigest prints the files that hold a payload, in the order of their paths.
-func (s *session) findDigest(e *env, path string, c *conditions, l *listing) error {
+func findDigest(s *open.Session, e *env, path string, c *conditions, l *listing) error {
 	digest, err := stardust.ParseDigest(c.digest)
 	if err != nil {
 		return err
 	}
-	entities, err := s.tree.Files(digest)
+	entities, err := s.Tree.Files(digest)
 	if err != nil {
 		return err
 	}
 	var found []stardust.Entry
 	for _, entity := range entities {
-		r, err := s.tree.Get(entity)
+		r, err := s.Tree.Get(entity)
 		if err != nil {
 			return err
 		}
-		p, err := pathOf(s.tree, entity)
+		p, err := pathOf(s.Tree, entity)
 		if err != nil {
 			return err
 		}
 		p = cleanPath(p)
-		ok, err := c.accept(s.tree, p, &r)
+		ok, err := c.accept(s.Tree, p, &r)
 		if err != nil {
 			return err
 		}

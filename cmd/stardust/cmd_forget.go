@@ -10,6 +10,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // forget holds the flags of the command.
@@ -53,13 +55,13 @@ forgotten.`,
 			if err := f.parse(); err != nil {
 				return err
 			}
-			run := func(s *session) error { return f.run(ctx, e, s) }
+			run := func(s *open.Session) error { return f.run(ctx, e, s) }
 			if f.DryRun {
-				return e.read(ctx, args[0], nil, run)
+				return e.Read(ctx, args[0], nil, run)
 			}
-			return e.write(ctx, args[0], false, run)
+			return e.Write(ctx, args[0], false, run)
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.KeepLast, "keep-last", 0, "keep this many of the newest revisions")
@@ -91,30 +93,30 @@ func (f *forget) parse() error {
 		{"yearly", f.KeepYearly},
 	} {
 		if rule.n < -1 {
-			return usagef("--keep-%s %d: must be 0 or more, or -1 for all", rule.flag, rule.n)
+			return ui.Usagef("--keep-%s %d: must be 0 or more, or -1 for all", rule.flag, rule.n)
 		}
 	}
 	if f.ForgetOptions == (stardust.ForgetOptions{DryRun: f.DryRun}) {
-		return usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest revision")
+		return ui.Usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest revision")
 	}
 	f.Zone = time.Local
 	return nil
 }
 
-func (f *forget) run(ctx context.Context, e *env, s *session) error {
-	if !f.detach && e.upstream == "" {
-		if err := checkUnattached(ctx, s.db); err != nil && f.DryRun {
-			e.notice("%s", explain(err))
+func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
+	if !f.detach && e.Upstream == "" {
+		if err := checkUnattached(ctx, s.DB); err != nil && f.DryRun {
+			e.Notice("%s", ui.Explain(err))
 		} else if err != nil {
 			return err
 		}
 	}
-	report, err := s.db.Forget(ctx, &f.ForgetOptions)
+	report, err := s.DB.Forget(ctx, &f.ForgetOptions)
 	if err != nil {
-		return stopped(ctx, err, "nothing was forgotten")
+		return ui.Stopped(ctx, err, "nothing was forgotten")
 	}
 	if !f.DryRun && report.Forgotten > 0 {
-		if err := bucketdb.ClearPushes(s.db); err != nil {
+		if err := bucketdb.ClearPushes(s.DB); err != nil {
 			return err
 		}
 	}
@@ -125,22 +127,22 @@ func (f *forget) run(ctx context.Context, e *env, s *session) error {
 		for _, r := range report.Revisions {
 			fate := "forget"
 			if r.Reasons != nil {
-				fate = "keep    " + e.name(strings.Join(r.Reasons, ", "))
+				fate = "keep    " + e.Name(strings.Join(r.Reasons, ", "))
 			}
-			e.printf("revision %-8d %s  %s\n", r.ID, s.timestamp(r.ID, r.Time), fate)
+			e.Printf("revision %-8d %s  %s\n", r.ID, revisionTimestamp(s, r.ID, r.Time), fate)
 		}
 	}
 	if report.Forgotten == 0 && report.Payloads == 0 {
-		e.printf("Nothing to forget: %s kept.\n", plural(report.Kept, "revision is", "revisions are"))
+		e.Printf("Nothing to forget: %s kept.\n", ui.Plural(report.Kept, "revision is", "revisions are"))
 		return nil
 	}
 	verb, free, stay := "Forgot", "are free for new content", "are left"
 	if f.DryRun {
 		verb, free, stay = "Would forget", "would become free", "would be left"
 	}
-	e.printf("%s %s of %d: %s and %s.\n", verb, plural(report.Forgotten, "revision", "revisions"), report.Forgotten+report.Kept,
-		plural(report.Versions, "earlier version", "earlier versions"), plural(report.Payloads, "payload", "payloads"))
-	e.printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), plural(report.Chunks, "chunk", "chunks"), free,
+	e.Printf("%s %s of %d: %s and %s.\n", verb, ui.Plural(report.Forgotten, "revision", "revisions"), report.Forgotten+report.Kept,
+		ui.Plural(report.Versions, "earlier version", "earlier versions"), ui.Plural(report.Payloads, "payload", "payloads"))
+	e.Printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
 		f.phrase(report.LeftBytes), stay)
 	return nil
 }
@@ -152,13 +154,13 @@ func checkUnattached(ctx context.Context, db *stardust.DB) error {
 		return err
 	}
 	if origin != "" {
-		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", quote(origin))
+		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", ui.Quote(origin))
 	}
 	places, err := bucketdb.Pushes(db)
 	if err != nil || len(places) == 0 {
 		return err
 	}
-	return fmt.Errorf("the file was pushed to %s, and could never be pushed again after forgetting; --detach accepts that", quote(places[len(places)-1]))
+	return fmt.Errorf("the file was pushed to %s, and could never be pushed again after forgetting; --detach accepts that", ui.Quote(places[len(places)-1]))
 }
 
 // forgetFate is a revision as --json prints it.
@@ -187,7 +189,7 @@ func (f *forget) printJSON(e *env, report *stardust.ForgetReport) error {
 	for _, r := range report.Revisions {
 		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})
 	}
-	if err := e.printJSON(out); err != nil {
+	if err := e.PrintJSON(out); err != nil {
 		return fmt.Errorf("print the report: %w", err)
 	}
 	return nil

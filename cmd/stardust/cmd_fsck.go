@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -41,37 +43,37 @@ Any problems are listed, and the exit code is then 1.`,
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, err := findPlace(args[0])
+			from, err := open.FindPlace(args[0])
 			if err != nil {
 				return err
 			}
-			if from.file != "" {
-				return usagef("%s is not a bucket; stardust check verifies a database file", quote(from.text))
+			if from.File != "" {
+				return ui.Usagef("%s is not a bucket; stardust check verifies a database file", ui.Quote(from.Text))
 			}
-			return from.inBucket(cmd.Context(), e, nil, func(store objectstore.Store) error {
-				return e.fsck(cmd.Context(), store, read, asJSON)
+			return from.InBucket(cmd.Context(), &e.Opener, nil, func(store objectstore.Store) error {
+				return runFsck(cmd.Context(), e, store, read, asJSON)
 			})
 		},
-		ValidArgsFunction: e.complete(completeLocal),
+		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVar(&read, "read", false, "read and verify all packs")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
 
-func (e *env) fsck(ctx context.Context, store objectstore.Store, read, asJSON bool) error {
-	b := e.newBar("fsck", 0)
+func runFsck(ctx context.Context, e *env, store objectstore.Store, read, asJSON bool) error {
+	b := e.NewBar("fsck", 0)
 	report, err := bucketdb.Check(ctx, store, &bucketdb.CheckOptions{
 		Read:    read,
-		Problem: func(err error) { b.printf("damaged: %s", explain(err)) },
+		Problem: func(err error) { b.Printf("damaged: %s", ui.Explain(err)) },
 		Progress: func(p bucketdb.Progress) {
-			b.setTotal(p.Bytes)
-			b.set(p.Bytes)
+			b.SetTotal(p.Bytes)
+			b.Set(p.Bytes)
 		},
 	})
-	b.done(report.Bytes)
+	b.Done(report.Bytes)
 	if err != nil {
-		return stopped(ctx, err, "the check did not finish")
+		return ui.Stopped(ctx, err, "the check did not finish")
 	}
 	if asJSON {
 		outcome := fsckOutcome{
@@ -79,14 +81,14 @@ func (e *env) fsck(ctx context.Context, store objectstore.Store, read, asJSON bo
 			report.Bytes, report.Stored, report.Unnamed, report.Bundles, report.Snapshots, report.Damaged, nil,
 		}
 		for _, problem := range report.Problems {
-			outcome.Problems = append(outcome.Problems, explain(problem))
+			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
 		}
-		err = e.printJSON(outcome)
+		err = e.PrintJSON(outcome)
 	} else if report.Damaged == 0 {
-		e.println(fscked(report, read))
+		e.Println(fscked(report, read))
 	}
 	if err == nil && report.Damaged > 0 {
-		err = errors.New(plural(report.Damaged, "thing is damaged", "things are damaged") +
+		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged") +
 			"; a database file that has everything can be pushed to another place")
 	}
 	return err
@@ -94,8 +96,8 @@ func (e *env) fsck(ctx context.Context, store objectstore.Store, read, asJSON bo
 
 // fscked says what a check without problems saw.
 func fscked(r *bucketdb.CheckReport, read bool) string {
-	text := "No damage: " + plural(r.Batches, "batch", "batches") + " up to revision " + strconv.FormatInt(r.Revision, 10) + ", " +
-		plural(r.Packs, "pack", "packs") + " of " + plural(r.Chunks, "chunk", "chunks")
+	text := "No damage: " + ui.Plural(r.Batches, "batch", "batches") + " up to revision " + strconv.FormatInt(r.Revision, 10) + ", " +
+		ui.Plural(r.Packs, "pack", "packs") + " of " + ui.Plural(r.Chunks, "chunk", "chunks")
 	if read {
 		return text + ", all read back."
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -39,21 +41,21 @@ Unlike push, gc needs permission to delete.`,
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, err := findPlace(args[0])
+			from, err := open.FindPlace(args[0])
 			if err != nil {
 				return err
 			}
-			if from.file != "" {
-				return usagef("%s is not a bucket", quote(from.text))
+			if from.File != "" {
+				return ui.Usagef("%s is not a bucket", ui.Quote(from.Text))
 			}
 			if keep < 0 {
-				return usagef("--keep %v: it cannot be negative", keep)
+				return ui.Usagef("--keep %v: it cannot be negative", keep)
 			}
-			return from.inBucket(cmd.Context(), e, nil, func(store objectstore.Store) error {
-				return e.gc(cmd.Context(), store, keep, dryRun, asJSON)
+			return from.InBucket(cmd.Context(), &e.Opener, nil, func(store objectstore.Store) error {
+				return runGC(cmd.Context(), e, store, keep, dryRun, asJSON)
 			})
 		},
-		ValidArgsFunction: e.complete(completeLocal),
+		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only report what would be deleted")
 	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "keep anything newer than this")
@@ -61,18 +63,18 @@ Unlike push, gc needs permission to delete.`,
 	return cmd
 }
 
-func (e *env) gc(ctx context.Context, store objectstore.Store, keep time.Duration, dryRun, asJSON bool) error {
+func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Duration, dryRun, asJSON bool) error {
 	if keep == 0 {
 		keep = -1
 	}
-	report, err := bucketdb.GC(ctx, store, &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.problem, Now: e.now})
+	report, err := bucketdb.GC(ctx, store, &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.Problem, Now: e.Now})
 	if err != nil {
-		return stopped(ctx, err, "run the same command again to continue")
+		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.printJSON(collected{dryRun, report.Packs, report.Bytes, report.Young, report.Named, report.Snapshots})
+		return e.PrintJSON(collected{dryRun, report.Packs, report.Bytes, report.Young, report.Named, report.Snapshots})
 	}
-	e.println(gcText(report, dryRun))
+	e.Println(gcText(report, dryRun))
 	return nil
 }
 
@@ -84,20 +86,20 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		if dryRun {
 			did = "Would delete "
 		}
-		text = did + plural(r.Packs, "pack", "packs") + " (" + humanSize(r.Bytes) + ") that nothing names"
+		text = did + ui.Plural(r.Packs, "pack", "packs") + " (" + ui.Size(r.Bytes) + ") that nothing names"
 	}
 	var others []string
 	if r.Named > 0 {
-		others = append(others, plural(r.Named, "pack is", "packs are")+" in use")
+		others = append(others, ui.Plural(r.Named, "pack is", "packs are")+" in use")
 	}
 	if r.Young > 0 {
-		others = append(others, plural(r.Young, "is", "are")+" too young to tell")
+		others = append(others, ui.Plural(r.Young, "is", "are")+" too young to tell")
 	}
 	if len(others) > 0 {
 		text += "; " + strings.Join(others, ", and ")
 	}
 	if r.Snapshots > 0 {
-		text += "; " + plural(r.Snapshots, "old snapshot", "old snapshots")
+		text += "; " + ui.Plural(r.Snapshots, "old snapshot", "old snapshots")
 		if dryRun {
 			text += " would go, too"
 		} else {

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
@@ -38,11 +40,11 @@ printed.`,
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.read(ctx, args[0], &at, func(s *session) error {
+			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
 				return runGet(ctx, e, s, args[1], argument(args, 2), replace, &keep)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
 	}
 	atFlag(cmd, &at)
 	preserveFlag(cmd, &keep, "restore")
@@ -50,38 +52,38 @@ printed.`,
 	return cmd
 }
 
-func runGet(ctx context.Context, e *env, s *session, path, local string, replace bool, keep *preserve) error {
-	r, err := s.fileAt(path)
+func runGet(ctx context.Context, e *env, s *open.Session, path, local string, replace bool, keep *preserve) error {
+	r, err := fileAt(s, path)
 	if err != nil {
 		return err
 	}
-	stream, err := s.tree.Open(r.Digest)
+	stream, err := s.Tree.Open(r.Digest)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 	if local == "-" {
-		_, err := stream.WriteTo(e.out)
+		_, err := stream.WriteTo(e.Out)
 		return err
 	}
 	directory, name, err := localPlace(local, r.Name)
 	if err != nil {
 		return err
 	}
-	if old, err := os.Lstat(filepath.Join(directory, name)); err == nil && s.db.Owns(old) {
-		return about(quote(filepath.Join(directory, name)), errors.New("is the database, and is not overwritten"))
+	if old, err := os.Lstat(filepath.Join(directory, name)); err == nil && s.DB.Owns(old) {
+		return ui.About(ui.Quote(filepath.Join(directory, name)), errors.New("is the database, and is not overwritten"))
 	}
-	known, err := s.tree.FileAttributes(r.Entity)
+	known, err := s.Tree.FileAttributes(r.Entity)
 	if err != nil {
 		return err
 	}
-	b := e.newBar("get", r.Size)
+	b := e.NewBar("get", r.Size)
 	err = saveLocal(stream, b, directory, name, keep.filtered(&known), replace)
-	b.done(b.current.Load())
+	b.Done(b.Count())
 	if lost, ok := errors.AsType[*transfer.LostAttributesError](err); ok {
-		return about(quote(filepath.Join(directory, name)), lost)
+		return ui.About(ui.Quote(filepath.Join(directory, name)), lost)
 	}
-	return stopped(ctx, err, "no local file was written")
+	return ui.Stopped(ctx, err, "no local file was written")
 }
 
 // localPlace returns where a file called name lands for LOCAL: in it if it is a
@@ -93,7 +95,7 @@ func localPlace(local, name string) (directory, file string, err error) {
 		directory, file = local, name
 	}
 	if !filepath.IsLocal(file) || strings.ContainsRune(file, filepath.Separator) {
-		return "", "", fmt.Errorf("%s cannot be the name of a local file; give another as LOCAL", quote(file))
+		return "", "", fmt.Errorf("%s cannot be the name of a local file; give another as LOCAL", ui.Quote(file))
 	}
 	if directory == "" {
 		directory = "."
@@ -102,18 +104,18 @@ func localPlace(local, name string) (directory, file string, err error) {
 }
 
 // fileAt returns the record of a file.
-func (s *session) fileAt(path string) (stardust.Record, error) {
+func fileAt(s *open.Session, path string) (stardust.Record, error) {
 	path = cleanPath(path)
-	r, err := s.resolve(path)
+	r, err := resolvePath(s, path)
 	if err == nil && isDirectory(r) {
-		err = about(absolute(path), errors.New("is a directory; stardust export copies what is in it"))
+		err = ui.About(absolute(path), errors.New("is a directory; stardust export copies what is in it"))
 	}
 	return r, err
 }
 
 // saveLocal writes a new file and then gives it its name. What a killed get
 // left behind is removed first.
-func saveLocal(from io.WriterTo, b *bar, directory, name string, kept *attributes.File, replace bool) (err error) {
+func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attributes.File, replace bool) (err error) {
 	root, err := os.OpenRoot(directory)
 	if err != nil {
 		return err
@@ -127,21 +129,21 @@ func saveLocal(from io.WriterTo, b *bar, directory, name string, kept *attribute
 	case err != nil:
 		return err
 	case !old.Mode().IsRegular() && old.Mode().Type() != fs.ModeSymlink:
-		return about(quote(place), errors.New("something that is not a file is in the way"))
+		return ui.About(ui.Quote(place), errors.New("something that is not a file is in the way"))
 	case !replace:
-		return about(quote(place), errors.New("already exists; --replace overwrites it"))
+		return ui.About(ui.Quote(place), errors.New("already exists; --replace overwrites it"))
 	}
 	if err := transfer.RemoveTemporaries(root); err != nil {
-		return about(quote(directory), err)
+		return ui.About(ui.Quote(directory), err)
 	}
 	if old != nil && !old.Mode().IsRegular() {
 		old = nil // a link has no permissions to take over
 	}
 	if kept.Type == attributes.Symlink {
-		return about(quote(place), transfer.SaveLink(root, name, kept, from.WriteTo))
+		return ui.About(ui.Quote(place), transfer.SaveLink(root, name, kept, from.WriteTo))
 	}
-	return about(quote(place), transfer.Save(root, name, old, kept, func(w io.Writer) error {
-		_, err := from.WriteTo(io.MultiWriter(w, countingWriter{b}))
+	return ui.About(ui.Quote(place), transfer.Save(root, name, old, kept, func(w io.Writer) error {
+		_, err := from.WriteTo(io.MultiWriter(w, b.Writer()))
 		return err
 	}))
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newHealCommand(e *env) *cobra.Command {
@@ -26,11 +28,11 @@ salvage.`,
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if from == "" {
-				return &usageError{errors.New("give the location of the copies with --from BACKUP|DIR")}
+				return ui.Usage(errors.New("give the location of the copies with --from BACKUP|DIR"))
 			}
 			return runHeal(cmd.Context(), e, args[0], from)
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "database or directory with intact copies of the content")
 	return cmd
@@ -41,39 +43,39 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 	if err != nil {
 		return err
 	}
-	e.acceptMissingContent = true
-	return e.write(ctx, file, false, func(s *session) error {
+	e.AcceptMissingContent = true
+	return e.Write(ctx, file, false, func(s *open.Session) error {
 		if !info.IsDir() {
-			return e.readBeside(ctx, from, func(other *stardust.DB) error {
-				return heal(ctx, e, s.db, from, stardust.HealOptions{Database: other})
+			return e.ReadBeside(ctx, from, func(other *stardust.DB) error {
+				return heal(ctx, e, s.DB, from, stardust.HealOptions{Database: other})
 			})
 		}
-		if exists(filepath.Join(from, genesisName)) {
-			e.notice("%s looks like a bucket, whose packs are not searched; check --repair --upstream reads from one", quote(from))
+		if open.Exists(filepath.Join(from, open.GenesisName)) {
+			e.Notice("%s looks like a bucket, whose packs are not searched; check --repair --upstream reads from one", ui.Quote(from))
 		}
-		return heal(ctx, e, s.db, from, stardust.HealOptions{Directory: from})
+		return heal(ctx, e, s.DB, from, stardust.HealOptions{Directory: from})
 	})
 }
 
 func heal(ctx context.Context, e *env, db *stardust.DB, from string, options stardust.HealOptions) error {
-	b := e.newBar("check", 0)
-	options.Progress = b.check
-	options.Skipped = func(err error) { e.notice("skipped: %s", explain(err)) }
+	b := e.NewBar("check", 0)
+	options.Progress = b.Check
+	options.Skipped = func(err error) { e.Notice("skipped: %s", ui.Explain(err)) }
 	report, err := db.Heal(ctx, &options)
-	b.done(0)
+	b.Done(0)
 	if err != nil {
-		return stopped(ctx, err, "what was healed so far is kept")
+		return ui.Stopped(ctx, err, "what was healed so far is kept")
 	}
 	for _, p := range report.NotFound {
-		e.println("not found: " + p.Digest.String() + " (" + humanSize(p.Size) + ")")
+		e.Println("not found: " + p.Digest.String() + " (" + ui.Size(p.Size) + ")")
 	}
-	e.printf("Healed %s of %s.\n", plural(report.Damaged-int64(len(report.NotFound)), "payload", "payloads"),
-		plural(report.Damaged, "damaged one", "damaged ones"))
+	e.Printf("Healed %s of %s.\n", ui.Plural(report.Damaged-int64(len(report.NotFound)), "payload", "payloads"),
+		ui.Plural(report.Damaged, "damaged one", "damaged ones"))
 	if len(report.NotFound) > 0 {
 		return errors.New("some damaged content was not found in " + from)
 	}
 	if report.After.Damaged > 0 {
-		return errors.New(plural(report.After.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")
+		return errors.New(ui.Plural(report.After.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -57,10 +59,10 @@ extended attributes, such as capabilities).`,
 		Args:    arguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			e.noteSecondSource(args[1], argument(args, 2))
+			noteSecondSource(e, args[1], argument(args, 2))
 			return im.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal, completePath),
+		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
 	im.addFlags(cmd)
 	im.addSelection(cmd)
@@ -76,7 +78,7 @@ extended attributes, such as capabilities).`,
 
 // noteSecondSource speaks up if PATH names a local directory besides DIR, as when both were
 // meant to be imported.
-func (e *env) noteSecondSource(dir, path string) {
+func noteSecondSource(e *env, dir, path string) {
 	source, err := os.Stat(dir)
 	other, missing := os.Stat(path)
 	if err != nil || missing != nil || !other.IsDir() || os.SameFile(source, other) || cleanPath(path) == "" {
@@ -85,8 +87,8 @@ func (e *env) noteSecondSource(dir, path string) {
 	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
 		return // it gets its own name
 	}
-	e.notice("%s is where %s goes in the database; the local directory %s is not imported, since an import has one source",
-		quote(absolute(cleanPath(path))), quote(dir), quote(path))
+	e.Notice("%s is where %s goes in the database; the local directory %s is not imported, since an import has one source",
+		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), ui.Quote(path))
 }
 
 // addSelection adds the flags that select which files and metadata are imported.
@@ -99,12 +101,12 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 }
 
 func (im *importing) run(ctx context.Context, e *env, file, from, into string) error {
-	im.quiet = e.quiet
+	im.quiet = e.Quiet
 	if err := im.check(); err != nil {
 		return err
 	}
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
-		return openFailure(file, errIsDirectory)
+		return open.OpenFailure(file, errIsDirectory)
 	}
 	root, err := openLocalDirectory(from)
 	if err != nil {
@@ -117,31 +119,31 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 	if im.dryRun {
 		return im.plan(ctx, e, file, from, root, into)
 	}
-	err = e.write(ctx, file, true, func(s *session) error {
-		entity, err := s.makeTarget(into, root)
+	err = e.Write(ctx, file, true, func(s *open.Session) error {
+		entity, err := makeTarget(s, into, root)
 		if err != nil {
 			return err
 		}
 		return im.transfer(ctx, e, s, from, root, entity, into)
 	})
-	return stopped(ctx, err, "run the same command again to continue")
+	return ui.Stopped(ctx, err, "run the same command again to continue")
 }
 
 // makeTarget returns the directory to import into. If it has to be made and the local one is not
 // open to all, it gets the same permissions: they may be what keeps the files private.
-func (s *session) makeTarget(path string, local *os.Root) (int64, error) {
+func makeTarget(s *open.Session, path string, local *os.Root) (int64, error) {
 	mode := transfer.PrivateMode(local.FS())
-	if _, missing := s.tree.Resolve(path); !isMissing(missing) || mode == 0 {
-		return s.makeDirectories(path)
+	if _, missing := s.Tree.Resolve(path); !isMissing(missing) || mode == 0 {
+		return makeDirectories(s, path)
 	}
 	directory, name := splitPath(path)
-	parent, err := s.makeDirectories(directory)
+	parent, err := makeDirectories(s, directory)
 	if err != nil {
 		return 0, err
 	}
-	made, err := s.tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: mode}})
+	made, err := s.Tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: mode}})
 	if err != nil {
-		return s.makeDirectories(path) // another machine was first, or this says what is wrong
+		return makeDirectories(s, path) // another machine was first, or this says what is wrong
 	}
 	return made[0].Entity, nil
 }
@@ -150,15 +152,15 @@ func (s *session) makeTarget(path string, local *os.Root) (int64, error) {
 // made, it uses an empty one instead.
 func (im *importing) plan(ctx context.Context, e *env, file, from string, root *os.Root, into string) error {
 	missing := false
-	err := e.readOrNothing(ctx, file, func(s *session) error {
-		r, err := s.directoryAt(into)
+	err := e.ReadOrNothing(ctx, file, func(s *open.Session) error {
+		r, err := directoryAt(s, into)
 		if missing = isMissing(err); err != nil {
 			return err
 		}
 		return im.transfer(ctx, e, s, from, root, r.Entity, into)
 	})
 	if missing {
-		err = e.readOrNothing(ctx, "", func(s *session) error {
+		err = e.ReadOrNothing(ctx, "", func(s *open.Session) error {
 			return im.transfer(ctx, e, s, from, root, 0, into)
 		})
 	}
@@ -166,14 +168,14 @@ func (im *importing) plan(ctx context.Context, e *env, file, from string, root *
 }
 
 // transfer runs the import.
-func (im *importing) transfer(ctx context.Context, e *env, s *session, from string, root *os.Root, entity int64, into string) error {
+func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, from string, root *os.Root, entity int64, into string) error {
 	source := root.FS()
 	if err := im.checkMounted(s, from, source, entity); err != nil {
 		return err
 	}
-	b := e.newBar("import", 0)
+	b := e.NewBar("import", 0)
 	scanned := scan(ctx, source, b)
-	before, err := s.db.Snapshot()
+	before, err := s.DB.Snapshot()
 	if err != nil {
 		return err
 	}
@@ -187,9 +189,9 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	if options.Source, err = filepath.Abs(from); err == nil {
 		options.IndexDir = e.indexes
 	}
-	report, err := s.tree.Import(ctx, source, entity, options)
+	report, err := s.Tree.Import(ctx, source, entity, options)
 	scanned()
-	b.done(report.Bytes)
+	b.Done(report.Bytes)
 	verb := "Imported"
 	if im.dryRun {
 		verb = "Would import"
@@ -197,9 +199,9 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 	switch {
 	case err != nil || im.tag == "" || im.dryRun:
 	case report.Failed > 0:
-		e.notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
+		e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
 	default:
-		err = s.db.SetTag(ctx, im.tag, report.Revision)
+		err = s.DB.SetTag(ctx, im.tag, report.Revision)
 	}
 	err = im.finish(ctx, e, verb, "into "+absolute(into), report, err)
 	if !im.json && err == nil && !im.dryRun {
@@ -207,18 +209,18 @@ func (im *importing) transfer(ctx context.Context, e *env, s *session, from stri
 		if report.Revision == before.Revision() {
 			as = ", as before"
 		}
-		e.printf("Revision %d%s.\n", report.Revision, as)
+		e.Printf("Revision %d%s.\n", report.Revision, as)
 	}
 	return err
 }
 
 // checkMounted refuses to mirror a directory without files into one with some: after a few
 // such imports and forgets the history would have nothing else.
-func (im *importing) checkMounted(s *session, from string, source fs.FS, entity int64) error {
+func (im *importing) checkMounted(s *open.Session, from string, source fs.FS, entity int64) error {
 	if !im.delete && !im.excluded || im.allowEmpty {
 		return nil
 	}
-	target, err := s.directoryFS(entity)
+	target, err := directoryFS(s, entity)
 	if err != nil {
 		return err
 	}
@@ -241,7 +243,7 @@ func indexDir() string {
 func openLocalDirectory(path string) (*os.Root, error) {
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
-		err = about(path, errors.New("is not a directory; stardust put stores single files"))
+		err = ui.About(path, errors.New("is not a directory; stardust put stores single files"))
 	}
 	if err != nil {
 		return nil, err
@@ -251,8 +253,8 @@ func openLocalDirectory(path string) (*os.Root, error) {
 
 // scan counts the bytes for the bar, if it is shown, while the import goes on.
 // The caller calls the function returned to end it and wait for it.
-func scan(ctx context.Context, source fs.FS, b *bar) (end func()) {
-	if b.progress == nil {
+func scan(ctx context.Context, source fs.FS, b *ui.Bar) (end func()) {
+	if !b.Visible() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -264,7 +266,7 @@ func scan(ctx context.Context, source fs.FS, b *bar) (end func()) {
 			if err == nil && entry.Type().IsRegular() {
 				if info, err := entry.Info(); err == nil {
 					total += info.Size()
-					b.setTotal(total)
+					b.SetTotal(total)
 				}
 			}
 			return ctx.Err()

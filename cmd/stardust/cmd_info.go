@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newInfoCommand(e *env) *cobra.Command {
@@ -18,19 +20,19 @@ func newInfoCommand(e *env) *cobra.Command {
 		Args:    arguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.read(cmd.Context(), args[0], nil, func(s *session) error {
-				info, err := s.db.Info()
+			return e.Read(cmd.Context(), args[0], nil, func(s *open.Session) error {
+				info, err := s.DB.Info()
 				if err != nil {
 					return err
 				}
 				if asJSON {
-					return e.printJSON(info)
+					return e.PrintJSON(info)
 				}
 				printInfo(e, &info, &size)
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	jsonFlag(cmd, &asJSON)
 	size.addFlags(cmd)
@@ -39,7 +41,7 @@ func newInfoCommand(e *env) *cobra.Command {
 
 func printInfo(e *env, info *stardust.Info, size *sizes) {
 	for _, line := range []struct{ label, value string }{
-		{"path", e.name(info.Path)},
+		{"path", e.Name(info.Path)},
 		{"format", fmt.Sprint(info.Format)},
 		{"identity", info.Identity},
 		{"file size", size.format(e, info.FileSize)},
@@ -52,10 +54,10 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		{"compression", string(info.Compression)},
 		{"encrypted", yesOrNo(info.Encrypted)},
 	} {
-		e.println(fmt.Sprintf("%-14s %s", line.label, line.value))
+		e.Println(fmt.Sprintf("%-14s %s", line.label, line.value))
 	}
 	if info.MissingChunks > 0 {
-		e.println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", plural(info.MissingChunks, "chunk", "chunks"), unit(size.format(e, info.MissingBytes))))
+		e.Println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", ui.Plural(info.MissingChunks, "chunk", "chunks"), unit(size.format(e, info.MissingBytes))))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 func newKeyListCommand(e *env) *cobra.Command {
@@ -14,8 +15,8 @@ func newKeyListCommand(e *env) *cobra.Command {
 		Example: `  stardust key list photos.stardust`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			inUse := e.keyInUse()
-			return e.withKeyring(cmd.Context(), args[0], false, func(ring keyring) error {
+			inUse := e.KeyInUse()
+			return e.WithKeyring(cmd.Context(), args[0], false, func(ring open.Keyring) error {
 				var keys []stardust.Key
 				if ring != nil {
 					var err error
@@ -24,21 +25,21 @@ func newKeyListCommand(e *env) *cobra.Command {
 					}
 				}
 				if asJSON {
-					return e.printJSON(append([]stardust.Key{}, keys...))
+					return e.PrintJSON(append([]stardust.Key{}, keys...))
 				}
 				if ring == nil {
-					e.notice("%s is not encrypted", args[0])
+					e.Notice("%s is not encrypted", args[0])
 				}
 				for _, k := range keys {
-					e.printf("%2d  %-10s  %s\n", k.Number, k.Kind, e.name(k.Label))
+					e.Printf("%2d  %-10s  %s\n", k.Number, k.Kind, e.Name(k.Label))
 				}
 				if len(keys) > 1 {
-					e.notice("key %d is the one that you gave", inUse())
+					e.Notice("key %d is the one that you gave", inUse())
 				}
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 	jsonFlag(cmd, &asJSON)
 	return cmd

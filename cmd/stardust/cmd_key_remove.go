@@ -5,6 +5,9 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newKeyRemoveCommand(e *env) *cobra.Command {
@@ -20,23 +23,23 @@ a warning.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.Atoi(args[1])
 			if err != nil {
-				return usagef("%s is not the number of a key", quote(args[1]))
+				return ui.Usagef("%s is not the number of a key", ui.Quote(args[1]))
 			}
-			inUse := e.keyInUse()
-			return e.withKeyring(cmd.Context(), args[0], true, func(keys keyring) error {
+			inUse := e.KeyInUse()
+			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
 				if keys == nil {
 					return errPlain(args[0])
 				}
-				if number == inUse() && e.keys.asked != "" {
+				if number == inUse() && e.Keys.Asked != "" {
 					return fmt.Errorf("key %d is the passphrase that you typed; type one that stays, so that you are not locked out", number)
 				}
 				err := keys.RemoveKey(number)
 				if err == nil && number == inUse() { // even with --quiet
-					fmt.Fprintf(e.err, "key %d was the one that you gave, and does not open the database any more; try another one now\n", number)
+					fmt.Fprintf(e.Err, "key %d was the one that you gave, and does not open the database any more; try another one now\n", number)
 				}
 				return err
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completeNothing),
+		ValidArgsFunction: complete(e, completeFile, completeNothing),
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/parse"
 )
@@ -48,12 +50,12 @@ revision of --at) through all of its names instead.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if h.last < 0 {
-				return usagef("--last cannot be negative")
+				return ui.Usagef("--last cannot be negative")
 			}
-			return e.read(ctx, args[0], &at, func(s *session) error {
+			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
 				if cmd.Flags().Changed("from") {
 					var err error
-					if h.from.number, err = history.Resolve(s.db, cmp.Or(h.from.text, history.Latest), e.now()); err != nil {
+					if h.from.number, err = history.Resolve(s.DB, cmp.Or(h.from.text, history.Latest), e.Now()); err != nil {
 						return err
 					}
 				}
@@ -63,7 +65,7 @@ revision of --at) through all of its names instead.`,
 				return h.transactions(ctx, e, s, &at)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	cmd.Flags().Var(&h.from, "from", "start at this revision, tag or time")
@@ -76,8 +78,8 @@ revision of --at) through all of its names instead.`,
 }
 
 // transactions prints the history of the whole database.
-func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *revision) error {
-	tags, err := s.db.Tags()
+func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at *revision) error {
+	tags, err := s.DB.Tags()
 	if err != nil {
 		return err
 	}
@@ -100,7 +102,7 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *rev
 		kept = kept[:0]
 		return nil
 	}
-	for t, err := range s.db.Transactions(h.from.number) {
+	for t, err := range s.DB.Transactions(h.from.number) {
 		after = t.Time
 		if h.last == 0 {
 			err = cmp.Or(flush(), err)
@@ -120,18 +122,18 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *session, at *rev
 }
 
 // transaction prints a transaction; next is the time of the following one, if there is any.
-func (h *logFlags) transaction(ctx context.Context, e *env, s *session, t *stardust.Transaction, next time.Time) error {
+func (h *logFlags) transaction(ctx context.Context, e *env, s *open.Session, t *stardust.Transaction, next time.Time) error {
 	var options history.ChangesOptions
 	if !h.all && !h.json {
 		options.Limit = logChanges
 	}
-	changes, err := history.ChangesOf(ctx, s.db, t, &options)
+	changes, err := history.ChangesOf(ctx, s.DB, t, &options)
 	if err != nil {
 		return err
 	}
 	show := newChanges(changes.List)
 	if h.json {
-		return e.printJSON(struct {
+		return e.PrintJSON(struct {
 			Revision int64     `json:"revision"`
 			Time     time.Time `json:"time"`
 			Message  string    `json:"message,omitempty"`
@@ -140,19 +142,19 @@ func (h *logFlags) transaction(ctx context.Context, e *env, s *session, t *stard
 			Gone     bool      `json:"forgotten,omitempty"`
 		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten})
 	}
-	e.printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes.Counts))
+	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes.Counts))
 	for line := range strings.Lines(t.Message()) {
-		e.println("    " + e.name(strings.TrimSuffix(line, "\n")))
+		e.Println("    " + e.Name(strings.TrimSuffix(line, "\n")))
 	}
 	for _, c := range show {
 		suffix := ""
 		if c.Kind == stardust.KindDirectory {
 			suffix = "/"
 		}
-		e.println("    " + mark(c.Action) + " " + e.name(c.Path) + suffix)
+		e.Println("    " + mark(c.Action) + " " + e.Name(c.Path) + suffix)
 	}
 	if more := changes.Total - len(show); more > 0 {
-		e.printf("    and %d more; --all shows them\n", more)
+		e.Printf("    and %d more; --all shows them\n", more)
 	}
 	return nil
 }
@@ -197,20 +199,20 @@ type version struct {
 }
 
 // versions prints the history of a path or of its node, also after the revision of --at.
-func (h *logFlags) versions(ctx context.Context, e *env, s *session, path string, mustExist bool) error {
+func (h *logFlags) versions(ctx context.Context, e *env, s *open.Session, path string, mustExist bool) error {
 	if path == "" {
-		return about("/", errors.New("the root directory has no versions; leave the path out to see the whole history"))
+		return ui.About("/", errors.New("the root directory has no versions; leave the path out to see the whole history"))
 	}
-	r, absent := s.resolve(path)
+	r, absent := resolvePath(s, path)
 	if absent != nil && (h.entity || mustExist) {
 		return absent
 	}
 	var versions []history.Version
 	var err error
 	if h.entity {
-		versions, err = history.EntityVersions(ctx, s.db, r.Entity, history.Scope{})
+		versions, err = history.EntityVersions(ctx, s.DB, r.Entity, history.Scope{})
 	} else {
-		versions, err = history.Versions(ctx, s.db, path, history.Scope{})
+		versions, err = history.Versions(ctx, s.DB, path, history.Scope{})
 	}
 	if err != nil || len(versions) == 0 {
 		return cmp.Or(err, absent)
@@ -229,9 +231,9 @@ func (h *logFlags) versions(ctx context.Context, e *env, s *session, path string
 	return nil
 }
 
-func (h *logFlags) version(e *env, s *session, v *history.Version) error {
+func (h *logFlags) version(e *env, s *open.Session, v *history.Version) error {
 	if h.json {
-		return e.printJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
+		return e.PrintJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
 	}
 	size, digest := "-", "-"
 	if v.Kind == stardust.KindFile {
@@ -241,6 +243,6 @@ func (h *logFlags) version(e *env, s *session, v *history.Version) error {
 	if v.Removed {
 		end = fmt.Sprintf("  (removed by revision %d)", v.Until)
 	}
-	e.printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Since, s.timestamp(v.Since, v.Time), size, digest, e.name(v.Path), end)
+	e.Printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Since, revisionTimestamp(s, v.Since, v.Time), size, digest, e.Name(v.Path), end)
 	return nil
 }

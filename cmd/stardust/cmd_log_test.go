@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 type writerFunc func(p []byte) (int, error)
@@ -28,8 +30,8 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 			}
 			must := func(line string) {
 				e, _ := testEnv()
-				if command(e, line) != exitOK {
-					t.Fatalf("%s: %v", line, e.err)
+				if command(e, line) != ui.ExitOK {
+					t.Fatalf("%s: %v", line, e.Err)
 				}
 			}
 			// Revisions 2, 4, 5, 6 and 7.
@@ -39,13 +41,13 @@ func TestOvertakenLogSaysWhatWasForgotten(t *testing.T) {
 			e, _ := testEnv()
 			forget := sync.OnceFunc(func() { must("forget " + test.forget) })
 			var out strings.Builder
-			e.out = bufio.NewWriterSize(writerFunc(func(p []byte) (int, error) { forget(); return out.Write(p) }), 1)
+			e.Out = bufio.NewWriterSize(writerFunc(func(p []byte) (int, error) { forget(); return out.Write(p) }), 1)
 			code := command(e, test.log)
 			if name == "versions" {
-				if code != exitOK || !strings.Contains(out.String(), " /b\n") || !strings.Contains(out.String(), " /c  (removed by revision 6)") {
+				if code != ui.ExitOK || !strings.Contains(out.String(), " /b\n") || !strings.Contains(out.String(), " /c  (removed by revision 6)") {
 					t.Errorf("exit code %d, %q", code, &out)
 				}
-			} else if said := e.err.(*strings.Builder).String(); code != exitFailed || !strings.Contains(said, "was forgotten") {
+			} else if said := e.Err.(*strings.Builder).String(); code != ui.ExitFailed || !strings.Contains(said, "was forgotten") {
 				t.Errorf("exit code %d, %q", code, said)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 // listing is how ls and find print nodes.
@@ -47,11 +48,11 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 			if len(paths) == 0 {
 				paths = []string{""}
 			}
-			return e.read(cmd.Context(), args[0], &at, func(s *session) error {
+			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
 				return l.list(e, s, paths)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	l.addFlags(cmd)
@@ -59,11 +60,11 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 }
 
 // list prints the files among several paths, and then what is in the directories.
-func (l *listing) list(e *env, s *session, paths []string) error {
+func (l *listing) list(e *env, s *open.Session, paths []string) error {
 	var inside []stardust.Entry
 	for _, path := range paths {
 		path = cleanPath(path)
-		r, err := s.resolve(path)
+		r, err := resolvePath(s, path)
 		if err != nil {
 			return err
 		}
@@ -76,9 +77,9 @@ func (l *listing) list(e *env, s *session, paths []string) error {
 	for i, directory := range inside {
 		if len(paths) > 1 && !l.json && !l.null {
 			if i > 0 || len(paths) > len(inside) {
-				e.println("")
+				e.Println("")
 			}
-			e.println(e.name(absolute(directory.Path)) + ":")
+			e.Println(e.Name(absolute(directory.Path)) + ":")
 		}
 		if err := l.directory(e, s, directory); err != nil {
 			return err
@@ -87,8 +88,8 @@ func (l *listing) list(e *env, s *session, paths []string) error {
 	return nil
 }
 
-func (l *listing) directory(e *env, s *session, d stardust.Entry) error {
-	for child, err := range s.tree.Children(d.Record.Entity) {
+func (l *listing) directory(e *env, s *open.Session, d stardust.Entry) error {
+	for child, err := range s.Tree.Children(d.Record.Entity) {
 		if err == nil {
 			err = l.print(e, join(d.Path, child.Name), child.Name, child)
 		}
@@ -102,24 +103,24 @@ func (l *listing) directory(e *env, s *session, d stardust.Entry) error {
 // print prints one node under a name for people, or by its path as JSON.
 func (l *listing) print(e *env, path, name string, r stardust.Record) error {
 	if l.json {
-		return e.printJSON(newNode(path, r))
+		return e.PrintJSON(newNode(path, r))
 	}
 	if l.null {
-		e.printf("%s\x00", name)
+		e.Printf("%s\x00", name)
 		return nil
 	}
-	name = e.name(name)
+	name = e.Name(name)
 	if l.slash && isDirectory(r) {
 		name += "/"
 	}
 	if !l.long {
-		e.println(name)
+		e.Println(name)
 		return nil
 	}
 	size, digest := "-", "-"
 	if !isDirectory(r) {
 		size, digest = l.format(e, r.Size), r.Digest.String()[:12]
 	}
-	e.println(fmt.Sprintf("%-9s %12s %9d  %-12s  %s", r.Kind, size, r.Revision, digest, name))
+	e.Println(fmt.Sprintf("%-9s %12s %9d  %-12s  %s", r.Kind, size, r.Revision, digest, name))
 	return nil
 }

@@ -33,6 +33,6 @@ func newManCommand(e *env) *cobra.Command {
 			root.DisableAutoGenTag = true
 			return doc.GenManTree(root, header, args[0])
 		},
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -53,22 +55,22 @@ func (f *mirrorFlags) addFlags(cmd *cobra.Command) {
 func (f *mirrorFlags) check() error {
 	switch {
 	case f.upstream == "":
-		return usagef("--upstream is missing: the URL of the store to mirror")
+		return ui.Usagef("--upstream is missing: the URL of the store to mirror")
 	case f.dir == "":
-		return usagef("--dir is missing: the directory of the local copies")
+		return ui.Usagef("--dir is missing: the directory of the local copies")
 	case f.downloads < 1 || f.downloads > maxDownloads:
-		return usagef("--downloads %d: must be 1 to %d", f.downloads, maxDownloads)
+		return ui.Usagef("--downloads %d: must be 1 to %d", f.downloads, maxDownloads)
 	case f.nested():
-		return usagef("--dir %s is inside --upstream, and would mirror itself", quote(f.dir))
+		return ui.Usagef("--dir %s is inside --upstream, and would mirror itself", ui.Quote(f.dir))
 	}
 	return nil
 }
 
 // nested reports whether the directory lies in an upstream that is a local directory.
 func (f *mirrorFlags) nested() bool {
-	l, _ := locate(f.upstream, false) // opening it reports what is wrong
+	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
-	return l.directory() != "" && lies(filepath.ToSlash(dir), filepath.ToSlash(l.directory()))
+	return l.Directory() != "" && lies(filepath.ToSlash(dir), filepath.ToSlash(l.Directory()))
 }
 
 // maxDownloads bounds --downloads: each is a connection.
@@ -84,35 +86,31 @@ func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(*mirror.Mirror) 
 			return err
 		}
 		if _, err := os.Stat(f.dir); err != nil {
-			return aboutStore(f.dir, errors.New("there is no such directory; mirror warm and mirror serve make it"))
+			return open.AboutStore(f.dir, errors.New("there is no such directory; mirror warm and mirror serve make it"))
 		}
-		return aboutStore(f.dir, errors.New("is not the directory of a mirror"))
+		return open.AboutStore(f.dir, errors.New("is not the directory of a mirror"))
 	}
 	return f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, fn)
 }
 
 // open opens the mirror and calls fn with it.
 func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn func(*mirror.Mirror) error) error {
-	return f.openWith(ctx, e, policy, mirror.Options{WithoutRemoteScan: true, Verify: true, Logger: e.logger()}, fn)
+	return f.openWith(ctx, e, policy, mirror.Options{WithoutRemoteScan: true, Verify: true, Logger: e.Logger()}, fn)
 }
 
 // openWith is open with options, to which it adds what flags say of every mirror.
 func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy, options mirror.Options, fn func(*mirror.Mirror) error) error {
-	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, commandRetries
-	return e.withStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
+	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
+	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
 		m, err := mirror.Open(ctx, f.dir, store, policy, &options)
 		if err != nil {
-			return aboutStore(f.dir, err)
+			return open.AboutStore(f.dir, err)
 		}
 		defer func() {
 			if closed := m.Close(); err == nil {
-				err = aboutStore(f.dir, closed)
+				err = open.AboutStore(f.dir, closed)
 			}
 		}()
 		return fn(m)
 	})
 }
-
-// commandRetries is how often a command repeats a call that failed for a transient
-// reason; somebody is waiting for the outcome.
-const commandRetries = 8

@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -19,7 +21,7 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 		Args:    arguments(0, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
-				return usagef("give paths, or --all")
+				return ui.Usagef("give paths, or --all")
 			}
 			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
 				var paths []objectstore.Path
@@ -31,15 +33,15 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 				for _, arg := range args {
 					path, err := objectstore.KeyPath(arg)
 					if err != nil {
-						return &usageError{err}
+						return ui.Usage(err)
 					}
 					if !m.Handle().Contains(path) {
-						return aboutStore(arg, errors.New("there is no local copy"))
+						return open.AboutStore(arg, errors.New("there is no local copy"))
 					}
 					paths = append(paths, path)
 				}
 				removed, err := m.Evict(cmd.Context(), paths...)
-				e.printf("%s removed.\n", objects(int64(removed)))
+				e.Printf("%s removed.\n", objects(int64(removed)))
 				return err
 			})
 		},

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/storemount"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/slatedb"
@@ -39,11 +41,11 @@ docs/mount.md for keys that are not valid paths.`,
 				return err
 			}
 			if f.refresh < 0 {
-				return usagef("--refresh %v: it cannot be negative", f.refresh)
+				return ui.Usagef("--refresh %v: it cannot be negative", f.refresh)
 			}
 			return f.run(cmd.Context(), e, args[0])
 		},
-		ValidArgsFunction: e.complete(completeLocal),
+		ValidArgsFunction: complete(e, completeLocal),
 	}
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
@@ -76,14 +78,14 @@ func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 		return err
 	}
 	options := mirror.Options{
-		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.serviceLogger(),
+		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.ServiceLogger(),
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {
-		shown, err := storemount.New(m, dir, &storemount.Options{Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Log: e.serviceLogger()})
+		shown, err := storemount.New(m, dir, &storemount.Options{Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Log: e.ServiceLogger()})
 		if err != nil {
 			return err
 		}
-		e.notice("mounted %s on %s, read-only; interrupt, or umount it, to end", redacted(f.upstream), dir)
+		e.Notice("mounted %s on %s, read-only; interrupt, or umount it, to end", open.Redacted(f.upstream), dir)
 		wait := func() error {
 			shown.Wait()
 			return nil

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/mirror"
 )
 
@@ -17,11 +18,11 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
 				result, err := m.Scan(cmd.Context())
 				if err != nil {
-					return aboutStore(f.upstream, err)
+					return open.AboutStore(f.upstream, err)
 				}
-				e.printf("%s looked at, %d removed.\n", objects(int64(result.Local)), result.Removed)
+				e.Printf("%s looked at, %d removed.\n", objects(int64(result.Local)), result.Removed)
 				if result.Refetched > 0 {
-					e.printf("%s overwritten upstream and downloaded again.\n", objects(int64(result.Refetched)))
+					e.Printf("%s overwritten upstream and downloaded again.\n", objects(int64(result.Refetched)))
 				}
 				return nil
 			})

@@ -7,13 +7,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/mirror"
@@ -74,15 +75,15 @@ active requests and exits.`,
 				return err
 			}
 			if f.requests < 0 {
-				return usagef("--max-requests %d: it cannot be negative", f.requests)
+				return ui.Usagef("--max-requests %d: it cannot be negative", f.requests)
 			}
 			if f.calls < 0 {
-				return usagef("--upstream-calls %d: it cannot be negative", f.calls)
+				return ui.Usagef("--upstream-calls %d: it cannot be negative", f.calls)
 			}
 			if (f.certFile == "") != (f.keyFile == "") {
-				return usagef("--tls-cert and --tls-key go together")
+				return ui.Usagef("--tls-cert and --tls-key go together")
 			}
-			return e.serve(cmd.Context(), &f)
+			return serveMirror(cmd.Context(), e, &f)
 		},
 	}
 	f.addFlags(cmd)
@@ -105,16 +106,16 @@ active requests and exits.`,
 	return cmd
 }
 
-func (e *env) serve(ctx context.Context, f *serveFlags) error {
+func serveMirror(ctx context.Context, e *env, f *serveFlags) error {
 	credentials, err := f.credentials(e)
 	if err != nil {
 		return err
 	}
-	serverOptions := s3.ServerOptions{Logger: e.logger()}
+	serverOptions := s3.ServerOptions{Logger: e.Logger()}
 	if f.certFile != "" {
-		certificate, err := readCertificate(f.certFile, f.keyFile)
+		certificate, err := open.ReadCertificate(f.certFile, f.keyFile)
 		if err != nil {
-			return about("the TLS certificate", err)
+			return ui.About("the TLS certificate", err)
 		}
 		serverOptions.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}
 	}
@@ -127,25 +128,25 @@ func (e *env) serve(ctx context.Context, f *serveFlags) error {
 	if err := f.checkExposure(listener.Addr()); err != nil {
 		return err
 	}
-	return e.withStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
+	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
 		options, err := f.options(e, store, credentials)
 		if err != nil {
 			return err
 		}
 		s, err := sidecar.New(ctx, options)
 		if err != nil {
-			return aboutStore(f.dir, err)
+			return open.AboutStore(f.dir, err)
 		}
 		defer func() {
 			if closed := s.Close(context.WithoutCancel(ctx)); err == nil {
-				err = aboutStore(f.dir, closed)
+				err = open.AboutStore(f.dir, closed)
 			}
 		}()
 		scheme := "http"
 		if serverOptions.TLS != nil {
 			scheme = "https"
 		}
-		e.notice("serving %s at %s://%s/%s; its state is at %s://%s/status", redacted(f.upstream),
+		e.Notice("serving %s at %s://%s/%s; its state is at %s://%s/status", open.Redacted(f.upstream),
 			scheme, listener.Addr(), f.bucket, scheme, listener.Addr())
 		return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 	})
@@ -160,9 +161,9 @@ func (f *serveFlags) checkExposure(addr net.Addr) error {
 	case ok && tcp.IP.IsLoopback():
 		return nil
 	case f.anonymous:
-		return usagef("--listen %s with --anonymous would let every machine that reaches it read and write the bucket: leave out --anonymous, or listen on 127.0.0.1", f.listen)
+		return ui.Usagef("--listen %s with --anonymous would let every machine that reaches it read and write the bucket: leave out --anonymous, or listen on 127.0.0.1", f.listen)
 	case f.certFile == "":
-		return usagef("--listen %s without TLS would send objects unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", f.listen)
+		return ui.Usagef("--listen %s without TLS would send objects unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", f.listen)
 	}
 	return nil
 }
@@ -176,7 +177,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},
 		UpstreamCalls: f.calls, UpstreamBytesPerSecond: int64(f.bandwidth),
-		MaxConcurrentRequests: f.requests, Now: e.now, Logger: e.serviceLogger(),
+		MaxConcurrentRequests: f.requests, Now: e.Now, Logger: e.ServiceLogger(),
 	}
 	if f.policy.name == "slatedb" {
 		root, err := f.policy.slateRoot()
@@ -202,19 +203,6 @@ func (f *serveFlags) credentials(e *env) (map[string]string, error) {
 		return map[string]string{access: secret}, nil
 	}
 	access, secret = "stardust", rand.Text()
-	fmt.Fprintf(e.err, "made up for this run: %s=%s %s=%s\n", envAccessKey, access, envSecretKey, secret)
+	fmt.Fprintf(e.Err, "made up for this run: %s=%s %s=%s\n", envAccessKey, access, envSecretKey, secret)
 	return map[string]string{access: secret}, nil
-}
-
-// serviceLogger returns the log of a long-running command: what an operator
-// wants to know, on standard error.
-func (e *env) serviceLogger() *slog.Logger {
-	if e.verbose {
-		return e.logger()
-	}
-	level := slog.LevelInfo
-	if e.quiet {
-		level = slog.LevelWarn
-	}
-	return slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: level}))
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // The endpoint's own keys in these tests.
@@ -327,7 +329,7 @@ func TestServePolicies(t *testing.T) {
 			}
 		}
 		code, stdout, stderr := stardustCommand(t, dir, "mirror", "warm", "--upstream", "./up", "--dir", "m", "--policy", "slatedb", "--root", "db")
-		if code != 0 || !strings.HasPrefix(stdout, plural(int64(strings.Count(ssts, "\n")), "object", "objects")+" local") {
+		if code != 0 || !strings.HasPrefix(stdout, ui.Plural(int64(strings.Count(ssts, "\n")), "object", "objects")+" local") {
 			t.Errorf("warm: %d, %s%s", code, stdout, stderr)
 		}
 		s := serve(t, dir, "--upstream", "./up", "--policy", "slatedb", "--root", "/db/", "--compactions-poll", "1h")

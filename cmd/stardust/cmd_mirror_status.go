@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 )
 
@@ -20,9 +21,9 @@ status page, /status, with downloads and queues.`,
 			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
 				stats := m.Handle().Stats()
 				if asJSON {
-					return e.printJSON(mirrorStatus{stats.Objects, stats.Bytes, stats.Startup.Invalid, stats.Startup.Temporary})
+					return e.PrintJSON(mirrorStatus{stats.Objects, stats.Bytes, stats.Startup.Invalid, stats.Startup.Temporary})
 				}
-				e.printf("%s, %s\n", objects(stats.Objects), humanSize(stats.Bytes))
+				e.Printf("%s, %s\n", objects(stats.Objects), ui.Size(stats.Bytes))
 				return nil
 			})
 		},

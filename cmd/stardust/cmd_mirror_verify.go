@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -40,19 +42,19 @@ func verifyMirror(ctx context.Context, e *env, m *mirror.Mirror, repair bool) er
 			continue
 		}
 		bad++
-		e.notice("damaged: %s", explain(aboutStore(path.String(), err)))
+		e.Notice("damaged: %s", ui.Explain(open.AboutStore(path.String(), err)))
 		if !repair {
 			continue
 		}
 		if err := replaceCopy(ctx, m, path); err != nil {
-			e.notice("not repaired: %s", explain(aboutStore(path.String(), err)))
+			e.Notice("not repaired: %s", ui.Explain(open.AboutStore(path.String(), err)))
 			continue
 		}
 		repaired++
 	}
 	startup := m.Handle().Stats().Startup
 	dropped := int64(startup.Invalid + startup.Unreadable)
-	e.printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
+	e.Printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
 	switch {
 	case dropped > 0:
 		return fmt.Errorf("%s dropped because of a wrong size or bad metadata; mirror warm downloads what is missing", objects(dropped))

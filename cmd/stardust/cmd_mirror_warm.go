@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -42,13 +44,13 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 		return err
 	}
 	if f.policy.name == "lru" {
-		return usagef("--policy lru keeps what is read, so there is nothing to warm")
+		return ui.Usagef("--policy lru keeps what is read, so there is nothing to warm")
 	}
 	if f.policy.name == "slatedb" && root == nil {
-		return usagef("--policy slatedb needs --root to know which database to warm")
+		return ui.Usagef("--policy slatedb needs --root to know which database to warm")
 	}
 	return f.open(ctx, e, policy, func(m *mirror.Mirror) error {
-		watch := e.watchDownloads(ctx, m)
+		watch := watchDownloads(ctx, e, m)
 		var err error
 		switch policy := policy.(type) {
 		case *slatedb.Policy:
@@ -60,12 +62,12 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 		}
 		stats := watch.done()
 		if err != nil {
-			return stopped(ctx, aboutStore(f.upstream, err), "what was downloaded stays; run the same command again to continue")
+			return ui.Stopped(ctx, open.AboutStore(f.upstream, err), "what was downloaded stays; run the same command again to continue")
 		}
-		e.printf("%s local (%s), %s downloaded (%s).\n", objects(stats.Objects), humanSize(stats.Bytes),
-			objects(stats.Counters.Downloads), humanSize(stats.DownloadedBytes))
+		e.Printf("%s local (%s), %s downloaded (%s).\n", objects(stats.Objects), ui.Size(stats.Bytes),
+			objects(stats.Counters.Downloads), ui.Size(stats.DownloadedBytes))
 		return nil
 	})
 }
 
-func objects(n int64) string { return plural(n, "object", "objects") }
+func objects(n int64) string { return ui.Plural(n, "object", "objects") }

@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newMkdirCommand(e *env) *cobra.Command {
@@ -20,36 +22,36 @@ parents are created in the same commit, and an existing directory is not an erro
 		Args:    arguments(2, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.write(cmd.Context(), args[0], true, func(s *session) error {
+			return e.Write(cmd.Context(), args[0], true, func(s *open.Session) error {
 				for _, path := range args[1:] {
-					if err := s.makeDirectory(cleanPath(path), parents); err != nil {
+					if err := makeDirectory(s, cleanPath(path), parents); err != nil {
 						return err
 					}
 				}
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().BoolVarP(&parents, "parents", "p", false, "create missing parents; an existing directory is not an error")
 	return cmd
 }
 
-func (s *session) makeDirectory(path string, parents bool) error {
+func makeDirectory(s *open.Session, path string, parents bool) error {
 	if parents {
-		_, err := s.makeDirectories(path)
+		_, err := makeDirectories(s, path)
 		return err
 	}
 	directory, name := splitPath(path)
 	if name == "" {
 		return fmt.Errorf("the root directory always exists")
 	}
-	parent, err := s.directoryAt(directory)
+	parent, err := directoryAt(s, directory)
 	if isMissing(err) {
 		return fmt.Errorf("the directory %s does not exist; -p makes it as well", absolute(directory))
 	}
 	if err == nil {
-		_, err = s.tree.Create(stardust.NewNode{Name: name, Parent: parent.Entity})
+		_, err = s.Tree.Create(stardust.NewNode{Name: name, Parent: parent.Entity})
 	}
-	return about(absolute(path), err)
+	return ui.About(absolute(path), err)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/gateway/mount"
 )
 
@@ -40,7 +41,7 @@ more than once. See docs/mount.md for differences from other file systems.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.run(cmd.Context(), e, args[0], args[1])
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	flags := cmd.Flags()
 	flags.Var(&f.at, "at", "show the tree as it was at this revision (see stardust log), read-only")
@@ -52,36 +53,36 @@ more than once. See docs/mount.md for differences from other file systems.`,
 
 func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 	show := func(db *stardust.DB, snapshot *stardust.Snapshot, readOnly bool) error {
-		options := &mount.Options{Snapshot: snapshot, ReadOnly: readOnly, AllowOther: f.allowOther, Drafts: f.drafts, Log: slog.New(slog.NewTextHandler(e.err, nil))}
+		options := &mount.Options{Snapshot: snapshot, ReadOnly: readOnly, AllowOther: f.allowOther, Drafts: f.drafts, Log: slog.New(slog.NewTextHandler(e.Err, nil))}
 		origin, err := bucketdb.Origin(ctx, db)
 		if err != nil {
 			return err
 		}
-		options.Uses = localPaths(e.upstream, origin)
+		options.Uses = localPaths(e.Upstream, origin)
 		m, err := mount.New(db, dir, options)
 		if err != nil {
 			return err
 		}
-		e.notice("mounted %s on %s; interrupt, or umount it, to end", file, dir)
+		e.Notice("mounted %s on %s; interrupt, or umount it, to end", file, dir)
 		return untilUnmounted(ctx, m.Wait, m.Unmount)
 	}
 	switch {
 	case f.at.set:
-		return e.read(ctx, file, nil, func(s *session) error {
-			snapshot, err := f.at.view(s.db)
+		return e.Read(ctx, file, nil, func(s *open.Session) error {
+			snapshot, err := f.at.View(s.DB)
 			if err != nil {
 				return err
 			}
-			return show(s.db, snapshot, true)
+			return show(s.DB, snapshot, true)
 		})
 	case f.readOnly:
-		db, err := e.openToServe(ctx, file, e.options(true))
+		db, err := e.OpenToServe(ctx, file, e.Options(true))
 		if err != nil {
 			return err
 		}
-		return errors.Join(show(db.DB, nil, true), db.close())
+		return errors.Join(show(db.DB, nil, true), db.Close())
 	}
-	return e.write(ctx, file, true, func(s *session) error { return show(s.db, nil, false) })
+	return e.Write(ctx, file, true, func(s *open.Session) error { return show(s.DB, nil, false) })
 }
 
 // untilUnmounted waits for the end of a mount, which it ends itself when ctx does.
@@ -102,7 +103,7 @@ func localPaths(stores ...string) (paths []string) {
 		if store == "" {
 			continue
 		}
-		text, _ := place{text: store}.lasting() // opening it has said what is wrong
+		text, _ := open.Place{Text: store}.Absolute() // opening it has said what is wrong
 		if filepath.IsAbs(text) {
 			paths = append(paths, text)
 		} else if u, err := url.Parse(text); err == nil && u.Scheme == "file" {

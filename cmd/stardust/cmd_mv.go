@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newMvCommand(e *env) *cobra.Command {
@@ -23,44 +25,44 @@ directory.`,
 		Args:    arguments(3, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.write(cmd.Context(), args[0], false, func(s *session) error {
+			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
 				sources := args[1 : len(args)-1]
-				d, err := s.destination(args[len(args)-1], len(sources) > 1)
+				d, err := findDestination(s, args[len(args)-1], len(sources) > 1)
 				if err != nil {
 					return err
 				}
 				for _, source := range sources {
-					if err := s.move(cleanPath(source), d, replace); err != nil {
+					if err := moveNodes(s, cleanPath(source), d, replace); err != nil {
 						return err
 					}
 				}
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace an existing destination")
 	return cmd
 }
 
-func (s *session) move(source string, d destination, replace bool) error {
-	r, err := s.tree.Resolve(source)
+func moveNodes(s *open.Session, source string, d destination, replace bool) error {
+	r, err := s.Tree.Resolve(source)
 	if err != nil {
 		return err
 	}
 	if r.Entity == 0 {
-		return about("/", errRoot)
+		return ui.About("/", errRoot)
 	}
 	name := d.name
 	if name == "" {
 		name = r.Name
 	}
-	_, err = s.tree.Move(r.Entity, d.entity, name, 0, replace)
+	_, err = s.Tree.Move(r.Entity, d.entity, name, 0, replace)
 	if e := (*stardust.Error)(nil); errors.As(err, &e) && e.Code == stardust.CodeNameTaken {
-		return about(absolute(d.at(name)), errors.New("already exists; --replace replaces it"))
+		return ui.About(absolute(d.at(name)), errors.New("already exists; --replace replaces it"))
 	}
 	if err != nil {
-		return about(absolute(source), err)
+		return ui.About(absolute(source), err)
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -29,18 +31,18 @@ PATCH is DUST or JSON; - reads it from standard input.`,
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if expected < 0 {
-				return usagef("--expect cannot be negative")
+				return ui.Usagef("--expect cannot be negative")
 			}
-			patch, err := e.readPatch(cmd.Context(), args[2])
+			patch, err := readPatch(cmd.Context(), e, args[2])
 			if err != nil {
 				return err
 			}
 			defer patch.Close()
-			return e.write(cmd.Context(), args[0], false, func(s *session) error {
-				return s.patch(cmd.Context(), e, cleanPath(args[1]), patch, expected)
+			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
+				return patchNode(cmd.Context(), s, e, cleanPath(args[1]), patch, expected)
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath, completeNothing),
+		ValidArgsFunction: complete(e, completeFile, completePath, completeNothing),
 	}
 	cmd.Flags().Int64Var(&expected, "expect", 0, "fail unless the node is at this revision (0: don't check)")
 	return cmd
@@ -48,41 +50,41 @@ PATCH is DUST or JSON; - reads it from standard input.`,
 
 // readPatch reads a patch from an argument or from standard input. Every JSON
 // text is a DUST text of the same value.
-func (e *env) readPatch(ctx context.Context, text string) (*stardust.Document, error) {
+func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, error) {
 	if text == "-" {
-		data, err := io.ReadAll(io.LimitReader(interruptible(ctx, e.in), maxPatch+1))
+		data, err := io.ReadAll(io.LimitReader(interruptible(ctx, e.In), maxPatch+1))
 		if err != nil {
-			return nil, about("standard input", err)
+			return nil, ui.About("standard input", err)
 		}
 		if len(data) > maxPatch {
-			return nil, fmt.Errorf("the patch is longer than %s", humanSize(maxPatch))
+			return nil, fmt.Errorf("the patch is longer than %s", ui.Size(maxPatch))
 		}
 		text = string(data)
 	}
 	decoded, err := parse.Text([]byte(text))
 	if err != nil {
-		return nil, about("the patch", err)
+		return nil, ui.About("the patch", err)
 	}
 	return stardust.Parse(decoded, stardust.DUST)
 }
 
-func (s *session) patch(ctx context.Context, e *env, path string, patch *stardust.Document, expected int64) error {
-	r, err := s.tree.Resolve(path)
+func patchNode(ctx context.Context, s *open.Session, e *env, path string, patch *stardust.Document, expected int64) error {
+	r, err := s.Tree.Resolve(path)
 	if err != nil {
 		return err
 	}
 	if r.Entity == 0 {
-		return about("/", fmt.Errorf("the root directory has no attributes"))
+		return ui.About("/", fmt.Errorf("the root directory has no attributes"))
 	}
-	attributes, err := s.db.PatchContext(ctx, r.Entity, patch, expected)
+	attributes, err := s.DB.PatchContext(ctx, r.Entity, patch, expected)
 	if err != nil {
-		return about(absolute(path), err)
+		return ui.About(absolute(path), err)
 	}
 	defer attributes.Close()
 	text, err := attributes.Indent()
 	if err != nil {
 		return err
 	}
-	e.println(string(text))
+	e.Println(string(text))
 	return nil
 }

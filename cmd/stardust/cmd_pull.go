@@ -7,6 +7,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -32,28 +34,28 @@ have diverged, nothing is changed and the error says where they diverged.
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			err := e.write(ctx, args[0], false, func(s *session) error {
-				from, err := otherPlace(ctx, s.db, args)
+			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
+				from, err := otherPlace(ctx, s.DB, args)
 				if err != nil {
 					return err
 				}
-				options := bucketdb.PullOptions{Problem: e.problem, Keep: keep.Keep, Plain: plain}
-				if from.file != "" && options.Keep != 0 {
-					return usagef("--keep is for a bucket; %s is a file", quote(from.text))
+				options := bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}
+				if from.File != "" && options.Keep != 0 {
+					return ui.Usagef("--keep is for a bucket; %s is a file", ui.Quote(from.Text))
 				}
-				if options.At, err = at.in(ctx, e, from, s.db); err != nil {
+				if options.At, err = at.in(ctx, e, from, s.DB); err != nil {
 					return err
 				}
 				if len(args) > 1 {
-					if options.URL, err = from.lasting(); err != nil {
+					if options.URL, err = from.Absolute(); err != nil {
 						return err
 					}
 				}
-				return e.pull(ctx, s.db, from, asJSON, &options)
+				return runPull(ctx, e, s.DB, from, asJSON, &options)
 			})
-			return stopped(ctx, err, "progress is saved; run the same command again to continue")
+			return ui.Stopped(ctx, err, "progress is saved; run the same command again to continue")
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	keep.addFlag(cmd)
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time")
@@ -62,17 +64,17 @@ have diverged, nothing is changed and the error says where they diverged.
 	return cmd
 }
 
-func (e *env) pull(ctx context.Context, db *stardust.DB, from place, asJSON bool, options *bucketdb.PullOptions) error {
-	if from.file != "" {
-		return from.inFile(ctx, e, false, func(other *stardust.DB) error {
-			return e.carry("pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+func runPull(ctx context.Context, e *env, db *stardust.DB, from open.Place, asJSON bool, options *bucketdb.PullOptions) error {
+	if from.File != "" {
+		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
+			return carry(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
 				return bucketdb.Copy(ctx, other, db, options)
 			})
 		})
 	}
-	return from.inBucket(ctx, e, db, func(store objectstore.Store) error {
-		return e.carry("pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+	return from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error {
+		return carry(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Pull(ctx, db, store, options)
 		})

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -39,7 +41,7 @@ whether or not FILE is encrypted.`,
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p.toOrigin = len(args) < 2
-			err := e.readBeside(cmd.Context(), args[0], func(db *stardust.DB) error {
+			err := e.ReadBeside(cmd.Context(), args[0], func(db *stardust.DB) error {
 				to, err := otherPlace(cmd.Context(), db, args)
 				if err != nil {
 					return err
@@ -49,16 +51,16 @@ whether or not FILE is encrypted.`,
 				}
 				return p.run(cmd.Context(), args[0], db, to)
 			})
-			return stopped(cmd.Context(), err, "what was pushed so far is kept; run the same command again to continue")
+			return ui.Stopped(cmd.Context(), err, "what was pushed so far is kept; run the same command again to continue")
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	cmd.Flags().BoolVar(&p.follow, "follow", false, "keep pushing new commits until interrupted")
 	cmd.Flags().DurationVar(&p.every, "every", time.Second, "with --follow, how often to check for new commits")
 	cmd.Flags().StringVar(&p.metrics, "metrics", "", "with --follow, serve Prometheus metrics at /metrics on this address")
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time, omitting content that only later commits reference")
 	cmd.MarkFlagsMutuallyExclusive("at", "follow")
-	e.keys.addNewFlags(cmd.Flags())
+	e.Keys.AddNewFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&p.plain, "plain", false, "do not encrypt the copy of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	jsonFlag(cmd, &p.json)
@@ -67,20 +69,20 @@ whether or not FILE is encrypted.`,
 
 // otherPlace returns the place that the second argument names, or that the
 // database came from.
-func otherPlace(ctx context.Context, db *stardust.DB, args []string) (place, error) {
+func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place, error) {
 	if len(args) < 2 {
 		origin, err := bucketdb.Origin(ctx, db)
 		if err != nil {
-			return place{}, err
+			return open.Place{}, err
 		}
 		if origin == "" {
-			return place{}, usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", quote(args[0]))
+			return open.Place{}, ui.Usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", ui.Quote(args[0]))
 		}
-		return findPlace(origin)
+		return open.FindPlace(origin)
 	}
-	p, err := findPlace(args[1])
+	p, err := open.FindPlace(args[1])
 	if err == nil {
-		err = p.other(args[0])
+		err = p.CheckOther(args[0])
 	}
 	return p, err
 }
@@ -101,8 +103,8 @@ type pushing struct {
 }
 
 // carry runs a push. The place is recorded as soon as it has anything, since a push may be killed.
-func (p *pushing) carry(to place, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
-	return p.env.carry("push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+func (p *pushing) carry(to open.Place, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+	return carry(p.env, "push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 		report, err := push(func(done bucketdb.Progress) {
 			p.record()
 			progress(done)
@@ -114,39 +116,28 @@ func (p *pushing) carry(to place, push func(progress func(bucketdb.Progress)) (*
 	})
 }
 
-// recordPush notes a place in the file, so that forget can ask before it ends the pushes.
-func (e *env) recordPush(db *stardust.DB, to place) {
-	name, err := to.lasting()
-	if err == nil {
-		err = bucketdb.RecordPush(db, name)
-	}
-	if err != nil {
-		e.notice("the file does not record this push, so forget will not warn that it ends pushing: %s", explain(err))
-	}
-}
-
-func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to place) error {
-	p.record = sync.OnceFunc(func() { p.env.recordPush(db, to) })
-	if to.file != "" {
-		if p.env.keys.encrypt {
-			return usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", quote(file), quote(to.text))
+func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
+	p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })
+	if to.File != "" {
+		if p.env.Keys.Encrypt {
+			return ui.Usagef("--encrypt is for a bucket; stardust clone %s %s --encrypt makes an encrypted file", ui.Quote(file), ui.Quote(to.Text))
 		}
 		return p.toFile(ctx, file, db, to)
 	}
-	return to.inStore(ctx, p.env, !p.env.noCreate, func(store objectstore.Store) error {
-		if p.env.noCreate && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-			return p.env.mayCreate(redacted(to.text))
+	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
+		if p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+			return p.env.MayCreate(open.Redacted(to.Text))
 		}
-		if p.toOrigin && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		if p.toOrigin && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here, but the database is gone; name the URL to start a new one")
 		}
-		keys := &p.env.keys
-		if keys.given() && !keys.encrypt && !p.plain && !db.Encrypted() && errors.Is(checkDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-			if err := p.env.refusePlain(redacted(to.text), "add --encrypt, or --plain"); err != nil {
+		keys := &p.env.Keys
+		if keys.Given() && !keys.Encrypt && !p.plain && !db.Encrypted() && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+			if err := p.env.RefusePlain(open.Redacted(to.Text), "add --encrypt, or --plain"); err != nil {
 				return err
 			}
 		}
-		store, err := p.env.unlockNew(ctx, store, db)
+		store, err := p.env.UnlockNew(ctx, store, db)
 		if err != nil {
 			return err
 		}
@@ -155,34 +146,34 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to plac
 			return p.following(ctx, db, store, to)
 		}
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Plain: p.plain, Progress: progress, Now: p.env.now, Problem: p.env.problem})
+			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 		})
 	})
 }
 
 // toFile makes a missing file a clone.
-func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to place) error {
+func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
 	if p.follow {
-		return usagef("--follow pushes to a bucket; %s is a file", quote(to.text))
+		return ui.Usagef("--follow pushes to a bucket; %s is a file", ui.Quote(to.Text))
 	}
-	if _, err := os.Stat(to.file); isMissing(err) {
-		if err := p.env.mayCreate(to.text); err != nil {
+	if _, err := os.Stat(to.File); isMissing(err) {
+		if err := p.env.MayCreate(to.Text); err != nil {
 			return err
 		}
 		if !db.Encrypted() && !p.plain {
-			if err := p.env.checkPlainCopy(to.text, ""); err != nil {
+			if err := p.env.CheckPlainCopy(to.Text, ""); err != nil {
 				return err
 			}
 		}
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			origin, err := place{file, file}.lasting()
+			origin, err := open.Place{file, file}.Absolute()
 			if err != nil {
 				return new(bucketdb.Report), err
 			}
-			return bucketdb.CloneFile(ctx, db, to.file, &bucketdb.PullOptions{At: p.at, Plain: p.plain, URL: origin, Progress: progress})
+			return bucketdb.CloneFile(ctx, db, to.File, &bucketdb.PullOptions{At: p.at, Plain: p.plain, URL: origin, Progress: progress})
 		})
 	}
-	return to.inFile(ctx, p.env, true, func(other *stardust.DB) error {
+	return to.InFile(ctx, &p.env.Opener, true, func(other *stardust.DB) error {
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			return bucketdb.Copy(ctx, db, other, &bucketdb.PullOptions{At: p.at, Plain: p.plain, Progress: progress})
 		})

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
@@ -53,16 +55,16 @@ is stored if the command fails.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if p.command {
 				if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
-					return usagef("--from-command takes FILE DEST -- COMMAND [ARGUMENT]...")
+					return ui.Usagef("--from-command takes FILE DEST -- COMMAND [ARGUMENT]...")
 				}
 				return p.runCommand(cmd.Context(), e, args[0], args[1], args[2:])
 			}
 			if len(args) < 3 {
-				return usagef("too few arguments; it takes %s", cmd.Use)
+				return ui.Usagef("too few arguments; it takes %s", cmd.Use)
 			}
 			return p.run(cmd.Context(), e, args[0], args[1:len(args)-1], args[len(args)-1])
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	cmd.Flags().BoolVarP(&p.parents, "parents", "p", false, "create missing parent directories")
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
@@ -89,57 +91,57 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 	if len(locals) > 1 {
 		note = "the files stored so far are kept; run the same command again to continue"
 	}
-	err := e.write(ctx, file, true, func(s *session) error {
+	err := e.Write(ctx, file, true, func(s *open.Session) error {
 		if p.parents {
 			if err := p.makeParents(s, to, len(locals) > 1); err != nil {
 				return err
 			}
 		}
-		d, err := s.destination(to, len(locals) > 1)
+		d, err := findDestination(s, to, len(locals) > 1)
 		if err != nil {
 			return err
 		}
-		b := e.newBar("put", total)
+		b := e.NewBar("put", total)
 		failed := 0
 		for _, local := range locals {
 			err = p.put(ctx, e, s, b, local, d)
 			if errors.Is(err, errOwnFile) && len(locals) > 1 {
-				e.notice("%s", explain(err)) // as tar leaves out its own archive
+				e.Notice("%s", ui.Explain(err)) // as tar leaves out its own archive
 				continue
 			}
 			if err != nil && len(locals) > 1 && ctx.Err() == nil {
 				failed++
-				b.printf("failed: %s: %s", quote(local), explainWithout(local, err))
+				b.Printf("failed: %s: %s", ui.Quote(local), explainWithout(local, err))
 				err = nil
 			}
 			if err != nil {
 				break
 			}
 		}
-		b.done(b.current.Load())
+		b.Done(b.Count())
 		switch {
 		case err != nil:
 			return err
 		case failed > 0:
-			return fmt.Errorf("%d of %s failed; the others are stored", failed, files(int64(len(locals))))
+			return fmt.Errorf("%d of %s failed; the others are stored", failed, ui.Files(int64(len(locals))))
 		}
 		return nil
 	})
-	return stopped(ctx, err, note)
+	return ui.Stopped(ctx, err, note)
 }
 
 // makeParents makes the directories on the way to the destination.
-func (p *putting) makeParents(s *session, to string, several bool) error {
+func (p *putting) makeParents(s *open.Session, to string, several bool) error {
 	directory := cleanPath(to)
 	if !several && to != "" && to[len(to)-1] != '/' {
 		directory, _ = splitPath(directory)
 	}
-	_, err := s.makeDirectories(directory)
+	_, err := makeDirectories(s, directory)
 	return err
 }
 
 // put stores one file.
-func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local string, d destination) error {
+func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, local string, d destination) error {
 	name := filepath.Base(local)
 	if local == "-" && d.name == "" {
 		return errors.New("standard input has no name; give the path of a file, not of a directory")
@@ -147,19 +149,19 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 	if old, found, err := d.existing(s, name); err != nil {
 		return err
 	} else if found && isDirectory(old) {
-		return about(absolute(d.at(name)), errIsDirectory)
+		return ui.About(absolute(d.at(name)), errIsDirectory)
 	} else if found && p.keep {
-		return about(absolute(d.at(name)), errors.New("already exists, and --keep says to leave it"))
+		return ui.About(absolute(d.at(name)), errors.New("already exists, and --keep says to leave it"))
 	}
 	if info := p.symlink(local); info != nil {
 		return p.putSymlink(e, s, d, local, info)
 	}
-	source, end, err := e.openLocal(ctx, s, local)
+	source, end, err := openLocal(ctx, e, s, local)
 	if err != nil {
 		return err
 	}
 	defer end()
-	published, err := upload(s, countingReader{source, b}, nil)
+	published, err := upload(s, b.Reader(source), nil)
 	if err != nil {
 		return err
 	}
@@ -167,17 +169,17 @@ func (p *putting) put(ctx context.Context, e *env, s *session, b *bar, local str
 	if err := p.name(e, s, d, name, published, known); err != nil || lost == nil {
 		return err
 	}
-	return about(quote(local), fmt.Errorf("was stored, but %w", lost))
+	return ui.About(ui.Quote(local), fmt.Errorf("was stored, but %w", lost))
 }
 
 // name gives a file its content and prints the outcome.
-func (p *putting) name(e *env, s *session, d destination, name string, published stardust.Published, known *attributes.File) error {
-	r, err := s.tree.PutPublished(d.at(name), published.Digest, p.options(known))
+func (p *putting) name(e *env, s *open.Session, d destination, name string, published stardust.Published, known *attributes.File) error {
+	r, err := s.Tree.PutPublished(d.at(name), published.Digest, p.options(known))
 	if err != nil {
 		return err
 	}
 	if p.json {
-		return e.printJSON(struct {
+		return e.PrintJSON(struct {
 			node
 			Deduplicated bool `json:"deduplicated"`
 		}{newNode(d.at(name), r), published.Deduplicated})
@@ -198,7 +200,7 @@ func (p *putting) symlink(local string) os.FileInfo {
 }
 
 // putSymlink stores a symbolic link: its content is the target.
-func (p *putting) putSymlink(e *env, s *session, d destination, local string, info os.FileInfo) error {
+func (p *putting) putSymlink(e *env, s *open.Session, d destination, local string, info os.FileInfo) error {
 	target, err := os.Readlink(local)
 	if err != nil {
 		return err
@@ -243,8 +245,8 @@ func (p *putting) options(f *attributes.File) *stardust.PutOptions {
 
 // upload publishes what a reader yields, unless end, which may be nil, returns
 // an error after it.
-func upload(s *session, source io.Reader, end func() error) (stardust.Published, error) {
-	stream, err := s.tree.Upload()
+func upload(s *open.Session, source io.Reader, end func() error) (stardust.Published, error) {
+	stream, err := s.Tree.Upload()
 	if err != nil {
 		return stardust.Published{}, err
 	}
@@ -271,7 +273,7 @@ func localSize(local string) (int64, error) {
 	case err != nil:
 		return 0, err
 	case info.IsDir():
-		return 0, about(quote(local), errors.New("is a directory; stardust import stores what is in it"))
+		return 0, ui.About(ui.Quote(local), errors.New("is a directory; stardust import stores what is in it"))
 	case !info.Mode().IsRegular():
 		return 0, nil
 	}
@@ -280,18 +282,18 @@ func localSize(local string) (int64, error) {
 
 // openLocal opens a local file, or standard input, to read it until ctx ends.
 // It refuses the files of the session's own database, whatever their names.
-func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Reader, end func(), err error) {
+func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io.Reader, end func(), err error) {
 	if local == "-" {
-		if err := e.checkInput(); err != nil {
+		if err := e.CheckInput(); err != nil {
 			return nil, nil, err
 		}
-		f, ok := e.in.(*os.File)
+		f, ok := e.In.(*os.File)
 		if ok && owns(s, f) {
-			return nil, nil, about("standard input", errOwnFile)
+			return nil, nil, ui.About("standard input", errOwnFile)
 		}
-		r = interruptible(ctx, e.in)
+		r = interruptible(ctx, e.In)
 		if !ok || !isRegular(f) {
-			r = s.refuseOwn("standard input", r)
+			r = refuseOwn(s, "standard input", r)
 		}
 		return r, func() {}, nil
 	}
@@ -305,12 +307,12 @@ func (e *env) openLocal(ctx context.Context, s *session, local string) (r io.Rea
 	end = func() { _ = f.Close() } // only read from
 	if owns(s, f) {
 		end()
-		return nil, nil, about(quote(local), errOwnFile)
+		return nil, nil, ui.About(ui.Quote(local), errOwnFile)
 	}
 	if isRegular(f) {
 		return contextReader(ctx, transfer.Reader(f)), end, nil
 	}
-	return s.refuseOwn(quote(local), interruptible(ctx, f)), end, nil
+	return refuseOwn(s, ui.Quote(local), interruptible(ctx, f)), end, nil
 }
 
 func isRegular(f *os.File) bool {

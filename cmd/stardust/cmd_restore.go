@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -27,41 +29,41 @@ stored, so restoring is fast and needs no space for content.`,
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !at.set {
-				return usagef("restore needs --at REVISION, the revision to go back to")
+				return ui.Usagef("restore needs --at REVISION, the revision to go back to")
 			}
 			if to == "" {
 				to = args[1]
 			}
 			ctx := cmd.Context()
-			err := e.write(ctx, args[0], false, func(s *session) error {
-				return s.restore(ctx, e, cleanPath(args[1]), &at, cleanPath(to))
+			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
+				return runRestore(ctx, s, e, cleanPath(args[1]), &at, cleanPath(to))
 			})
-			return stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
+			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
 	return cmd
 }
 
-func (s *session) restore(ctx context.Context, e *env, path string, at *revision, to string) error {
-	revision, err := at.of(s.db)
+func runRestore(ctx context.Context, s *open.Session, e *env, path string, at *revision, to string) error {
+	revision, err := at.of(s.DB)
 	if err != nil {
 		return err
 	}
-	report, err := history.Restore(ctx, s.db, revision, path, to)
+	report, err := history.Restore(ctx, s.DB, revision, path, to)
 	for _, conflict := range report.Conflicts {
-		e.notice("failed: %s", explain(conflict))
+		e.Notice("failed: %s", ui.Explain(conflict))
 	}
 	if err != nil {
 		return err
 	}
-	e.printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
-		e.name(absolute(to)), revision, report.Created, report.Changed, report.Unchanged)
-	e.notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", shellWord(absolute(path)), revision)
+	e.Printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
+		e.Name(absolute(to)), revision, report.Created, report.Changed, report.Unchanged)
+	e.Notice("that is in the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolute(path)), revision)
 	if len(report.Conflicts) > 0 {
-		return errors.New(plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
+		return errors.New(ui.Plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
 	}
 	return nil
 }

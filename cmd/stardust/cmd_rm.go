@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 var errRoot = errors.New("is the root directory, which cannot be moved or removed")
@@ -30,10 +32,10 @@ brings back. With -r, all paths are removed in one commit.`,
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			err := e.write(ctx, args[0], false, func(s *session) error { return r.remove(s.tree, args[1:]) })
-			return stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
+			err := e.Write(ctx, args[0], false, func(s *open.Session) error { return r.remove(s.Tree, args[1:]) })
+			return ui.Stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().BoolVarP(&r.recursive, "recursive", "r", false, "remove directories and their contents")
 	cmd.Flags().BoolVarP(&r.force, "force", "f", false, "ignore paths that do not exist")
@@ -50,7 +52,7 @@ func (r removal) remove(tree stardust.Tree, paths []string) error {
 		case err != nil:
 			return err
 		case record.Entity == 0:
-			return about("/", errRoot)
+			return ui.About("/", errRoot)
 		case r.recursive:
 			trees = append(trees, record.Entity)
 		default:
@@ -58,7 +60,7 @@ func (r removal) remove(tree stardust.Tree, paths []string) error {
 				err = errors.New("is a directory that is not empty; -r removes it with everything in it")
 			}
 			if err != nil {
-				return about(absolute(path), err)
+				return ui.About(absolute(path), err)
 			}
 		}
 	}

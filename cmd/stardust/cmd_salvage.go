@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // salvageOutcome is a salvage's report as --json prints it.
@@ -51,59 +52,53 @@ forgotten revisions, which clone refuses.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runSalvage(cmd.Context(), e, args[0], args[1], asJSON)
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
-	e.keys.addNewFlags(cmd.Flags())
+	e.Keys.AddNewFlags(cmd.Flags())
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
 
 func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error {
-	report, err := e.salvage(ctx, from, to)
+	report, err := salvageTo(ctx, e, from, to)
 	if err != nil {
 		return err
 	}
 	// Only now is it known whether the damaged file was encrypted.
-	if e.keys.given() && e.opensWithoutKey(to) {
-		if err := e.checkPlainCopy(to, "add --encrypt"); err != nil {
+	if e.Keys.Given() && e.OpensWithoutKey(to) {
+		if err := e.CheckPlainCopy(to, "add --encrypt"); err != nil {
 			return cmp.Or(os.Remove(to), err)
 		}
 	}
-	return e.reportSalvage(report, to, asJSON)
+	return reportSalvage(e, report, to, asJSON)
 }
 
-func (e *env) salvage(ctx context.Context, from, to string) (*stardust.SalvageReport, error) {
-	keys, err := e.encryption(ctx)
+func salvageTo(ctx context.Context, e *env, from, to string) (*stardust.SalvageReport, error) {
+	keys, err := e.Encryption(ctx)
 	if err != nil {
 		return nil, err
 	}
-	newKeys, err := e.newEncryption(ctx)
+	newKeys, err := e.NewEncryption(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b := e.newBar("salvage", 0)
+	b := e.NewBar("salvage", 0)
 	report, err := stardust.Salvage(ctx, from, to, &stardust.SalvageOptions{
 		Encryption: keys, NewEncryption: newKeys,
-		Progress: b.salvage,
+		Progress: b.Salvage,
 	})
-	b.done(0)
-	return report, stopped(ctx, err, "no new database was made")
-}
-
-// salvage shows the progress of a salvage or repair.
-func (b *bar) salvage(p stardust.SalvageProgress) {
-	b.setTotal(p.Size + p.Total)
-	b.set(p.Read + p.Saved)
+	b.Done(0)
+	return report, ui.Stopped(ctx, err, "no new database was made")
 }
 
 // reportSalvage prints a report, and returns an error if anything was lost.
-func (e *env) reportSalvage(report *stardust.SalvageReport, to string, asJSON bool) error {
+func reportSalvage(e *env, report *stardust.SalvageReport, to string, asJSON bool) error {
 	if asJSON {
-		if err := e.printJSON(newSalvageOutcome(report)); err != nil {
+		if err := e.PrintJSON(newSalvageOutcome(report)); err != nil {
 			return err
 		}
 	} else {
-		e.printSalvage(report, to)
+		printSalvage(e, report, to)
 	}
 	if !report.Lossless() {
 		return errors.New("not everything could be saved; restore what is lost from a backup")
@@ -137,28 +132,28 @@ func newSalvageOutcome(r *stardust.SalvageReport) salvageOutcome {
 }
 
 // printSalvage prints a report for people.
-func (e *env) printSalvage(r *stardust.SalvageReport, to string) {
+func printSalvage(e *env, r *stardust.SalvageReport, to string) {
 	for _, lost := range r.LostFiles {
-		e.println("lost: " + e.name(lost.Path))
+		e.Println("lost: " + e.Name(lost.Path))
 	}
 	if r.Doubt != nil {
-		e.printf("The latest commits may be missing: %v.\n", r.Doubt)
+		e.Printf("The latest commits may be missing: %v.\n", r.Doubt)
 	}
 	if !r.LogWhole {
-		e.println("Some transactions are lost; earlier versions and times may be missing.")
+		e.Println("Some transactions are lost; earlier versions and times may be missing.")
 	}
 	if r.MissingChunks > 0 {
-		e.printf("The file left %s to its bucket; a new clone has the files that need them.\n", plural(r.MissingChunks, "chunk", "chunks"))
+		e.Printf("The file left %s to its bucket; a new clone has the files that need them.\n", ui.Plural(r.MissingChunks, "chunk", "chunks"))
 	}
 	if !r.Replica {
-		e.println("If the old file was pushed or cloned, the new one does not continue it: push it to a new place.")
+		e.Println("If the old file was pushed or cloned, the new one does not continue it: push it to a new place.")
 	}
 	if n := len(r.Unsure) + len(r.Orphans); n > 0 {
-		e.printf("In lost+found: %s not known to be the latest, %s without a name.\n",
-			plural(int64(len(r.Unsure)), "file or directory", "files and directories"),
-			plural(int64(len(r.Orphans)), "payload", "payloads"))
+		e.Printf("In lost+found: %s not known to be the latest, %s without a name.\n",
+			ui.Plural(int64(len(r.Unsure)), "file or directory", "files and directories"),
+			ui.Plural(int64(len(r.Orphans)), "payload", "payloads"))
 	}
-	e.printf("Saved %s and %s (%s of content) in %s; %s and %s were damaged.\n",
-		plural(r.Files, "file", "files"), plural(r.Directories, "directory", "directories"), humanSize(r.Bytes), e.name(to),
-		plural(r.DamagedPages, "page", "pages"), plural(r.DamagedChunks, "chunk", "chunks"))
+	e.Printf("Saved %s and %s (%s of content) in %s; %s and %s were damaged.\n",
+		ui.Plural(r.Files, "file", "files"), ui.Plural(r.Directories, "directory", "directories"), ui.Size(r.Bytes), e.Name(to),
+		ui.Plural(r.DamagedPages, "page", "pages"), ui.Plural(r.DamagedChunks, "chunk", "chunks"))
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/server"
@@ -84,22 +86,22 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
   stardust serve files.db --listen 0.0.0.0:8443 --users accounts --tls-cert cert.pem --tls-key key.pem
   stardust serve files.db --read-only --socket /run/stardust.sock`,
 		Args:              arguments(1, -1),
-		ValidArgsFunction: e.complete(completeFile),
+		ValidArgsFunction: complete(e, completeFile),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (f.certFile == "") != (f.keyFile == "") {
-				return usagef("--tls-cert and --tls-key go together")
+				return ui.Usagef("--tls-cert and --tls-key go together")
 			}
 			if !f.api && !f.webdav && !f.s3 {
-				return usagef("there is nothing to serve: turn on --api, --webdav or --s3")
+				return ui.Usagef("there is nothing to serve: turn on --api, --webdav or --s3")
 			}
 			if f.memory < leastServeMemory {
-				return usagef("--memory: a server needs at least %s", humanSize(int64(leastServeMemory)))
+				return ui.Usagef("--memory: a server needs at least %s", ui.Size(int64(leastServeMemory)))
 			}
 			var err error
 			if f.basePath, err = basePath(f.basePath); err != nil {
 				return err
 			}
-			return e.serveDatabases(cmd.Context(), args, &f)
+			return serveDatabases(cmd.Context(), e, args, &f)
 		},
 	}
 	flags := cmd.Flags()
@@ -128,24 +130,24 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 	return cmd
 }
 
-func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseServeFlags) (err error) {
+func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServeFlags) (err error) {
 	options := &server.ServerOptions{
-		Hosts: f.hosts, MaxConnections: f.perClient, MaxRequests: f.requests, Stall: f.stall, Logger: e.serviceLogger(),
+		Hosts: f.hosts, MaxConnections: f.perClient, MaxRequests: f.requests, Stall: f.stall, Logger: e.ServiceLogger(),
 	}
 	if options.TrustedProxies, err = trustedProxies(f.proxies); err != nil {
 		return err
 	}
 	if f.certFile != "" {
-		certificate, err := readCertificate(f.certFile, f.keyFile)
+		certificate, err := open.ReadCertificate(f.certFile, f.keyFile)
 		if err != nil {
-			return about("the TLS certificate", err)
+			return ui.About("the TLS certificate", err)
 		}
 		options.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}
 	}
 	var people *accounts.File
 	if f.accounts != "" {
 		if people, err = accounts.Open(f.accounts, false); err != nil {
-			return about("--users", err)
+			return ui.About("--users", err)
 		}
 	}
 	listeners, err := f.listeners(ctx)
@@ -160,7 +162,7 @@ func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseSer
 	defer f.limitMemory()()
 	closing, stop := context.WithCancel(ctx)
 	defer stop()
-	sites, end, err := e.sites(ctx, files, f, people, closing.Done())
+	sites, end, err := newSites(ctx, e, files, f, people, closing.Done())
 	defer func() {
 		if closed := end(); err == nil {
 			err = closed
@@ -171,7 +173,7 @@ func (e *env) serveDatabases(ctx context.Context, files []string, f *databaseSer
 	}
 	announce := f.announce
 	if announce == nil {
-		announce = func(address string) { e.notice("serving %s at %s", strings.Join(files, ", "), address) }
+		announce = func(address string) { e.Notice("serving %s at %s", strings.Join(files, ", "), address) }
 	}
 	for _, listener := range listeners {
 		announce(address(listener, options.TLS != nil, f.basePath))
@@ -190,9 +192,9 @@ func (f *databaseServeFlags) limitMemory() (undo func()) {
 	return func() { debug.SetMemoryLimit(old) }
 }
 
-// sites opens the databases. The caller calls end, also after an error.
-func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, people *accounts.File, closing <-chan struct{}) (sites []*server.Site, end func() error, err error) {
-	var open []*opened
+// newSites opens the databases. The caller calls end, also after an error.
+func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags, people *accounts.File, closing <-chan struct{}) (sites []*server.Site, end func() error, err error) {
+	var open []*open.Database
 	var endpoint *s3.Handler
 	end = func() error {
 		var all error
@@ -200,38 +202,38 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 			all = endpoint.Close(context.Background())
 		}
 		for _, db := range open {
-			all = errors.Join(all, db.close())
+			all = errors.Join(all, db.Close())
 		}
 		return all
 	}
-	if e.upstream != "" && len(files) > 1 {
-		return nil, end, usagef("--upstream is for one database")
+	if e.Upstream != "" && len(files) > 1 {
+		return nil, end, ui.Usagef("--upstream is for one database")
 	}
 	var names []string
 	named := make(map[string]*stardust.DB)
 	for _, file := range files {
-		options := e.options(f.readOnly)
-		options.Logger = e.serviceLogger()
+		options := e.Options(f.readOnly)
+		options.Logger = e.ServiceLogger()
 		options.MemoryBudget = int64(f.memory) * 3 / 8 / int64(len(files))
 		_, missing := os.Stat(file)
-		db, err := e.openToServe(ctx, file, options)
+		db, err := e.OpenToServe(ctx, file, options)
 		if err != nil {
 			return nil, end, err
 		}
 		open = append(open, db)
-		if isMissing(missing) && e.upstream == "" {
-			e.notice("created the database %s", file)
+		if isMissing(missing) && e.Upstream == "" {
+			e.Notice("created the database %s", file)
 		}
 		name := ""
 		if len(files) > 1 {
 			name = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 			if name == "" || named[name] != nil || strings.ContainsAny(name, "/%?# ") {
-				return nil, end, usagef("%s: its name cannot be part of an address: give each database a plain name of its own", quote(file))
+				return nil, end, ui.Usagef("%s: its name cannot be part of an address: give each database a plain name of its own", ui.Quote(file))
 			}
 		}
 		names, named[name] = append(names, name), db.DB
 	}
-	if endpoint, err = e.s3Handler(named, f, people); err != nil {
+	if endpoint, err = s3Handler(e, named, f, people); err != nil {
 		return nil, end, err
 	}
 	for i, name := range names {
@@ -239,13 +241,13 @@ func (e *env) sites(ctx context.Context, files []string, f *databaseServeFlags, 
 		site := &server.Options{
 			Name: name, BasePath: f.basePath, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
-			KeepUploads: f.keepUploads, Closing: closing, Logger: e.serviceLogger(), Now: e.now,
+			KeepUploads: f.keepUploads, Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
 		}
 		if !f.readOnly {
 			site.Uploads, site.Locks = file+uploadsSuffix, file+locksSuffix
 			if db.Encrypted() {
 				site.Locks = "" // the file would tell names
-				e.notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)
+				e.Notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)
 			}
 		}
 		if endpoint != nil {
@@ -287,7 +289,7 @@ func (f *databaseServeFlags) listeners(ctx context.Context) (listeners []net.Lis
 		listeners = append(listeners, listener)
 	}
 	if len(listeners) == 0 {
-		return nil, usagef("there is nothing to listen on: give --listen or --socket")
+		return nil, ui.Usagef("there is nothing to listen on: give --listen or --socket")
 	}
 	return listeners, nil
 }
@@ -301,9 +303,9 @@ func (f *databaseServeFlags) checkExposure(at string, addr net.Addr) error {
 	case ok && tcp.IP.IsLoopback():
 		return nil
 	case f.accounts == "":
-		return usagef("--listen %s without users would let every machine that reaches it do everything: give --users FILE, which stardust user add makes, or listen on 127.0.0.1", at)
+		return ui.Usagef("--listen %s without users would let every machine that reaches it do everything: give --users FILE, which stardust user add makes, or listen on 127.0.0.1", at)
 	case f.certFile == "":
-		return usagef("--listen %s without TLS would send passwords unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", at)
+		return ui.Usagef("--listen %s without TLS would send passwords unencrypted: give --tls-cert and --tls-key, or listen on 127.0.0.1 behind a TLS proxy", at)
 	}
 	return nil
 }
@@ -315,7 +317,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 		if err == nil {
 			_ = conn.Close()
-			return nil, usagef("--socket %s: another process is listening on it", path)
+			return nil, ui.Usagef("--socket %s: another process is listening on it", path)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, err

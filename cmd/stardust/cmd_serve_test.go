@@ -13,6 +13,8 @@ import (
 	"time"
 
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // serveSocket runs serve on a Unix socket and returns a client of it.
@@ -24,7 +26,7 @@ func serveSocket(t *testing.T, args ...string) *http.Client {
 	ended := make(chan int, 1)
 	go func() {
 		e := newEnv()
-		e.err = said
+		e.Err = said
 		code := run(ctx, e, append([]string{"serve", "--listen=", "--socket", socket}, args...))
 		_ = said.Close()
 		ended <- code
@@ -40,7 +42,7 @@ func serveSocket(t *testing.T, args ...string) *http.Client {
 	go func() { _, _ = io.Copy(io.Discard, ready) }()
 	t.Cleanup(func() {
 		cancel()
-		if code := <-ended; code != exitOK {
+		if code := <-ended; code != ui.ExitOK {
 			t.Errorf("serve ended with %d", code)
 		}
 	})
@@ -97,7 +99,7 @@ func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
 	bucket, replica := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "replica")
 	writer := serveSocket(t, filepath.Join(t.TempDir(), "db"), "--upstream", bucket)
 	fetch(t, writer, "PUT", "/v1/files/early", "first")
-	if code := run(t.Context(), newEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != exitOK {
+	if code := run(t.Context(), newEnv(), []string{"clone", "--quiet", "--lazy", bucket, replica}); code != ui.ExitOK {
 		t.Fatalf("clone ended with %d", code)
 	}
 	reader := serveSocket(t, replica, "--read-only", "--upstream", bucket)
@@ -157,8 +159,8 @@ func TestServeRefusesToBeReachedWithoutUsersAndTLS(t *testing.T) {
 	} {
 		var said strings.Builder
 		e := newEnv()
-		e.err = &said
-		if code := run(t.Context(), e, append([]string{"serve", filepath.Join(dir, "db")}, args...)); code != exitUsage || !strings.Contains(said.String(), "--users") {
+		e.Err = &said
+		if code := run(t.Context(), e, append([]string{"serve", filepath.Join(dir, "db")}, args...)); code != ui.ExitUsage || !strings.Contains(said.String(), "--users") {
 			t.Errorf("%v: %d %s", args, code, said.String())
 		}
 	}
@@ -177,7 +179,7 @@ func TestTheDemoServesItsPage(t *testing.T) {
 	ended := make(chan int, 1)
 	go func() {
 		e := newEnv()
-		e.out, e.err = bufio.NewWriter(out), io.Discard
+		e.Out, e.Err = bufio.NewWriter(out), io.Discard
 		code := run(ctx, e, []string{"demo", "--serve", filepath.Join("testdata", "script")})
 		_ = out.Close()
 		ended <- code
@@ -212,7 +214,7 @@ func TestTheDemoServesItsPage(t *testing.T) {
 		}
 	}
 	cancel()
-	if code := <-ended; code != exitOK {
+	if code := <-ended; code != ui.ExitOK {
 		t.Errorf("it ended with %d", code)
 	}
 	if left, err := filepath.Glob(filepath.Join(temp, "stardust-demo-*")); err != nil || len(left) != 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
 )
 
@@ -25,7 +26,7 @@ share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, al
   stardust share --list accounts
   stardust share --revoke accounts q3vx7k2mfa4d`,
 		Args:              arguments(1, 2),
-		ValidArgsFunction: e.complete(completeLocal, completeNothing),
+		ValidArgsFunction: complete(e, completeLocal, completeNothing),
 	}
 	revoke := cmd.Flags().Bool("revoke", false, "revoke the link with this ID or address, or else all links")
 	list := cmd.Flags().Bool("list", false, "list the links: ID, end, maker and path")
@@ -40,19 +41,19 @@ share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, al
 		}
 		switch {
 		case *list && (*revoke || len(args) == 2), !*list && !*revoke && len(args) == 1:
-			return usagef("share takes one of a path, --list and --revoke")
+			return ui.Usagef("share takes one of a path, --list and --revoke")
 		case *list:
-			e.listLinks(people)
+			listLinks(e, people)
 			return nil
 		case *revoke && len(args) == 1:
 			return people.Revoke()
 		case *revoke:
 			return revokeLink(people, args[1])
 		case life <= 0 || link.At < 0:
-			return usagef("--expires and --at cannot be negative")
+			return ui.Usagef("--expires and --at cannot be negative")
 		}
-		link.Root, link.Expires = strings.Trim(args[1], "/"), e.now().Add(life).UTC().Truncate(time.Second)
-		link.Made = e.now()
+		link.Root, link.Expires = strings.Trim(args[1], "/"), e.Now().Add(life).UTC().Truncate(time.Second)
+		link.Made = e.Now()
 		text, err := people.AddLink(&link)
 		if err != nil {
 			return err
@@ -61,7 +62,7 @@ share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, al
 		if link.Database != "" {
 			prefix += "/" + link.Database
 		}
-		e.println(prefix + "/s/" + text + "/")
+		e.Println(prefix + "/s/" + text + "/")
 		return nil
 	}
 	return cmd

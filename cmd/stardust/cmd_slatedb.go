@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -52,8 +54,8 @@ func (f *slateFlags) withDatabase(ctx context.Context, e *env, url string, fn fu
 	if err != nil {
 		return err
 	}
-	return e.withStore(ctx, url, func(store objectstore.Store) error {
-		return aboutStore(url, fn(store, root))
+	return e.WithStore(ctx, url, func(store objectstore.Store) error {
+		return open.AboutStore(url, fn(store, root))
 	})
 }
 
@@ -65,7 +67,7 @@ func parseRoot(text string) (objectstore.Path, error) {
 	}
 	root, err := objectstore.ParsePath(trimmed)
 	if err != nil {
-		return "", usagef("--root: %w", err)
+		return "", ui.Usagef("--root: %w", err)
 	}
 	return root, nil
 }
@@ -92,7 +94,7 @@ func readManifest(ctx context.Context, store objectstore.Store, root objectstore
 // segmentName shows a segment's prefix: as text, or in hexadecimal.
 func segmentName(e *env, s slatedb.SegmentView) string {
 	if s.Prefix != nil {
-		return e.name(*s.Prefix)
+		return e.Name(*s.Prefix)
 	}
 	return "0x" + s.PrefixHex
 }

@@ -22,7 +22,7 @@ func newSlateDBCheckpointsCommand(e *env) *cobra.Command {
 					return nil
 				}
 				for _, c := range view.Checkpoints {
-					if err := e.printJSON(c); err != nil {
+					if err := e.PrintJSON(c); err != nil {
 						return err
 					}
 				}
@@ -41,8 +41,8 @@ func printCheckpoints(e *env, checkpoints []slatedb.CheckpointView) {
 			expires = "expires " + timeText(*c.ExpireTimeS)
 		}
 		if c.Name != nil {
-			name = "  " + e.name(*c.Name)
+			name = "  " + e.Name(*c.Name)
 		}
-		e.printf("  %s  manifest %d  %s%s\n", c.ID, c.ManifestID, expires, name)
+		e.Printf("  %s  manifest %d  %s%s\n", c.ID, c.ManifestID, expires, name)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -26,7 +27,7 @@ func newSlateDBCompactionsCommand(e *env) *cobra.Command {
 				case cs == nil:
 					return errors.New("no compactions objects; the database never had a compactor")
 				case f.json:
-					return e.printJSON(cs.View())
+					return e.PrintJSON(cs.View())
 				}
 				printCompactions(e, cs.View())
 				return nil
@@ -45,10 +46,10 @@ func readCompactions(ctx context.Context, store objectstore.Store, root objectst
 }
 
 func printCompactions(e *env, v *slatedb.CompactionsView) {
-	e.printf("compactions %d, format version %d, compactor epoch %d\n", v.ID, v.FormatVersion, v.CompactorEpoch)
+	e.Printf("compactions %d, format version %d, compactor epoch %d\n", v.ID, v.FormatVersion, v.CompactorEpoch)
 	for _, c := range v.Compactions {
-		e.printf("  %s  %-10s %s, %s\n", c.ID, c.Status,
-			plural(int64(len(c.SSTs)+len(c.L0ViewIDs)+len(c.SortedRuns)), "source", "sources"),
-			plural(int64(len(c.OutputSSTs)), "output SST", "output SSTs"))
+		e.Printf("  %s  %-10s %s, %s\n", c.ID, c.Status,
+			ui.Plural(int64(len(c.SSTs)+len(c.L0ViewIDs)+len(c.SortedRuns)), "source", "sources"),
+			ui.Plural(int64(len(c.OutputSSTs)), "output SST", "output SSTs"))
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -21,7 +22,7 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 			for i, arg := range args[1:] {
 				var err error
 				if ids[i], err = strconv.ParseUint(arg, 10, 64); err != nil || ids[i] == 0 {
-					return usagef("%q is not the number of a manifest", arg)
+					return ui.Usagef("%q is not the number of a manifest", arg)
 				}
 			}
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
@@ -35,7 +36,7 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 				}
 				d := slatedb.Diff(a, b)
 				if f.json {
-					return e.printJSON(d)
+					return e.PrintJSON(d)
 				}
 				printManifestDiff(e, d)
 				return nil
@@ -48,33 +49,33 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 
 func printManifestDiff(e *env, d *slatedb.ManifestDiff) {
 	for _, id := range d.RemovedSSTs {
-		e.printf("- SST %s\n", id)
+		e.Printf("- SST %s\n", id)
 	}
 	for _, id := range d.AddedSSTs {
-		e.printf("+ SST %s\n", id)
+		e.Printf("+ SST %s\n", id)
 	}
 	for _, c := range d.RemovedCheckpoints {
-		e.printf("- checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+		e.Printf("- checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
 	}
 	for _, c := range d.AddedCheckpoints {
-		e.printf("+ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+		e.Printf("+ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
 	}
 	for _, c := range d.ChangedCheckpoints {
-		e.printf("~ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+		e.Printf("~ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
 	}
 	for _, path := range d.RemovedExternalDBs {
-		e.printf("- external database %s\n", e.name(path))
+		e.Printf("- external database %s\n", e.Name(path))
 	}
 	for _, path := range d.AddedExternalDBs {
-		e.printf("+ external database %s\n", e.name(path))
+		e.Printf("+ external database %s\n", e.Name(path))
 	}
 	for _, s := range d.RemovedSegments {
-		e.printf("- segment %s\n", segmentName(e, s))
+		e.Printf("- segment %s\n", segmentName(e, s))
 	}
 	for _, s := range d.AddedSegments {
-		e.printf("+ segment %s\n", segmentName(e, s))
+		e.Printf("+ segment %s\n", segmentName(e, s))
 	}
 	for _, f := range d.Fields {
-		e.printf("~ %s: %d, was %d\n", f.Name, f.To, f.From)
+		e.Printf("~ %s: %d, was %d\n", f.Name, f.To, f.From)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -24,18 +25,18 @@ live, retained and in-flight SSTs.`,
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
-				report, err := slatedb.Usage(cmd.Context(), store, root, e.now())
+				report, err := slatedb.Usage(cmd.Context(), store, root, e.Now())
 				if err != nil {
 					return err
 				}
 				if f.json {
-					err = e.printJSON(report)
+					err = e.PrintJSON(report)
 				} else {
 					printUsage(e, report, &size)
 				}
 				if err == nil && len(report.Missing) > 0 {
 					err = fmt.Errorf("the database needs %s that the store does not have",
-						plural(int64(len(report.Missing)), "SST", "SSTs"))
+						ui.Plural(int64(len(report.Missing)), "SST", "SSTs"))
 				}
 				return err
 			})
@@ -47,7 +48,7 @@ live, retained and in-flight SSTs.`,
 }
 
 func printUsage(e *env, r *slatedb.UsageReport, size *sizes) {
-	e.printf("%-10s %8s %14s\n", "", "SSTS", "SIZE")
+	e.Printf("%-10s %8s %14s\n", "", "SSTS", "SIZE")
 	for _, line := range []struct {
 		name   string
 		amount slatedb.Amount
@@ -58,9 +59,9 @@ func printUsage(e *env, r *slatedb.UsageReport, size *sizes) {
 		{"garbage", r.Garbage},
 		{"external", r.External},
 	} {
-		e.printf("%-10s %8d %14s\n", line.name, line.amount.Objects, size.format(e, line.amount.Bytes))
+		e.Printf("%-10s %8d %14s\n", line.name, line.amount.Objects, size.format(e, line.amount.Bytes))
 	}
 	for _, path := range r.Missing {
-		e.printf("missing    %s\n", e.name(path.String()))
+		e.Printf("missing    %s\n", e.Name(path.String()))
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -18,7 +19,7 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
 				if f.json {
-					return e.printJSON(m.View())
+					return e.PrintJSON(m.View())
 				}
 				printManifest(e, m.View())
 				return nil
@@ -30,19 +31,19 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
 }
 
 func printManifest(e *env, v *slatedb.ManifestView) {
-	e.printf("manifest %d, format version %d\n", v.ID, v.FormatVersion)
-	e.printf("%s\n", plural(int64(len(v.SSTs)), "SST", "SSTs"))
+	e.Printf("manifest %d, format version %d\n", v.ID, v.FormatVersion)
+	e.Printf("%s\n", ui.Plural(int64(len(v.SSTs)), "SST", "SSTs"))
 	for _, id := range v.SSTs {
-		e.printf("  %s\n", id)
+		e.Printf("  %s\n", id)
 	}
 	for _, s := range v.Segments {
-		e.printf("segment %s, %s\n", segmentName(e, s), plural(int64(len(s.L0)+len(s.SortedRuns)), "L0 SST or run", "L0 SSTs and runs"))
+		e.Printf("segment %s, %s\n", segmentName(e, s), ui.Plural(int64(len(s.L0)+len(s.SortedRuns)), "L0 SST or run", "L0 SSTs and runs"))
 	}
 	for _, x := range v.ExternalDBs {
-		e.printf("external database %s, %s\n", e.name(x.Path), plural(int64(len(x.SSTIDs)), "SST", "SSTs"))
+		e.Printf("external database %s, %s\n", e.Name(x.Path), ui.Plural(int64(len(x.SSTIDs)), "SST", "SSTs"))
 	}
 	if len(v.Checkpoints) > 0 {
-		e.printf("%s\n", plural(int64(len(v.Checkpoints)), "checkpoint", "checkpoints"))
+		e.Printf("%s\n", ui.Plural(int64(len(v.Checkpoints)), "checkpoint", "checkpoints"))
 		printCheckpoints(e, v.Checkpoints)
 	}
 }

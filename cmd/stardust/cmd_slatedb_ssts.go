@@ -21,8 +21,8 @@ func newSlateDBSSTsCommand(e *env) *cobra.Command {
 				for _, id := range m.SSTs() {
 					path := resolver.SSTPath(id).String()
 					if !f.json {
-						e.println(e.name(path))
-					} else if err := e.printJSON(sstLine{id, path}); err != nil {
+						e.Println(e.Name(path))
+					} else if err := e.PrintJSON(sstLine{id, path}); err != nil {
 						return err
 					}
 				}

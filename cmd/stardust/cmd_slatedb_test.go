@@ -95,7 +95,7 @@ func manifestJSON(t *testing.T, store, root string, flags ...string) (document m
 	e, out := testEnv()
 	args := append([]string{"slatedb", "manifest", store, "--root", root, "--json"}, flags...)
 	if code := run(t.Context(), e, args); code != 0 {
-		t.Fatalf("%v: exit code %d, %s", args, code, e.err)
+		t.Fatalf("%v: exit code %d, %s", args, code, e.Err)
 	}
 	if strings.Count(out.String(), "\n") != 1 {
 		t.Errorf("%v prints more than one line", args)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 // details is what stat knows of a node beyond its record.
@@ -31,17 +32,17 @@ and versions they have, and, in the latest state, their attributes.`,
 		Args:    arguments(2, -1),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.read(cmd.Context(), args[0], &at, func(s *session) error {
+			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
 				for i, path := range args[1:] {
-					d, err := s.details(cleanPath(path), !at.set)
+					d, err := detailsOf(s, cleanPath(path), !at.set)
 					if err != nil {
 						return err
 					}
 					if asJSON {
-						err = e.printJSON(d)
+						err = e.PrintJSON(d)
 					} else {
 						if i > 0 {
-							e.println("")
+							e.Println("")
 						}
 						d.print(e, s, &size)
 					}
@@ -52,7 +53,7 @@ and versions they have, and, in the latest state, their attributes.`,
 				return nil
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	jsonFlag(cmd, &asJSON)
@@ -60,9 +61,9 @@ and versions they have, and, in the latest state, their attributes.`,
 	return cmd
 }
 
-// details collects what there is to know about a node.
-func (s *session) details(path string, latest bool) (details, error) {
-	r, err := s.resolve(path)
+// detailsOf collects what there is to know about a node.
+func detailsOf(s *open.Session, path string, latest bool) (details, error) {
+	r, err := resolvePath(s, path)
 	if err != nil {
 		return details{}, err
 	}
@@ -70,16 +71,16 @@ func (s *session) details(path string, latest bool) (details, error) {
 	if r.Entity == 0 { // the root is not stored
 		return d, nil
 	}
-	if d.Time, err = s.timeOf(r.Revision); err != nil {
+	if d.Time, err = timeOf(s, r.Revision); err != nil {
 		return d, err
 	}
-	versions, err := s.tree.History(r.Entity)
+	versions, err := s.Tree.History(r.Entity)
 	if err != nil {
 		return d, err
 	}
 	d.Versions = len(versions)
 	if !isDirectory(r) {
-		for _, err := range s.tree.Chunks(r.Digest) {
+		for _, err := range s.Tree.Chunks(r.Digest) {
 			if err != nil {
 				return d, err
 			}
@@ -87,7 +88,7 @@ func (s *session) details(path string, latest bool) (details, error) {
 		}
 	}
 	if latest {
-		attributes, err := s.db.Attributes(r.Entity)
+		attributes, err := s.DB.Attributes(r.Entity)
 		if err != nil {
 			return d, err
 		}
@@ -99,8 +100,8 @@ func (s *session) details(path string, latest bool) (details, error) {
 }
 
 // timeOf returns when a transaction was committed.
-func (s *session) timeOf(revision int64) (time.Time, error) {
-	for t, err := range s.db.Transactions(revision) {
+func timeOf(s *open.Session, revision int64) (time.Time, error) {
+	for t, err := range s.DB.Transactions(revision) {
 		if err != nil || t.ID == revision {
 			return t.Time, err
 		}
@@ -109,23 +110,23 @@ func (s *session) timeOf(revision int64) (time.Time, error) {
 	return time.Time{}, nil
 }
 
-func (d *details) print(e *env, s *session, size *sizes) {
-	e.printf("path        %s\n", e.name(d.Path))
-	e.printf("kind        %s\n", d.Kind)
-	e.printf("entity      %d\n", d.Entity)
+func (d *details) print(e *env, s *open.Session, size *sizes) {
+	e.Printf("path        %s\n", e.Name(d.Path))
+	e.Printf("kind        %s\n", d.Kind)
+	e.Printf("entity      %d\n", d.Entity)
 	if d.Entity == 0 {
 		return
 	}
-	e.printf("parent      %d\n", d.Parent)
-	e.printf("revision    %d\n", d.Revision)
-	e.printf("changed     %s\n", s.timestamp(d.Revision, d.Time))
+	e.Printf("parent      %d\n", d.Parent)
+	e.Printf("revision    %d\n", d.Revision)
+	e.Printf("changed     %s\n", revisionTimestamp(s, d.Revision, d.Time))
 	if d.Kind == stardust.KindFile {
-		e.printf("size        %s\n", size.format(e, *d.Size))
-		e.printf("digest      %s\n", *d.Digest)
-		e.printf("chunks      %d\n", d.Chunks)
+		e.Printf("size        %s\n", size.format(e, *d.Size))
+		e.Printf("digest      %s\n", *d.Digest)
+		e.Printf("chunks      %d\n", d.Chunks)
 	}
-	e.printf("versions    %d\n", d.Versions)
+	e.Printf("versions    %d\n", d.Versions)
 	if d.Attributes != nil {
-		e.printf("attributes  %s\n", d.Attributes)
+		e.Printf("attributes  %s\n", d.Attributes)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -30,54 +32,54 @@ under FROM-URL is copied under TO-URL.`,
 		Args: arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if recursive {
-				return e.copyAll(cmd.Context(), args[0], args[1])
+				return copyAll(cmd.Context(), e, args[0], args[1])
 			}
-			return e.copyOne(cmd.Context(), args[0], args[1])
+			return copyOne(cmd.Context(), e, args[0], args[1])
 		},
 	}
 	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "copy everything under FROM-URL")
 	return cmd
 }
 
-func (e *env) copyOne(ctx context.Context, fromURL, toURL string) error {
-	return e.withObject(ctx, fromURL, "", false, func(from objectstore.Store, source objectstore.Path) error {
+func copyOne(ctx context.Context, e *env, fromURL, toURL string) error {
+	return e.WithObject(ctx, fromURL, "", false, func(from objectstore.Store, source objectstore.Path) error {
 		// The target's directory must not appear for a source that is missing.
 		meta, err := objectstore.Head(ctx, from, source)
 		if err != nil {
 			return err
 		}
-		return e.withObject(ctx, toURL, source.Base(), true, func(to objectstore.Store, target objectstore.Path) error {
-			b := e.newBar("copy", meta.Size)
+		return e.WithObject(ctx, toURL, source.Base(), true, func(to objectstore.Store, target objectstore.Path) error {
+			b := e.NewBar("copy", meta.Size)
 			err := copier{from, fromURL, to, toURL, b}.copy(ctx, source, target)
-			b.done(b.current.Load())
-			return stopped(ctx, err, "nothing was stored")
+			b.Done(b.Count())
+			return ui.Stopped(ctx, err, "nothing was stored")
 		})
 	})
 }
 
-func (e *env) copyAll(ctx context.Context, fromURL, toURL string) error {
+func copyAll(ctx context.Context, e *env, fromURL, toURL string) error {
 	unlisted := make(map[string]error)
 	source := file.Options{MustExist: true, Unlisted: func(name string, reason error) { unlisted[name] = reason }}
-	return e.withPrefixOptions(ctx, fromURL, source, func(from objectstore.Store) error {
-		return e.withPrefix(ctx, toURL, true, func(to objectstore.Store) error {
+	return e.WithPrefixOptions(ctx, fromURL, source, func(from objectstore.Store) error {
+		return e.WithPrefix(ctx, toURL, true, func(to objectstore.Store) error {
 			if lies(to.String(), from.String()) {
-				return usagef("%s is inside %s: the copy would never end", redacted(toURL), redacted(fromURL))
+				return ui.Usagef("%s is inside %s: the copy would never end", open.Redacted(toURL), open.Redacted(fromURL))
 			}
 			if err := checkOverlap(ctx, from, to); err != nil {
 				return err
 			}
-			b := e.newBar("copy", 0)
+			b := e.NewBar("copy", 0)
 			count, err := copier{from, fromURL, to, toURL, b}.copyAll(ctx)
-			size := b.current.Load()
-			b.done(size)
+			size := b.Count()
+			b.Done(size)
 			if err == nil {
-				e.printf("%s copied (%s).\n", objects(count), humanSize(size))
-				err = aboutStore(fromURL, e.reportUnlisted(unlisted))
+				e.Printf("%s copied (%s).\n", objects(count), ui.Size(size))
+				err = open.AboutStore(fromURL, reportUnlisted(e, unlisted))
 			}
 			if err == nil && count == 0 {
-				e.notice("there is nothing under %s; without --recursive one object is copied", e.name(redacted(fromURL)))
+				e.Notice("there is nothing under %s; without --recursive one object is copied", e.Name(open.Redacted(fromURL)))
 			}
-			return stopped(ctx, err, objects(count)+" copied; the same command copies everything again")
+			return ui.Stopped(ctx, err, objects(count)+" copied; the same command copies everything again")
 		})
 	})
 }
@@ -95,28 +97,28 @@ func checkOverlap(ctx context.Context, from, to objectstore.Store) error {
 	if !lies(from.String(), to.String()) {
 		return nil
 	}
-	below := strings.TrimPrefix(withoutQuery(from.String()), withoutQuery(to.String())+"/")
-	for meta, err := range listed(ctx, from) {
+	below := strings.TrimPrefix(open.WithoutQuery(from.String()), open.WithoutQuery(to.String())+"/")
+	for meta, err := range open.Listed(ctx, from) {
 		if err != nil {
 			return err
 		}
 		// The name of a local store is escaped.
 		if path := meta.Path.String(); strings.HasPrefix(path, below+"/") || strings.HasPrefix((&url.URL{Path: path}).EscapedPath(), below+"/") {
-			return usagef("the copy of %s would land in the source; copy to another place", quote(path))
+			return ui.Usagef("the copy of %s would land in the source; copy to another place", ui.Quote(path))
 		}
 	}
 	return nil
 }
 
 // reportUnlisted names the local files and directories whose names no object can have.
-func (e *env) reportUnlisted(unlisted map[string]error) error {
+func reportUnlisted(e *env, unlisted map[string]error) error {
 	if len(unlisted) == 0 {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
-		e.notice("not copied: %s: %v", quote(name), unlisted[name])
+		e.Notice("not copied: %s: %v", ui.Quote(name), unlisted[name])
 	}
-	return errors.New(plural(int64(len(unlisted)), "file or directory has a name", "files or directories have names") + " that no object can have")
+	return errors.New(ui.Plural(int64(len(unlisted)), "file or directory has a name", "files or directories have names") + " that no object can have")
 }
 
 // copier copies objects from one store to another and tells a bar.
@@ -125,7 +127,7 @@ type copier struct {
 	fromURL string
 	to      objectstore.Store
 	toURL   string
-	bar     *bar
+	bar     *ui.Bar
 }
 
 // copyAll copies everything, several objects at a time, and returns how many
@@ -136,13 +138,13 @@ func (c copier) copyAll(ctx context.Context) (count int64, err error) {
 	var total int64
 	var copied atomic.Int64
 	var listing error
-	for meta, err := range listed(groupCtx, c.from) {
+	for meta, err := range open.Listed(groupCtx, c.from) {
 		if err != nil {
-			listing = aboutStore(c.fromURL, err)
+			listing = open.AboutStore(c.fromURL, err)
 			break
 		}
 		total += meta.Size
-		c.bar.setTotal(total)
+		c.bar.SetTotal(total)
 		group.Go(func() error {
 			err := c.copy(groupCtx, meta.Path, meta.Path)
 			if err == nil {
@@ -163,10 +165,10 @@ func (c copier) copyAll(ctx context.Context) (count int64, err error) {
 func (c copier) copy(ctx context.Context, source, target objectstore.Path) error {
 	result, err := c.from.Get(ctx, source, nil)
 	if err != nil {
-		return aboutStore(c.name(c.fromURL, source), err)
+		return open.AboutStore(c.name(c.fromURL, source), err)
 	}
 	defer result.Body.Close()
-	body := &sourceReader{r: countingReader{result.Body, c.bar}}
+	body := &sourceReader{r: c.bar.Reader(result.Body)}
 	size := result.Meta.Size
 	if size <= multipartSize {
 		_, err = c.to.Put(ctx, target, objectstore.Stream(body, size), &objectstore.PutOptions{Attributes: result.Attributes})
@@ -175,15 +177,15 @@ func (c copier) copy(ctx context.Context, source, target objectstore.Path) error
 		err = w.stream(ctx, body, func(int) int64 { return partSizeOf(size) })
 	}
 	if body.err != nil {
-		return aboutStore(c.name(c.fromURL, source), body.err)
+		return open.AboutStore(c.name(c.fromURL, source), body.err)
 	}
-	return aboutStore(c.name(c.toURL, target), err)
+	return open.AboutStore(c.name(c.toURL, target), err)
 }
 
 // name returns a URL for a message, with the object when the URL covers several
 // objects.
 func (c copier) name(rawURL string, path objectstore.Path) string {
-	bare := withoutQuery(redacted(rawURL))
+	bare := open.WithoutQuery(open.Redacted(rawURL))
 	if bare == path.String() || strings.HasSuffix(bare, "/"+path.String()) {
 		return bare
 	}

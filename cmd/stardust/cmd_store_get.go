@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -25,12 +26,12 @@ The local file is written atomically. An existing file is overwritten only with
   stardust store get s3://bucket/logs/today.log - | grep error`,
 		Args: arguments(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.withObject(cmd.Context(), args[0], "", false, func(store objectstore.Store, path objectstore.Path) error {
+			return e.WithObject(cmd.Context(), args[0], "", false, func(store objectstore.Store, path objectstore.Path) error {
 				if argument(args, 1) == "-" {
-					return stopped(cmd.Context(), e.printObject(cmd.Context(), store, path), "the output is not complete")
+					return ui.Stopped(cmd.Context(), printObject(cmd.Context(), e, store, path), "the output is not complete")
 				}
-				err := e.download(cmd.Context(), store, path, argument(args, 1), replace)
-				return stopped(cmd.Context(), err, "no local file was written")
+				err := downloadObject(cmd.Context(), e, store, path, argument(args, 1), replace)
+				return ui.Stopped(cmd.Context(), err, "no local file was written")
 			})
 		},
 	}
@@ -39,18 +40,18 @@ The local file is written atomically. An existing file is overwritten only with
 }
 
 // printObject writes an object to standard output.
-func (e *env) printObject(ctx context.Context, store objectstore.Store, path objectstore.Path) error {
+func printObject(ctx context.Context, e *env, store objectstore.Store, path objectstore.Path) error {
 	result, err := store.Get(ctx, path, nil)
 	if err != nil {
 		return err
 	}
 	defer result.Body.Close()
-	_, err = io.Copy(e.out, contextReader(ctx, result.Body))
+	_, err = io.Copy(e.Out, contextReader(ctx, result.Body))
 	return err
 }
 
-// download writes an object to a local file, which appears complete or not at all.
-func (e *env) download(ctx context.Context, store objectstore.Store, path objectstore.Path, local string, replace bool) error {
+// downloadObject writes an object to a local file, which appears complete or not at all.
+func downloadObject(ctx context.Context, e *env, store objectstore.Store, path objectstore.Path, local string, replace bool) error {
 	directory, name, err := localPlace(local, path.Base())
 	if err != nil {
 		return err
@@ -60,9 +61,9 @@ func (e *env) download(ctx context.Context, store objectstore.Store, path object
 		return err
 	}
 	defer result.Body.Close()
-	b := e.newBar("get", result.Meta.Size)
+	b := e.NewBar("get", result.Meta.Size)
 	err = saveLocal(writerTo{contextReader(ctx, result.Body)}, b, directory, name, new(attributes.File), replace)
-	b.done(b.current.Load())
+	b.Done(b.Count())
 	return err
 }
 

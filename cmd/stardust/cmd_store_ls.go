@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -19,7 +20,7 @@ func newStoreLsCommand(e *env) *cobra.Command {
   stardust store ls file:///srv/objects -r --json`,
 		Args: arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.withPrefix(cmd.Context(), args[0], false, func(store objectstore.Store) error {
+			return e.WithPrefix(cmd.Context(), args[0], false, func(store objectstore.Store) error {
 				l := storeListing{e, &size, asJSON}
 				if recursive {
 					return l.all(cmd.Context(), store)
@@ -51,7 +52,7 @@ type objectLine struct {
 }
 
 func (l storeListing) all(ctx context.Context, store objectstore.Store) error {
-	for meta, err := range listed(ctx, store) {
+	for meta, err := range open.Listed(ctx, store) {
 		if err != nil {
 			return err
 		}
@@ -69,8 +70,8 @@ func (l storeListing) level(ctx context.Context, store objectstore.Store) error 
 	}
 	for _, common := range result.CommonPrefixes {
 		if !l.json {
-			l.e.printf("%20s %14s  %s\n", "", "-", l.e.name(common))
-		} else if err := l.e.printJSON(objectLine{Prefix: common}); err != nil {
+			l.e.Printf("%20s %14s  %s\n", "", "-", l.e.Name(common))
+		} else if err := l.e.PrintJSON(objectLine{Prefix: common}); err != nil {
 			return err
 		}
 	}
@@ -84,8 +85,8 @@ func (l storeListing) level(ctx context.Context, store objectstore.Store) error 
 
 func (l storeListing) object(m objectstore.ObjectMeta) error {
 	if l.json {
-		return l.e.printJSON(objectLine{Path: m.Path.String(), Size: &m.Size, LastModified: &m.LastModified, ETag: m.ETag})
+		return l.e.PrintJSON(objectLine{Path: m.Path.String(), Size: &m.Size, LastModified: &m.LastModified, ETag: m.ETag})
 	}
-	l.e.printf("%20s %14s  %s\n", m.LastModified.UTC().Format("2006-01-02T15:04:05Z"), l.size.format(l.e, m.Size), l.e.name(m.Path.String()))
+	l.e.Printf("%20s %14s  %s\n", m.LastModified.UTC().Format("2006-01-02T15:04:05Z"), l.size.format(l.e, m.Size), l.e.Name(m.Path.String()))
 	return nil
 }

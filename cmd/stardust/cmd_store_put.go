@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -25,28 +26,28 @@ unless --create is given. The write is atomic.`,
   stardust store put - s3://bucket/lock --create </dev/null`,
 		Args: arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.upload(cmd.Context(), args[0], args[1], create)
+			return uploadObject(cmd.Context(), e, args[0], args[1], create)
 		},
 	}
 	cmd.Flags().BoolVar(&create, "create", false, "fail if the object already exists")
 	return cmd
 }
 
-// upload copies a local file to an object.
-func (e *env) upload(ctx context.Context, local, rawURL string, create bool) error {
+// uploadObject copies a local file to an object.
+func uploadObject(ctx context.Context, e *env, local, rawURL string, create bool) error {
 	mode := objectstore.Overwrite
 	if create {
 		mode = objectstore.Create
 	}
 	if local == "-" {
-		if err := e.checkInput(); err != nil {
+		if err := e.CheckInput(); err != nil {
 			return err
 		}
-		return e.withObject(ctx, rawURL, "", true, func(store objectstore.Store, path objectstore.Path) error {
-			w := partWriter{store: store, path: path, mode: mode, bar: e.newBar("put", 0)}
-			err := w.unknown(ctx, interruptible(ctx, e.in))
-			w.bar.done(w.bar.current.Load())
-			return stopped(ctx, err, "nothing was stored")
+		return e.WithObject(ctx, rawURL, "", true, func(store objectstore.Store, path objectstore.Path) error {
+			w := partWriter{store: store, path: path, mode: mode, bar: e.NewBar("put", 0)}
+			err := w.unknown(ctx, interruptible(ctx, e.In))
+			w.bar.Done(w.bar.Count())
+			return ui.Stopped(ctx, err, "nothing was stored")
 		})
 	}
 	// The store must not be made for a file that cannot be read.
@@ -57,21 +58,21 @@ func (e *env) upload(ctx context.Context, local, rawURL string, create bool) err
 	defer file.Close()
 	info, err := file.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = about(quote(local), errors.New("is not a regular file; - takes standard input"))
+		err = ui.About(ui.Quote(local), errors.New("is not a regular file; - takes standard input"))
 	}
 	if err != nil {
 		return err
 	}
-	return e.withObject(ctx, rawURL, filepath.Base(local), true, func(store objectstore.Store, path objectstore.Path) error {
-		w := partWriter{store: store, path: path, mode: mode, bar: e.newBar("put", info.Size())}
+	return e.WithObject(ctx, rawURL, filepath.Base(local), true, func(store objectstore.Store, path objectstore.Path) error {
+		w := partWriter{store: store, path: path, mode: mode, bar: e.NewBar("put", info.Size())}
 		var err error
 		if info.Size() == 0 { // as the files of /proc claim
 			err = w.unknown(ctx, file)
 		} else {
 			err = w.file(ctx, file, info.Size())
 		}
-		w.bar.done(w.bar.current.Load())
-		return stopped(ctx, err, "nothing was stored")
+		w.bar.Done(w.bar.Count())
+		return ui.Stopped(ctx, err, "nothing was stored")
 	})
 }
 
@@ -99,7 +100,7 @@ func (w *partWriter) unknown(ctx context.Context, r io.Reader) error {
 func (w *partWriter) whole(ctx context.Context, body objectstore.Body) error {
 	_, err := w.store.Put(ctx, w.path, body, &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes})
 	if err == nil && w.bar != nil {
-		w.bar.add(body.Size())
+		w.bar.Add(body.Size())
 	}
 	return err
 }

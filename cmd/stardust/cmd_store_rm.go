@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -20,12 +22,12 @@ undone unless the bucket is versioned.`,
   stardust store rm -r s3://bucket/tmp/`,
 		Args: arguments(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			remove := e.removeObject
+			remove := removeObject
 			if recursive {
-				remove = e.removeAll
+				remove = removeObjects
 			}
 			for _, arg := range args {
-				if err := remove(cmd.Context(), arg); err != nil {
+				if err := remove(cmd.Context(), e, arg); err != nil {
 					return err
 				}
 			}
@@ -36,8 +38,8 @@ undone unless the bucket is versioned.`,
 	return cmd
 }
 
-func (e *env) removeObject(ctx context.Context, rawURL string) error {
-	return e.withObject(ctx, rawURL, "", false, func(store objectstore.Store, path objectstore.Path) error {
+func removeObject(ctx context.Context, e *env, rawURL string) error {
+	return e.WithObject(ctx, rawURL, "", false, func(store objectstore.Store, path objectstore.Path) error {
 		return store.Delete(ctx, path)
 	})
 }
@@ -45,8 +47,8 @@ func (e *env) removeObject(ctx context.Context, rawURL string) error {
 // removeBatch is how many paths a recursive deletion collects before it deletes.
 const removeBatch = 1000
 
-func (e *env) removeAll(ctx context.Context, rawURL string) error {
-	return e.withPrefix(ctx, rawURL, false, func(store objectstore.Store) error {
+func removeObjects(ctx context.Context, e *env, rawURL string) error {
+	return e.WithPrefix(ctx, rawURL, false, func(store objectstore.Store) error {
 		var removed int64
 		for {
 			batch, err := firstPaths(ctx, store, removeBatch)
@@ -54,12 +56,12 @@ func (e *env) removeAll(ctx context.Context, rawURL string) error {
 				return err
 			}
 			if len(batch) == 0 {
-				e.printf("%s deleted.\n", objects(removed))
+				e.Printf("%s deleted.\n", objects(removed))
 				return nil
 			}
 			for path, err := range objectstore.DeleteAll(ctx, store, slices.Values(batch)) {
 				if err != nil {
-					return stopped(ctx, aboutStore(path.String(), err), objects(removed)+" deleted")
+					return ui.Stopped(ctx, open.AboutStore(path.String(), err), objects(removed)+" deleted")
 				}
 				removed++
 			}
@@ -70,7 +72,7 @@ func (e *env) removeAll(ctx context.Context, rawURL string) error {
 // firstPaths returns up to limit paths of a store.
 func firstPaths(ctx context.Context, store objectstore.Store, limit int) ([]objectstore.Path, error) {
 	var paths []objectstore.Path
-	for meta, err := range listed(ctx, store) {
+	for meta, err := range open.Listed(ctx, store) {
 		if err != nil {
 			return nil, err
 		}

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newTagCommand(e *env) *cobra.Command {
@@ -25,16 +28,16 @@ moved; its old position stays in the history.`,
 			ctx := cmd.Context()
 			switch name := argument(args, 1); {
 			case name == "" && (remove || at.set):
-				return usagef("it takes a NAME")
+				return ui.Usagef("it takes a NAME")
 			case name == "":
-				return e.read(ctx, args[0], nil, func(s *session) error { return s.listTags(e, asJSON) })
+				return e.Read(ctx, args[0], nil, func(s *open.Session) error { return listTags(s, e, asJSON) })
 			case remove:
-				return e.write(ctx, args[0], false, func(s *session) error { return s.db.RemoveTag(ctx, name) })
+				return e.Write(ctx, args[0], false, func(s *open.Session) error { return s.DB.RemoveTag(ctx, name) })
 			default:
-				return e.write(ctx, args[0], false, func(s *session) error { return s.tag(ctx, name, &at) })
+				return e.Write(ctx, args[0], false, func(s *open.Session) error { return setTag(ctx, s, name, &at) })
 			}
 		},
-		ValidArgsFunction: e.complete(completeFile, completeNothing),
+		ValidArgsFunction: complete(e, completeFile, completeNothing),
 	}
 	cmd.Flags().Var(&at, "at", "the revision to tag: a number, a tag or a time (latest by default)")
 	cmd.Flags().BoolVarP(&remove, "delete", "d", false, "remove the tag")
@@ -42,26 +45,26 @@ moved; its old position stays in the history.`,
 	return cmd
 }
 
-func (s *session) tag(ctx context.Context, name string, at *revision) error {
-	view, err := at.view(s.db)
+func setTag(ctx context.Context, s *open.Session, name string, at *revision) error {
+	view, err := at.View(s.DB)
 	if err != nil {
 		return err
 	}
-	return s.db.SetTag(ctx, name, view.Revision())
+	return s.DB.SetTag(ctx, name, view.Revision())
 }
 
-func (s *session) listTags(e *env, asJSON bool) error {
-	tags, err := s.db.Tags()
+func listTags(s *open.Session, e *env, asJSON bool) error {
+	tags, err := s.DB.Tags()
 	if err != nil {
 		return err
 	}
 	for _, tag := range tags {
-		when, err := s.timeOf(tag.Revision)
+		when, err := timeOf(s, tag.Revision)
 		if err != nil {
 			return err
 		}
 		if asJSON {
-			err := e.printJSON(struct {
+			err := e.PrintJSON(struct {
 				Name     string    `json:"name"`
 				Revision int64     `json:"revision"`
 				Time     time.Time `json:"time,omitzero"`
@@ -71,7 +74,7 @@ func (s *session) listTags(e *env, asJSON bool) error {
 			}
 			continue
 		}
-		e.printf("%-24s revision %-8d %s\n", tag.Name, tag.Revision, s.timestamp(tag.Revision, when))
+		e.Printf("%-24s revision %-8d %s\n", tag.Name, tag.Revision, revisionTimestamp(s, tag.Revision, when))
 	}
 	return nil
 }

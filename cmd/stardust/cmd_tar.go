@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 func newTarCommand(e *env) *cobra.Command {
@@ -27,18 +28,18 @@ when unpacked. Use export or get to restore holes.`,
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if e.outTerminal {
+			if e.OutTerminal {
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
-			return e.read(ctx, args[0], &at, func(s *session) error {
-				r, err := s.tree.Resolve(cleanPath(argument(args, 1)))
+			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
+				r, err := s.Tree.Resolve(cleanPath(argument(args, 1)))
 				if err != nil {
 					return err
 				}
-				return s.tree.ExportTar(ctx, r.Entity, e.out, (*stardust.Preserve)(&keep))
+				return s.Tree.ExportTar(ctx, r.Entity, e.Out, (*stardust.Preserve)(&keep))
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	preserveFlag(cmd, &keep, "write")

@@ -12,7 +12,7 @@ Authorization: Bearer TOKEN, or as a password with the token's name as the user
 name. A token is shown only once, and the accounts file stores its SHA-256. With
 --s3, the file stores the token itself, which is needed to verify S3 signatures.`,
 		Args: arguments(0, -1), RunE: runGroup,
-		ValidArgsFunction: e.complete(completeNothing),
+		ValidArgsFunction: complete(e, completeNothing),
 	}
 	cmd.AddCommand(newTokenAddCommand(e), newTokenLsCommand(e), newTokenRmCommand(e))
 	return cmd

@@ -22,9 +22,9 @@ func newTokenAddCommand(e *env) *cobra.Command {
 				return err
 			}
 			if s3 {
-				e.notice("the access key is %s, the secret key:", args[1])
+				e.Notice("the access key is %s, the secret key:", args[1])
 			}
-			e.println(secret)
+			e.Println(secret)
 			return nil
 		},
 	}

@@ -19,7 +19,7 @@ func newTokenLsCommand(e *env) *cobra.Command {
 				if t.Secret != "" {
 					more = "  S3"
 				}
-				e.listGrant(t.Name, t.Write, t.Root, more)
+				listGrant(e, t.Name, t.Write, t.Root, more)
 			}
 			return nil
 		},

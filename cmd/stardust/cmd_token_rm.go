@@ -14,7 +14,7 @@ func newTokenRmCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.endingLinks(people, func() error { return people.RemoveToken(args[1]) })
+			return endingLinks(e, people, func() error { return people.RemoveToken(args[1]) })
 		},
 	}
 }

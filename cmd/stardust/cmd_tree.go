@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // drawing is one picture of a tree.
@@ -28,11 +30,11 @@ func newTreeCommand(e *env) *cobra.Command {
 		Args:    arguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.read(cmd.Context(), args[0], &at, func(s *session) error {
+			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
 				return d.draw(e, s, cleanPath(argument(args, 1)))
 			})
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	atFlag(cmd, &at)
 	cmd.Flags().IntVar(&d.depth, "depth", 0, "draw at most this many levels (0: all)")
@@ -52,9 +54,9 @@ type branch struct {
 	more   bool
 }
 
-func newBranch(s *session, path, indent string, entity int64) (*branch, error) {
+func newBranch(s *open.Session, path, indent string, entity int64) (*branch, error) {
 	b := &branch{path: path, indent: indent}
-	b.next, b.stop = iter.Pull2(s.tree.Children(entity))
+	b.next, b.stop = iter.Pull2(s.Tree.Children(entity))
 	return b, b.step()
 }
 
@@ -65,13 +67,13 @@ func (b *branch) step() (err error) {
 
 // draw draws the tree beneath a path. It keeps one branch a level, and never
 // recurses.
-func (d *drawing) draw(e *env, s *session, path string) error {
-	top, err := s.tree.Resolve(path)
+func (d *drawing) draw(e *env, s *open.Session, path string) error {
+	top, err := s.Tree.Resolve(path)
 	if err != nil {
 		return err
 	}
 	if !d.json {
-		e.println(e.name(absolute(path)))
+		e.Println(e.Name(absolute(path)))
 	}
 	var stack []*branch
 	defer func() {
@@ -110,7 +112,7 @@ func (d *drawing) draw(e *env, s *session, path string) error {
 		}
 	}
 	if !d.json {
-		e.printf("\n%s, %s, %s\n", directories(d.directories), files(d.fileCount), d.format(e, d.bytes))
+		e.Printf("\n%s, %s, %s\n", ui.Directories(d.directories), ui.Files(d.fileCount), d.format(e, d.bytes))
 	}
 	return nil
 }
@@ -124,17 +126,17 @@ func (d *drawing) node(e *env, b *branch, r stardust.Record) (indent string, err
 		d.bytes += r.Size
 	}
 	if d.json {
-		return "", e.printJSON(newNode(join(b.path, r.Name), r))
+		return "", e.PrintJSON(newNode(join(b.path, r.Name), r))
 	}
 	mark, below := "├── ", "│   "
 	if !b.more {
 		mark, below = "└── ", "    "
 	}
-	name := e.name(r.Name)
+	name := e.Name(r.Name)
 	if isDirectory(r) {
-		e.println(b.indent + mark + name + "/")
+		e.Println(b.indent + mark + name + "/")
 	} else {
-		e.println(b.indent + mark + name + "  (" + d.format(e, r.Size) + ")")
+		e.Println(b.indent + mark + name + "  (" + d.format(e, r.Size) + ")")
 	}
 	return b.indent + below, nil
 }

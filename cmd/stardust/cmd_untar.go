@@ -8,6 +8,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -33,7 +35,7 @@ the metadata selected by its own --preserve.`,
 			}
 			return flags.untar(cmd.Context(), e, args[0], cleanPath(argument(args, 1)), keep)
 		},
-		ValidArgsFunction: e.complete(completeFile, completePath),
+		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	flags.addFlags(cmd)
 	preserveFlag(cmd, &keep, "keep")
@@ -41,26 +43,26 @@ the metadata selected by its own --preserve.`,
 }
 
 func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserve) error {
-	t.quiet = e.quiet
-	if f, ok := e.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		return usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
+	t.quiet = e.Quiet
+	if f, ok := e.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return ui.Usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
 	}
 	// What is refused at once makes neither the database nor PATH.
-	in, err := transfer.CheckTar(interruptible(ctx, e.in))
+	in, err := transfer.CheckTar(interruptible(ctx, e.In))
 	if err != nil {
-		return stopped(ctx, about("standard input", err), "nothing was stored")
+		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")
 	}
-	err = e.write(ctx, file, true, func(s *session) error {
-		entity, err := s.makeDirectories(into)
+	err = e.Write(ctx, file, true, func(s *open.Session) error {
+		entity, err := makeDirectories(s, into)
 		if err != nil {
 			return err
 		}
-		b := e.newBar("untar", 0)
-		report, err := s.tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
+		b := e.NewBar("untar", 0)
+		report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
 			Progress: t.progress(b), Problem: t.problem(b), Preserve: stardust.Preserve(keep), JoinedArchives: true,
 		})
-		b.done(report.Bytes)
+		b.Done(report.Bytes)
 		return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)
 	})
-	return stopped(ctx, err, "what arrived so far is kept; run the same command again")
+	return ui.Stopped(ctx, err, "what arrived so far is kept; run the same command again")
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
 )
 
@@ -28,11 +30,11 @@ and --root / lift them.`,
 			if err != nil {
 				return err
 			}
-			password, err := e.readPassword(cmd.Context(), args[1])
+			password, err := readPassword(cmd.Context(), e, args[1])
 			if err != nil {
 				return err
 			}
-			return e.endingLinks(people, func() error {
+			return endingLinks(e, people, func() error {
 				user, err := people.UpdateUser(args[1], password, func(u *accounts.User) {
 					if cmd.Flags().Changed("read-only") {
 						u.Write = !f.readOnly
@@ -40,7 +42,7 @@ and --root / lift them.`,
 					u.Root = cmp.Or(f.root, u.Root)
 				})
 				if err == nil {
-					e.notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), quote(absolute(user.Root)))
+					e.Notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), ui.Quote(absolute(user.Root)))
 				}
 				return err
 			})
@@ -52,19 +54,19 @@ and --root / lift them.`,
 
 // readPassword asks for a password at a terminal, twice, and otherwise reads a
 // line.
-func (e *env) readPassword(ctx context.Context, name string) (string, error) {
-	file, ok := e.in.(*os.File)
+func readPassword(ctx context.Context, e *env, name string) (string, error) {
+	file, ok := e.In.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
-		line, err := readSecretLine(interruptible(ctx, io.LimitReader(e.in, 4096)))
-		return line, about("the password on standard input", err)
+		line, err := open.ReadSecretLine(interruptible(ctx, io.LimitReader(e.In, 4096)))
+		return line, ui.About("the password on standard input", err)
 	}
-	first, err := readHidden(ctx, file, e.err, "Password of "+name+": ")
+	first, err := ui.ReadHidden(ctx, file, e.Err, "Password of "+name+": ")
 	if err != nil {
-		return "", about("the terminal", err)
+		return "", ui.About("the terminal", err)
 	}
-	second, err := readHidden(ctx, file, e.err, "The same again: ")
+	second, err := ui.ReadHidden(ctx, file, e.Err, "The same again: ")
 	if err == nil && first != second {
 		return "", fmt.Errorf("the two entries do not match; nothing was changed")
 	}
-	return first, about("the terminal", err)
+	return first, ui.About("the terminal", err)
 }

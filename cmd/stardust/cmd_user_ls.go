@@ -15,7 +15,7 @@ func newUserLsCommand(e *env) *cobra.Command {
 				return err
 			}
 			for _, u := range people.Users() {
-				e.listGrant(u.Name, u.Write, u.Root, "")
+				listGrant(e, u.Name, u.Write, u.Root, "")
 			}
 			return nil
 		},

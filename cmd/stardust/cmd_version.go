@@ -30,21 +30,21 @@ func newVersionCommand(e *env) *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			b := thisBuild()
 			if asJSON {
-				return e.printJSON(b)
+				return e.PrintJSON(b)
 			}
-			e.printf("stardust %s\n", b.Version)
+			e.Printf("stardust %s\n", b.Version)
 			if b.Revision != "" {
 				changed := ""
 				if b.Modified {
 					changed = ", with changes"
 				}
-				e.printf("revision %s (%s%s)\n", b.Revision, b.Time, changed)
+				e.Printf("revision %s (%s%s)\n", b.Revision, b.Time, changed)
 			}
-			e.printf("format   %d\n", b.Format)
-			e.printf("go       %s %s\n", b.Go, b.Platform)
+			e.Printf("format   %d\n", b.Format)
+			e.Printf("go       %s %s\n", b.Go, b.Platform)
 			return nil
 		},
-		ValidArgsFunction: e.complete(completeNothing),
+		ValidArgsFunction: complete(e, completeNothing),
 	}
 	jsonFlag(cmd, &asJSON)
 	return cmd

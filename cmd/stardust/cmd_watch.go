@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -66,7 +68,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 			w.turn(len(args))
 			return w.watch(cmd.Context(), e)
 		},
-		ValidArgsFunction: e.complete(completeFile, completeLocal, completePath),
+		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
 	flags := cmd.Flags()
 	w.addFlags(cmd)
@@ -88,15 +90,15 @@ func (w *watching) turn(args int) {
 }
 
 func (w *watching) watch(ctx context.Context, e *env) error {
-	w.quiet = e.quiet
+	w.quiet = e.Quiet
 	if err := w.check(); err != nil {
 		return err
 	}
 	if w.quietTime < 0 || w.quietTime > watchMost {
-		return usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
+		return ui.Usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
 	}
 	if info, err := os.Stat(w.file); err == nil && info.IsDir() {
-		return openFailure(w.file, errIsDirectory)
+		return open.OpenFailure(w.file, errIsDirectory)
 	}
 	root, err := openLocalDirectory(w.from)
 	if err != nil {
@@ -117,13 +119,13 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		}
 	}
 	err = watch.Run(ctx, watch.Options{
-		Dir: w.from, Skip: w.skipper(rules), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.now,
+		Dir: w.from, Skip: w.skipper(rules), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
 	if limit, ok := errors.AsType[*watch.LimitError](err); ok {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
 	}
 	if ctx.Err() != nil && interrupted(err) {
-		e.notice("interrupted during the first scan; what was read is stored, and the next watch continues from there")
+		e.Notice("interrupted during the first scan; what was read is stored, and the next watch continues from there")
 		return nil
 	}
 	return err
@@ -185,22 +187,22 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	defer root.Close()
 	now, err := root.Stat(".")
 	if err == nil && !os.SameFile(w.start, now) {
-		err = about(quote(w.from), errors.New("was replaced by another directory, which is not stored"))
+		err = ui.About(ui.Quote(w.from), errors.New("was replaced by another directory, which is not stored"))
 	}
 	if err != nil {
 		return nil, err
 	}
 	if w.last != nil {
 		if _, err := os.Stat(w.file); isMissing(err) {
-			return nil, about(quote(w.file), errors.New("the database was moved or removed; what changed since the last batch is not stored"))
+			return nil, ui.About(ui.Quote(w.file), errors.New("the database was moved or removed; what changed since the last batch is not stored"))
 		}
 	}
-	err = e.write(ctx, w.file, w.last == nil, func(s *session) error {
-		entity, err := s.makeTarget(w.into, root)
+	err = e.Write(ctx, w.file, w.last == nil, func(s *open.Session) error {
+		entity, err := makeTarget(s, w.into, root)
 		if err != nil {
 			return err
 		}
-		before, err := s.db.Snapshot()
+		before, err := s.DB.Snapshot()
 		if err != nil {
 			return err
 		}
@@ -215,7 +217,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		}
 		b.All = b.All || another || hasLinked(root, b.Paths)
 		options := w.options(e, b)
-		show := w.problem(e.newBar("watch", 0))
+		show := w.problem(e.NewBar("watch", 0))
 		options.Problem = func(p stardust.Problem) {
 			if errors.Is(p.Err, transfer.ErrChanged) {
 				again = append(again, p.Path)
@@ -223,7 +225,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 			}
 			show(p)
 		}
-		report, err := s.tree.Import(ctx, root.FS(), entity, options)
+		report, err := s.Tree.Import(ctx, root.FS(), entity, options)
 		w.revision = max(report.Revision, before.Revision())
 		if err == nil && (b.All || report.Revision != before.Revision()) {
 			w.say(e, report, len(again))
@@ -232,7 +234,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	})
 	var busy *stardust.Error
 	if errors.As(err, &busy) && busy.Code == stardust.CodeInUse {
-		e.notice("%s; trying again", explain(err))
+		e.Notice("%s; trying again", ui.Explain(err))
 		return nil, fmt.Errorf("%w: %w", watch.ErrLater, err)
 	}
 	return again, err
@@ -269,10 +271,10 @@ func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
 // say prints the outcome of a batch, at once.
 func (w *watching) say(e *env, r *stardust.TransferReport, changing int) {
 	if w.json {
-		_ = e.printJSON(newOutcome(r)) // a broken stream shows below
+		_ = e.PrintJSON(newOutcome(r)) // a broken stream shows below
 	} else {
-		e.printf("Revision %d: %d new, %d changed, %d moved, %d removed, %d failed.\n",
+		e.Printf("Revision %d: %d new, %d changed, %d moved, %d removed, %d failed.\n",
 			r.Revision, r.Created, r.Updated, r.Moved, r.Removed, r.Failed-int64(changing))
 	}
-	_ = e.out.Flush() // shows at the end
+	_ = e.Out.Flush() // shows at the end
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // completer proposes values for one argument; args are those before it.
@@ -15,9 +17,9 @@ type completer func(e *env, cmd *cobra.Command, args []string, typed string) ([]
 
 // complete completes each argument by its own completer; the last one serves all
 // that follow.
-func (e *env) complete(completers ...completer) cobra.CompletionFunc {
+func complete(e *env, completers ...completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		e.keys.silent = true // nobody expects a question while typing
+		e.Keys.Silent = true // nobody expects a question while typing
 		return completers[min(len(args), len(completers)-1)](e, cmd, args, typed)
 	}
 }
@@ -52,11 +54,11 @@ func completePath(e *env, cmd *cobra.Command, args []string, typed string) ([]co
 	whole := true
 	// What cannot be listed is not completed.
 	local := *e
-	local.upstream = ""
-	_ = local.read(cmd.Context(), args[0], nil, func(s *session) error {
-		r, err := s.tree.Resolve(cleanPath(typedDirectory))
+	local.Upstream = ""
+	_ = local.Read(cmd.Context(), args[0], nil, func(s *open.Session) error {
+		r, err := s.Tree.Resolve(cleanPath(typedDirectory))
 		if err == nil {
-			names, whole, err = s.complete(r.Entity, prefix)
+			names, whole, err = completeInTree(s, r.Entity, prefix)
 		}
 		return err
 	})
@@ -69,40 +71,40 @@ func completePath(e *env, cmd *cobra.Command, args []string, typed string) ([]co
 	return names, directive
 }
 
-// complete returns the names in a directory that begin with prefix; directories end in
+// completeInTree returns the names in a directory that begin with prefix; directories end in
 // a slash. If there are more than maxCompletions, it returns the distinct continuations
 // of their common prefix, which are not complete names: given only some names, a shell
 // would mistake their common prefix for that of all.
-func (s *session) complete(directory int64, prefix string) (names []string, whole bool, err error) {
-	for child, err := range s.beginning(directory, prefix) {
+func completeInTree(s *open.Session, directory int64, prefix string) (names []string, whole bool, err error) {
+	for child, err := range beginningWith(s, directory, prefix) {
 		if err != nil {
 			return nil, true, err
 		}
 		if len(names) == maxCompletions {
-			names, err = s.branches(directory, prefix)
+			names, err = branchesOf(s, directory, prefix)
 			return names, false, err
 		}
 		name := child.Name
 		if isDirectory(child) {
 			name += "/"
 		}
-		if plain(name) {
+		if ui.Plain(name) {
 			names = append(names, name)
 		}
 	}
 	return names, true, nil
 }
 
-// beginning yields the children whose names begin with prefix.
-func (s *session) beginning(directory int64, prefix string) iter.Seq2[stardust.Record, error] {
+// beginningWith yields the children whose names begin with prefix.
+func beginningWith(s *open.Session, directory int64, prefix string) iter.Seq2[stardust.Record, error] {
 	return func(yield func(stardust.Record, error) bool) {
 		if prefix != "" {
-			r, err := s.tree.Lookup(directory, prefix)
+			r, err := s.Tree.Lookup(directory, prefix)
 			if err == nil && !yield(r, nil) {
 				return
 			}
 		}
-		for child, err := range s.tree.ChildrenAfter(directory, prefix) {
+		for child, err := range s.Tree.ChildrenAfter(directory, prefix) {
 			if err == nil && !strings.HasPrefix(child.Name, prefix) || !yield(child, err) {
 				return
 			}
@@ -110,17 +112,17 @@ func (s *session) beginning(directory int64, prefix string) iter.Seq2[stardust.R
 	}
 }
 
-// branches returns the common prefix of the names that begin with prefix, once for each
+// branchesOf returns the common prefix of the names that begin with prefix, once for each
 // letter that follows it, with that letter appended. It reads one name per letter.
-func (s *session) branches(directory int64, prefix string) ([]string, error) {
+func branchesOf(s *open.Session, directory int64, prefix string) ([]string, error) {
 	var found []string
 	for len(found) < 2 {
 		found = found[:0]
-		if _, err := s.tree.Lookup(directory, prefix); prefix != "" && err == nil {
+		if _, err := s.Tree.Lookup(directory, prefix); prefix != "" && err == nil {
 			found = append(found, prefix)
 		}
 		for at := prefix; len(found) < maxCompletions; {
-			next, err := first(s.tree.ChildrenAfter(directory, at))
+			next, err := first(s.Tree.ChildrenAfter(directory, at))
 			if err != nil || !strings.HasPrefix(next, prefix) || next == "" {
 				if len(found) == 0 {
 					return nil, err
@@ -129,7 +131,7 @@ func (s *session) branches(directory int64, prefix string) ([]string, error) {
 			}
 			_, size := utf8.DecodeRuneInString(next[len(prefix):])
 			branch := next[:len(prefix)+size]
-			if plain(branch) {
+			if ui.Plain(branch) {
 				found = append(found, branch)
 			}
 			at = branch + string(utf8.MaxRune) + "\xff" // after all names with this prefix

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -47,23 +48,23 @@ func (c *conditions) check() error {
 	c.lower = strings.ToLower(c.iname)
 	for _, pattern := range []string{c.name, c.path, c.iname} {
 		if !doublestar.ValidatePattern(pattern) {
-			return usagef("%q is not a pattern", pattern)
+			return ui.Usagef("%q is not a pattern", pattern)
 		}
 	}
 	for _, pattern := range []string{c.name, c.iname} {
 		if strings.Contains(strings.TrimPrefix(pattern, "**/"), "/") && !strings.ContainsAny(pattern, "[{") {
-			return usagef("%s matches no name, since names have no slash; --path matches paths", quote(pattern))
+			return ui.Usagef("%s matches no name, since names have no slash; --path matches paths", ui.Quote(pattern))
 		}
 	}
 	switch c.kind {
 	case "", "f", "d", "l", "file", "directory", "link":
 	default:
-		return usagef("--type %s: must be f, d or l", c.kind)
+		return ui.Usagef("--type %s: must be f, d or l", c.kind)
 	}
 	if c.digest != "" {
 		c.digest = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(c.digest)), "sha256:")
 		if n := len(c.digest); n < shortestDigest || n > wholeDigest || strings.Trim(c.digest, "0123456789abcdef") != "" {
-			return usagef("--digest %s: it must be %d to %d hexadecimal digits", c.digest, shortestDigest, wholeDigest)
+			return ui.Usagef("--digest %s: it must be %d to %d hexadecimal digits", c.digest, shortestDigest, wholeDigest)
 		}
 	}
 	return c.parseSize()
@@ -80,7 +81,7 @@ func (c *conditions) parseSize() (err error) {
 		c.order, number = -1, rest
 	}
 	if c.bytes, err = parse.Size(number, parse.Binary); err != nil {
-		return usagef("--size %s: %w", quote(c.size), err)
+		return ui.Usagef("--size %s: %w", ui.Quote(c.size), err)
 	}
 	return nil
 }

@@ -4,13 +4,15 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // makeDirectories makes a directory and any missing parents, and returns its entity.
-func (s *session) makeDirectories(p string) (int64, error) {
-	r, _, err := s.tree.MakeDirectories(p)
+func makeDirectories(s *open.Session, p string) (int64, error) {
+	r, _, err := s.Tree.MakeDirectories(p)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
-		err = errNotDirectory // more can be said where a directory and a file swap
+		err = open.ErrNotDirectory // more can be said where a directory and a file swap
 	}
-	return r.Entity, about(absolute(p), err)
+	return r.Entity, ui.About(absolute(p), err)
 }

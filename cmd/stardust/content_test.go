@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 // Another machine may make the same directories in a shared bucket at the same time.
@@ -16,12 +17,12 @@ func TestDirectoriesMayBeMadeByAnotherMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	s := &session{db, db.Tree()}
+	s := &open.Session{db, db.Tree()}
 	for i := range 50 {
 		var all sync.WaitGroup
 		for j := range 4 {
 			all.Go(func() {
-				if _, err := s.makeDirectories(fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
+				if _, err := makeDirectories(s, fmt.Sprintf("%d/photos/%d", i, j)); err != nil {
 					t.Error(err)
 				}
 			})

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // destination is where put and mv place things: into a directory, under the name that
@@ -15,21 +17,21 @@ type destination struct {
 	name      string
 }
 
-// destination decides, as cp and mv do, what a path means: things go into a
+// findDestination decides, as cp and mv do, what a path means: things go into a
 // directory that exists, and a path that ends in a slash or is for several must
 // be one; anything else is the new name.
-func (s *session) destination(raw string, several bool) (destination, error) {
+func findDestination(s *open.Session, raw string, several bool) (destination, error) {
 	p := cleanPath(raw)
 	mustHold := several || p == "" || strings.HasSuffix(raw, "/")
-	r, err := s.tree.Resolve(p)
+	r, err := s.Tree.Resolve(p)
 	switch {
 	case err == nil && isDirectory(r):
 		return destination{directory: p, entity: r.Entity}, nil
 	case err == nil && mustHold:
-		return destination{}, about(absolute(p), errNotDirectory)
+		return destination{}, ui.About(absolute(p), open.ErrNotDirectory)
 	case err == nil || isMissing(err) && !mustHold:
 		directory, name := splitPath(p)
-		parent, err := s.directoryAt(directory)
+		parent, err := directoryAt(s, directory)
 		return destination{directory, parent.Entity, name}, err
 	case isMissing(err):
 		return destination{}, fmt.Errorf("the directory %s does not exist; stardust mkdir -p makes it", absolute(p))
@@ -46,11 +48,11 @@ func (d destination) at(name string) string {
 }
 
 // existing returns the record that has that name already, if any.
-func (d destination) existing(s *session, name string) (r stardust.Record, found bool, err error) {
+func (d destination) existing(s *open.Session, name string) (r stardust.Record, found bool, err error) {
 	if d.name != "" {
 		name = d.name
 	}
-	r, err = s.tree.Lookup(d.entity, name)
+	r, err = s.Tree.Lookup(d.entity, name)
 	if isMissing(err) {
 		return r, false, nil
 	}

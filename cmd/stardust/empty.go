@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
@@ -28,14 +30,14 @@ type mirroring struct {
 
 // check refuses to remove files because the source has none: that is what an unmounted disk
 // or a mistyped name looks like. The error begins with the source's name.
-func (m *mirroring) check(s *session, source, like string) error {
+func (m *mirroring) check(s *open.Session, source, like string) error {
 	rules := new(ignore.Rules)
 	for _, pattern := range m.exclude {
 		if err := rules.Add(pattern); err != nil {
 			return err
 		}
 	}
-	copied := transfer.Selection{Exclude: rules, OneDevice: m.oneDevice, Owns: s.db.Owns}
+	copied := transfer.Selection{Exclude: rules, OneDevice: m.oneDevice, Owns: s.DB.Owns}
 	removed := copied
 	if m.deleteExcluded {
 		removed.Exclude = nil
@@ -43,14 +45,14 @@ func (m *mirroring) check(s *session, source, like string) error {
 	if copied.HasFiles(m.from) || !removed.HasFiles(m.to) {
 		return nil
 	}
-	return fmt.Errorf("%s: is empty, like %s; nothing was removed. It has no file that is not excluded; to remove everything, add --allow-empty", quote(source), like)
+	return fmt.Errorf("%s: is empty, like %s; nothing was removed. It has no file that is not excluded; to remove everything, add --allow-empty", ui.Quote(source), like)
 }
 
 // directoryFS returns a directory of the tree as a file system.
-func (s *session) directoryFS(entity int64) (fs.FS, error) {
-	names, err := s.tree.Path(entity)
+func directoryFS(s *open.Session, entity int64) (fs.FS, error) {
+	names, err := s.Tree.Path(entity)
 	if err != nil {
 		return nil, err
 	}
-	return fs.Sub(s.tree.FS(), cmp.Or(strings.Join(names, "/"), "."))
+	return fs.Sub(s.Tree.FS(), cmp.Or(strings.Join(names, "/"), "."))
 }

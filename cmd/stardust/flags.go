@@ -97,11 +97,11 @@ type doubtful interface {
 }
 
 // sayReadings tells how the doubtful values of a command line are read.
-func (e *env) sayReadings(cmd *cobra.Command) {
+func sayReadings(e *env, cmd *cobra.Command) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if value, ok := f.Value.(doubtful); ok {
-			if text := value.reading(e.now()); text != "" {
-				e.notice("--%s %s", f.Name, text)
+			if text := value.reading(e.Now()); text != "" {
+				e.Notice("--%s %s", f.Name, text)
 			}
 		}
 	})

@@ -107,7 +107,7 @@ func TestADoubtfulValueIsNotReadInSilence(t *testing.T) {
 	} {
 		var said strings.Builder
 		e := newEnv()
-		e.err, e.now = &said, func() time.Time { return time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC) }
+		e.Err, e.Now = &said, func() time.Time { return time.Date(2026, 12, 26, 0, 0, 0, 0, time.UTC) }
 		run(context.Background(), e, strings.Fields(line))
 		if !strings.Contains(said.String(), want) || strings.Contains(said.String(), "is read as") != (want != "") {
 			t.Errorf("%s: %q, want %q", line, &said, want)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -43,9 +44,9 @@ func (f *frontEnds) command(file, line string) string {
 	line, input, _ := strings.Cut(line, "<")
 	words := strings.Fields(line)
 	e, out := testEnv()
-	e.in = strings.NewReader(input)
-	if run(f.t.Context(), e, append([]string{words[0], file}, words[1:]...)) != exitOK {
-		f.t.Fatalf("%s: %v", line, e.err)
+	e.In = strings.NewReader(input)
+	if run(f.t.Context(), e, append([]string{words[0], file}, words[1:]...)) != ui.ExitOK {
+		f.t.Fatalf("%s: %v", line, e.Err)
 	}
 	return out.String()
 }
@@ -204,7 +205,7 @@ func TestFrontEndsAgreeOnHealAndRepair(t *testing.T) {
 	})
 	e, _ := testEnv()
 	code := run(t.Context(), e, []string{"check", "--repair", f.cli})
-	if report, err := stardust.Repair(t.Context(), f.api, nil); err != nil || report.Lossless() || code != exitFailed {
+	if report, err := stardust.Repair(t.Context(), f.api, nil); err != nil || report.Lossless() || code != ui.ExitFailed {
 		t.Fatalf("exit code %d; %+v, %v", code, report, err)
 	}
 	cli := f.commits(f.cli)

@@ -15,8 +15,8 @@ func (f *grantFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.root, "root", "", "restrict access to this directory, such as /team")
 }
 
-func (e *env) listGrant(name string, write bool, root, more string) {
-	e.printf("%-20s %-10s /%s%s\n", name, rights(write), root, more)
+func listGrant(e *env, name string, write bool, root, more string) {
+	e.Printf("%-20s %-10s /%s%s\n", name, rights(write), root, more)
 }
 
 func rights(write bool) string {

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"encoding/json"
-
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
@@ -11,13 +9,6 @@ import (
 // jsonFlag adds --json to a command that lists things.
 func jsonFlag(cmd *cobra.Command, value *bool) {
 	cmd.Flags().BoolVar(value, "json", false, "print JSON, one document per line")
-}
-
-// printJSON writes v as one line of JSON.
-func (e *env) printJSON(v any) error {
-	encoder := json.NewEncoder(e.out)
-	encoder.SetEscapeHTML(false)
-	return encoder.Encode(v)
 }
 
 // node is a record with its path, as --json prints it: the members of the

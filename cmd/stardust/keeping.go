@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -28,7 +29,7 @@ func (k *keeping) String() string {
 	case k.Keep == bucketdb.KeepPacks:
 		return "packs"
 	case k.Keep > 0:
-		return humanSize(int64(k.Keep))
+		return ui.Size(int64(k.Keep))
 	}
 	return ""
 }

@@ -1,13 +1,8 @@
 // Command stardust keeps files in a Stardust database from the command line.
 //
-// There are only a few nouns:
-//
-//   - An env is the world that a command sees: its streams, whether they are
-//     terminals, its clock.
-//   - A session is an open database with the view that a command works on.
-//   - A destination is where put and mv place things.
-//   - A bar shows a transfer's progress, on a terminal only.
-//   - An act is one part of the demo.
+// This package has the commands. Below it are the terminal (internal/ui), the opening of
+// databases, keys and stores (internal/open), and the demo (internal/demo). An env gives a
+// command the first two.
 //
 // The command "store get" is the constructor newStoreGetCommand in
 // cmd_store_get.go; every other file is named for its noun. newRootCommand names

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
@@ -33,7 +34,7 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 	of := map[string]string{"root": "slatedb", "prefix": "all", "keep": "rules", "limit": "lru", "compactions-poll": "slatedb"}
 	for flag, policy := range of {
 		if cmd.Flags().Changed(flag) && p.name != policy {
-			return usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
+			return ui.Usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
 		}
 	}
 	// The paths of objects have no slash in front.
@@ -47,14 +48,14 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 	case "slatedb", "all":
 	case "rules":
 		if len(p.rules) == 0 {
-			return usagef("--policy rules needs at least one --keep")
+			return ui.Usagef("--policy rules needs at least one --keep")
 		}
 	case "lru":
 		if p.limit <= 0 {
-			return usagef("--policy lru needs --limit")
+			return ui.Usagef("--policy lru needs --limit")
 		}
 	default:
-		return usagef("--policy %q: must be slatedb, all, rules or lru", p.name)
+		return ui.Usagef("--policy %q: must be slatedb, all, rules or lru", p.name)
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func (p *policyFlags) buildRules() (*mirror.Rules, error) {
 	}
 	policy, err := mirror.NewRules(rules...)
 	if err != nil {
-		return nil, &usageError{err}
+		return nil, ui.Usage(err)
 	}
 	return policy, nil
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
 )
 
 // downloadWatch shows a mirror's downloads on a bar until it is done.
 type downloadWatch struct {
 	mirror *mirror.Mirror
-	bar    *bar
+	bar    *ui.Bar
 	cancel context.CancelFunc
 	ended  chan struct{}
 }
@@ -18,9 +19,9 @@ type downloadWatch struct {
 // watchStep is how often the bar looks.
 const watchStep = 200 * time.Millisecond
 
-func (e *env) watchDownloads(ctx context.Context, m *mirror.Mirror) *downloadWatch {
+func watchDownloads(ctx context.Context, e *env, m *mirror.Mirror) *downloadWatch {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &downloadWatch{m, e.newBar("warming", 0), cancel, make(chan struct{})}
+	w := &downloadWatch{m, e.NewBar("warming", 0), cancel, make(chan struct{})}
 	go func() {
 		defer close(w.ended)
 		for (mirror.SystemClock{}).Sleep(ctx, watchStep) == nil {
@@ -38,8 +39,8 @@ func (w *downloadWatch) look() {
 	for _, d := range stats.Downloads {
 		total += max(0, d.Size-d.Done)
 	}
-	w.bar.setTotal(total)
-	w.bar.set(stats.DownloadedBytes)
+	w.bar.SetTotal(total)
+	w.bar.Set(stats.DownloadedBytes)
 }
 
 // done ends the bar and returns the mirror's statistics.
@@ -47,6 +48,6 @@ func (w *downloadWatch) done() mirror.Stats {
 	w.cancel()
 	<-w.ended
 	stats := w.mirror.Handle().Stats()
-	w.bar.done(stats.DownloadedBytes)
+	w.bar.Done(stats.DownloadedBytes)
 	return stats
 }

@@ -6,15 +6,18 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func TestAMistypedPassphraseIsAskedForAgain(t *testing.T) {
-	t.Setenv(passphraseVariable, "")
+	t.Setenv(open.PassphraseVariable, "")
 	dir := t.TempDir()
-	if code, _, stderr := stardustCommand(t, dir, "create", "db", "--encrypt", "--passphrase-file", saved(t, "right")); code != 0 {
+	if code, _, stderr := stardustCommand(t, dir, "create", "db", "--encrypt", "--passphrase-file", open.Saved(t, "right")); code != 0 {
 		t.Fatal(stderr)
 	}
-	for answers, want := range map[string]int{"wrong right": exitOK, "one two three": exitFailed} {
+	for answers, want := range map[string]int{"wrong right": ui.ExitOK, "one two three": ui.ExitFailed} {
 		keyboard, tty := newTerminal(t)
 		cmd := exec.CommandContext(t.Context(), "stardust", "ls", "db")
 		cmd.Dir, cmd.Stdin, cmd.Stderr = dir, tty, tty
@@ -34,7 +37,7 @@ func TestAMistypedPassphraseIsAskedForAgain(t *testing.T) {
 			}
 		}
 		rest, _ := screen.ReadString(0) // all of it
-		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != want || strings.Contains(rest, "wrong passphrase") != (want != exitOK) {
+		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != want || strings.Contains(rest, "wrong passphrase") != (want != ui.ExitOK) {
 			t.Errorf("%s: %v, after %q", answers, err, rest)
 		}
 	}

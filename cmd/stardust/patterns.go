@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/parse"
 )
@@ -39,7 +40,7 @@ func (p *patterns) addFlags(cmd *cobra.Command) {
 			return err
 		}
 		defer func() { _ = file.Close() }() // only read from
-		return p.read(quote(path), file)
+		return p.read(ui.Quote(path), file)
 	}
 	flags := cmd.Flags()
 	flags.Var(patternFlag{p.exclude, "pattern"}, "exclude", "exclude paths that match this gitignore pattern, or this path in DIR; may be repeated")
@@ -75,7 +76,7 @@ func (p *patterns) read(name string, from io.Reader) error {
 		return err
 	}
 	if len(data) > longestPatternFile {
-		return errors.New("is longer than " + humanSize(longestPatternFile))
+		return errors.New("is longer than " + ui.Size(longestPatternFile))
 	}
 	lines, err := ignore.Lines(data)
 	for i, line := range lines {
@@ -99,7 +100,7 @@ func (p *patterns) under(dir, path string, stored func(string) bool) ([]string, 
 	for _, one := range p.list {
 		lines, err := top.Patterns(one.text, one.where == "")
 		if err != nil && one.where != "" {
-			err = about(one.where, err)
+			err = ui.About(one.where, err)
 		}
 		if err != nil {
 			return nil, err

@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
@@ -42,7 +44,7 @@ func newTerminal(t *testing.T) (keyboard, tty *os.File) {
 // One Ctrl-C ends a command that asks for a secret. Nothing is made, and the terminal
 // shows what is typed again.
 func TestInterruptEndsAPrompt(t *testing.T) {
-	t.Setenv(passphraseVariable, "")
+	t.Setenv(open.PassphraseVariable, "")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -77,7 +79,7 @@ func TestInterruptEndsAPrompt(t *testing.T) {
 				}
 			}
 			rest, _ := screen.ReadString(0) // all of it
-			if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitInterrupted || strings.Contains(rest, "half") {
+			if err := cmd.Wait(); cmd.ProcessState.ExitCode() != ui.ExitInterrupted || strings.Contains(rest, "half") {
 				t.Errorf("%v, after %q", err, rest)
 			}
 			if state, err := unix.IoctlGetTermios(int(keyboard.Fd()), unix.TCGETS); err != nil || state.Lflag&unix.ECHO == 0 {
@@ -85,7 +87,7 @@ func TestInterruptEndsAPrompt(t *testing.T) {
 			}
 		})
 	}
-	if exists(filepath.Join(dir, "new")) {
+	if open.Exists(filepath.Join(dir, "new")) {
 		t.Error("the interrupted create left a database")
 	}
 }

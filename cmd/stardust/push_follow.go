@@ -12,34 +12,36 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/bucketdb/bucketmetrics"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // following pushes until it is interrupted, which is not a failure, and reports each
 // push.
-func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectstore.Store, to place) error {
-	collector := bucketmetrics.NewCollector(p.env.now)
+func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectstore.Store, to open.Place) error {
+	collector := bucketmetrics.NewCollector(p.env.Now)
 	stop, err := p.serveMetrics(ctx, collector)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	name := p.env.name(redacted(to.text))
+	name := p.env.Name(open.Redacted(to.Text))
 	err = bucketdb.Follow(ctx, db, store, &bucketdb.FollowOptions{
-		PushOptions: bucketdb.PushOptions{Plain: p.plain, Now: p.env.now, Problem: p.env.problem}, Every: p.every,
+		PushOptions: bucketdb.PushOptions{Plain: p.plain, Now: p.env.Now, Problem: p.env.Problem}, Every: p.every,
 		Status: func(s bucketdb.Status) {
 			collector.Listen(s)
 			switch {
 			case s.Report == nil:
 			case s.Err != nil && !s.Again: // it is the command's own error
 			case s.Err != nil:
-				p.env.notice("%s has been behind since %s: %s; trying again", name, s.Since.UTC().Format(time.RFC3339), explain(aboutStore(to.text, s.Err)))
+				p.env.Notice("%s has been behind since %s: %s; trying again", name, s.Since.UTC().Format(time.RFC3339), ui.Explain(open.AboutStore(to.Text, s.Err)))
 			case p.json:
-				_ = p.env.printJSON(carriedReport(s.Report)) // see Flush
+				_ = p.env.PrintJSON(carriedReport(s.Report)) // see Flush
 			case s.Report.Batches > 0:
-				p.env.println(carriedText("push", "Pushed", name, s.Report))
+				p.env.Println(carriedText("push", "Pushed", name, s.Report))
 			}
-			_ = p.env.out.Flush() // a reader of the pipe waits for it; a broken pipe also fails the next write
+			_ = p.env.Out.Flush() // a reader of the pipe waits for it; a broken pipe also fails the next write
 		},
 	})
 	if ctx.Err() != nil {
@@ -59,7 +61,7 @@ func (p *pushing) serveMetrics(ctx context.Context, collector prometheus.Collect
 	}
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", p.metrics)
 	if err != nil {
-		return nil, about("--metrics "+p.metrics, err)
+		return nil, ui.About("--metrics "+p.metrics, err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
@@ -69,7 +71,7 @@ func (p *pushing) serveMetrics(ctx context.Context, collector prometheus.Collect
 		defer close(done)
 		_ = server.Serve(listener) // it ends with Close
 	}()
-	p.env.notice("metrics at http://%s/metrics", listener.Addr())
+	p.env.Notice("metrics at http://%s/metrics", listener.Addr())
 	return func() {
 		_ = server.Close() // nothing is lost
 		<-done

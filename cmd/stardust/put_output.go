@@ -8,6 +8,9 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // commandGrace is how long a command may take to end once it was asked to.
@@ -16,15 +19,15 @@ const commandGrace = 10 * time.Second
 // runCommand stores what a command prints at a path, unless it fails.
 func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words []string) error {
 	if _, err := exec.LookPath(words[0]); err != nil { // before a database is made for nothing
-		return fmt.Errorf("%s: no such command", quote(words[0]))
+		return fmt.Errorf("%s: no such command", ui.Quote(words[0]))
 	}
-	err := e.write(ctx, file, true, func(s *session) error {
+	err := e.Write(ctx, file, true, func(s *open.Session) error {
 		if p.parents {
 			if err := p.makeParents(s, to, false); err != nil {
 				return err
 			}
 		}
-		d, err := s.destination(to, false)
+		d, err := findDestination(s, to, false)
 		if err != nil {
 			return err
 		}
@@ -34,22 +37,22 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 		if _, found, err := d.existing(s, d.name); err != nil {
 			return err
 		} else if found && p.keep {
-			return about(absolute(d.at("")), errors.New("already exists, and --keep says to leave it"))
+			return ui.About(absolute(d.at("")), errors.New("already exists, and --keep says to leave it"))
 		}
-		b := e.newBar("put", 0)
+		b := e.NewBar("put", 0)
 		err = p.storeOutput(ctx, e, s, b, d, words)
-		b.done(b.current.Load())
+		b.Done(b.Count())
 		return err
 	})
-	return stopped(ctx, err, "nothing was stored")
+	return ui.Stopped(ctx, err, "nothing was stored")
 }
 
 // storeOutput runs a command and publishes its output once it has succeeded.
-func (p *putting) storeOutput(ctx context.Context, e *env, s *session, b *bar, d destination, words []string) error {
+func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *ui.Bar, d destination, words []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Stdin, cmd.Stderr = e.in, e.err
+	cmd.Stdin, cmd.Stderr = e.In, e.Err
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = commandGrace
 	out, err := cmd.StdoutPipe()
@@ -63,11 +66,11 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *session, b *bar, d
 	wait := func() error {
 		waited = true
 		if err := cmd.Wait(); err != nil {
-			return fmt.Errorf("%s: %w; nothing was stored", quote(strings.Join(words, " ")), err)
+			return fmt.Errorf("%s: %w; nothing was stored", ui.Quote(strings.Join(words, " ")), err)
 		}
 		return nil
 	}
-	published, err := upload(s, countingReader{s.refuseOwn("the command's output", out), b}, wait)
+	published, err := upload(s, b.Reader(refuseOwn(s, "the command's output", out)), wait)
 	if err != nil {
 		if !waited {
 			cancel()

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -64,7 +65,7 @@ func failing(w http.ResponseWriter, r *http.Request) {
 func failures(t *testing.T, url string) string {
 	t.Helper()
 	ctx := t.Context()
-	store, closer, err := registry(file.Options{}).Open(ctx, url, nil)
+	store, closer, err := open.Registry(file.Options{}).Open(ctx, url, nil)
 	if err != nil {
 		return err.Error()
 	}
@@ -75,7 +76,7 @@ func failures(t *testing.T, url string) string {
 	said := ""
 	for _, err := range []error{get, put, list, store.Delete(ctx, "a"), store.Copy(ctx, "a", "b", nil)} {
 		if err != nil {
-			said += fmt.Sprintln(err, aboutStore("store", err))
+			said += fmt.Sprintln(err, open.AboutStore("store", err))
 		}
 	}
 	if said == "" {
@@ -116,8 +117,8 @@ func TestNoCommandRepeatsACredentialInAURL(t *testing.T) {
 	t.Chdir(t.TempDir())
 	said := func(args ...string) string {
 		e, all := newEnv(), new(bytes.Buffer)
-		e.out.Reset(all)
-		e.err = all
+		e.Out.Reset(all)
+		e.Err = all
 		run(t.Context(), e, args)
 		return all.String()
 	}

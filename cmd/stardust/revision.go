@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -59,7 +60,7 @@ func (r *revision) of(db *stardust.DB) (int64, error) {
 }
 
 // in is of for the database at another place. db, if not nil, may have the key to it.
-func (r *revision) in(ctx context.Context, e *env, from place, db *stardust.DB) (number int64, err error) {
+func (r *revision) in(ctx context.Context, e *env, from open.Place, db *stardust.DB) (number int64, err error) {
 	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
@@ -67,10 +68,10 @@ func (r *revision) in(ctx context.Context, e *env, from place, db *stardust.DB) 
 		number, err = r.of(other)
 		return err
 	}
-	if from.file != "" {
-		err = from.inFile(ctx, e, false, resolve)
+	if from.File != "" {
+		err = from.InFile(ctx, &e.Opener, false, resolve)
 	} else {
-		err = from.inBucket(ctx, e, db, func(store objectstore.Store) error { return withTables(ctx, store, resolve) })
+		err = from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error { return withTables(ctx, store, resolve) })
 	}
 	return number, err
 }
@@ -101,8 +102,8 @@ func withTables(ctx context.Context, store objectstore.Store, fn func(*stardust.
 	return db.Close()
 }
 
-// view returns the database as it was at the revision.
-func (r *revision) view(db *stardust.DB) (*stardust.Snapshot, error) {
+// View returns the database as it was at the revision.
+func (r *revision) View(db *stardust.DB) (*stardust.Snapshot, error) {
 	if r == nil || !r.set {
 		return db.Snapshot()
 	}
@@ -119,10 +120,10 @@ func atFlag(cmd *cobra.Command, at *revision) {
 	cmd.Flags().Var(at, "at", "read the tree as it was at this revision, tag or time (see stardust log)")
 }
 
-// timestamp returns the time of a revision for people, in their zone. --at finds the revision by it.
-func (s *session) timestamp(revision int64, committed time.Time) string {
+// revisionTimestamp returns the time of a revision for people, in their zone. --at finds the revision by it.
+func revisionTimestamp(s *open.Session, revision int64, committed time.Time) string {
 	if committed.IsZero() {
 		return "-"
 	}
-	return history.Timestamp(s.db, revision, committed.Local())
+	return history.Timestamp(s.DB, revision, committed.Local())
 }

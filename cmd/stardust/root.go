@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // The groups of commands in the help.
@@ -38,19 +40,19 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		RunE:              runGroup,
-		ValidArgsFunction: e.complete(completeNothing),
+		ValidArgsFunction: complete(e, completeNothing),
 	}
-	root.SetOut(e.out)
-	root.SetErr(e.err)
-	root.SetIn(e.in)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
+	root.SetOut(e.Out)
+	root.SetErr(e.Err)
+	root.SetIn(e.In)
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usage(err) })
 	flags := root.PersistentFlags()
-	flags.DurationVar(&e.lockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
-	flags.BoolVar(&e.acceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
-	flags.StringVar(&e.upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
-	e.keys.addFlags(flags)
-	flags.BoolVarP(&e.quiet, "quiet", "q", false, "hide the progress bar and notices")
-	flags.BoolVarP(&e.verbose, "verbose", "v", false, "log database activity to standard error")
+	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
+	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
+	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
+	e.Keys.AddFlags(flags)
+	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
+	flags.BoolVarP(&e.Verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
 		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
 		&cobra.Group{ID: groupLook, Title: "Inspect:"},
@@ -62,9 +64,9 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 	for _, newCommand := range append(commands(), manCommands()...) {
 		root.AddCommand(newCommand(e))
 	}
-	e.addNoCreate(root)
+	addNoCreate(e, root)
 	useReaders(root)
-	e.checkBeforeRunning(root)
+	checkBeforeRunning(e, root)
 	return root
 }
 
@@ -90,20 +92,20 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		if err := cmd.Help(); err != nil {
 			return err
 		}
-		return usagef("a subcommand is required")
+		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
-		return usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
+		return ui.Usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
 	}
 	if instead := otherName(cmd, args[0]); instead != "" {
-		return usagef("%s; did you mean %s?", text, instead)
+		return ui.Usagef("%s; did you mean %s?", text, instead)
 	}
 	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
 		text += "; did you mean " + strings.Join(similar, " or ") + "?"
 	}
-	return usagef("%s", text)
+	return ui.Usagef("%s", text)
 }
 
 // otherName returns the commands of a group that do what other backup programs call name.
@@ -116,28 +118,28 @@ func otherName(group *cobra.Command, name string) string {
 }
 
 // checkBeforeRunning gives the commands of a group the checks that all command lines share.
-func (e *env) checkBeforeRunning(group *cobra.Command) {
+func checkBeforeRunning(e *env, group *cobra.Command) {
 	for _, cmd := range group.Commands() {
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 			if err := checkFlagGroups(cmd); err != nil {
 				return err
 			}
-			e.sayReadings(cmd)
+			sayReadings(e, cmd)
 			return checkNewPaths(cmd, args)
 		}
-		e.checkBeforeRunning(cmd)
+		checkBeforeRunning(e, cmd)
 	}
 }
 
 // checkFlagGroups turns flags that exclude each other into usage errors, in words.
 func checkFlagGroups(cmd *cobra.Command) error {
 	if upstream := cmd.Flags().Lookup("upstream"); upstream != nil && upstream.Changed && cmd.GroupID == groupBuckets {
-		return usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
+		return ui.Usagef("--upstream is for commands that work on a database; %s takes URLs as arguments", cmd.Name())
 	}
 	if cmd.ValidateFlagGroups() == nil {
 		return nil
 	}
 	var given []string
 	cmd.Flags().Visit(func(f *pflag.Flag) { given = append(given, "--"+f.Name) })
-	return usagef("%s cannot be used together", strings.Join(given, " and "))
+	return ui.Usagef("%s cannot be used together", strings.Join(given, " and "))
 }

@@ -8,15 +8,8 @@ import (
 	"regexp"
 	"syscall"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/redact"
-)
-
-// The exit codes.
-const (
-	exitOK          = 0
-	exitFailed      = 1
-	exitUsage       = 2
-	exitInterrupted = 130
 )
 
 // run runs one command line and returns its exit code. The first SIGINT, SIGHUP or
@@ -38,16 +31,16 @@ func run(ctx context.Context, e *env, args []string) int {
 	root := newRootCommand(e)
 	root.SetArgs(args)
 	command, err := root.ExecuteContextC(ctx)
-	if flushed := e.out.Flush(); err == nil && flushed != nil {
-		err = about("standard output", flushed)
+	if flushed := e.Out.Flush(); err == nil && flushed != nil {
+		err = ui.About("standard output", flushed)
 	}
 	if err == nil {
-		return exitOK
+		return ui.ExitOK
 	}
-	code := exitCode(ctx, err)
-	fmt.Fprintf(e.err, "%s: %s\n", command.CommandPath(), printable(redact.Text(withoutSecretKeys(complaint(code, err)))))
-	if code == exitUsage {
-		fmt.Fprintf(e.err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
+	code := ui.ExitCode(ctx, err)
+	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(ui.Complaint(code, err)))))
+	if code == ui.ExitUsage {
+		fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
 	}
 	return code
 }

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"path"
 	"strings"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // trustedProxies reads the addresses and networks of --trusted-proxy.
@@ -15,7 +17,7 @@ func trustedProxies(texts []string) ([]netip.Prefix, error) {
 			network, err = address.Unmap().Prefix(address.Unmap().BitLen())
 		}
 		if err != nil {
-			return nil, usagef("--trusted-proxy: %s is neither an IP address nor a network such as 10.0.0.0/8", quote(text))
+			return nil, ui.Usagef("--trusted-proxy: %s is neither an IP address nor a network such as 10.0.0.0/8", ui.Quote(text))
 		}
 		networks = append(networks, network)
 	}
@@ -29,7 +31,7 @@ func basePath(text string) (string, error) {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("/-._~", c)
 	}
 	if path.Clean(base) != base || strings.ContainsFunc(base, needsEscape) {
-		return "", usagef("--base-path: %s is not a path such as /files, of letters, digits and -._~", quote(text))
+		return "", ui.Usagef("--base-path: %s is not a path such as /files, of letters, digits and -._~", ui.Quote(text))
 	}
 	return strings.TrimSuffix(base, "/"), nil
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/grant"
@@ -15,13 +16,13 @@ import (
 // s3Handler returns the S3 endpoint of databases by their names, or nil if there are no
 // keys to sign with or no buckets to serve. A single database has no name, and its
 // top-level directories are the buckets. Otherwise each database is a bucket.
-func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
+func s3Handler(e *env, databases map[string]*stardust.DB, f *databaseServeFlags, people *accounts.File) (*s3.Handler, error) {
 	keys, single := s3Keys(people), databases[""]
 	if !f.s3 || len(keys) == 0 {
 		return nil, nil
 	}
 	options := s3.Options{
-		Credentials: keys, Region: f.region, BasePath: f.basePath, CORSOrigins: f.origins, Now: e.now, Logger: e.serviceLogger(),
+		Credentials: keys, Region: f.region, BasePath: f.basePath, CORSOrigins: f.origins, Now: e.Now, Logger: e.ServiceLogger(),
 		MaxPutSize: int64(f.maxUpload), MaxObjectSize: int64(f.maxUpload),
 	}
 	options.Authorize = func(_ context.Context, a s3.Access) bool {
@@ -29,11 +30,11 @@ func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags
 		if a.Write && f.readOnly {
 			return false
 		}
-		return people == nil || people.Allows(a.AccessKey, keys[a.AccessKey], accessedPath(a, single != nil), a.Write, e.now())
+		return people == nil || people.Allows(a.AccessKey, keys[a.AccessKey], accessedPath(a, single != nil), a.Write, e.Now())
 	}
 	if people != nil {
 		options.Context = func(ctx context.Context, access string) context.Context {
-			if _, g, ok := people.Key(access, e.now()); ok {
+			if _, g, ok := people.Key(access, e.Now()); ok {
 				return grant.With(ctx, g)
 			}
 			return ctx // Authorize refuses it
@@ -45,10 +46,10 @@ func (e *env) s3Handler(databases map[string]*stardust.DB, f *databaseServeFlags
 	options.Buckets, options.Versioned = make(map[string]objectstore.Store), true
 	for name, db := range databases {
 		if !s3.ValidBucketName(name) {
-			e.notice("%s is not served over S3: a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens", quote(name))
+			e.Notice("%s is not served over S3: a bucket's name has 3 to 63 lower-case letters, digits, dots and hyphens", ui.Quote(name))
 			continue
 		}
-		options.Buckets[name] = dbstore.New(db, "", &dbstore.Options{Now: e.now})
+		options.Buckets[name] = dbstore.New(db, "", &dbstore.Options{Now: e.Now})
 	}
 	if len(options.Buckets) == 0 {
 		return nil, nil

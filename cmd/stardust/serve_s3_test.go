@@ -15,6 +15,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/client"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func connectS3(c *http.Client, access, secret string) *awss3.Client {
@@ -29,9 +30,9 @@ func addToken(t *testing.T, people string, args ...string) string {
 	t.Helper()
 	e := newEnv()
 	var out, said bytes.Buffer
-	e.out.Reset(&out)
-	e.err = &said
-	if code := run(t.Context(), e, append([]string{"token", "add", people}, args...)); code != exitOK {
+	e.Out.Reset(&out)
+	e.Err = &said
+	if code := run(t.Context(), e, append([]string{"token", "add", people}, args...)); code != ui.ExitOK {
 		t.Fatalf("token: %s", said.String())
 	}
 	return strings.TrimSpace(out.String())

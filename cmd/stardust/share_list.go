@@ -13,19 +13,19 @@ import (
 )
 
 // listLinks prints a line for each link: its ID, end, maker and what it shows.
-func (e *env) listLinks(people *accounts.File) {
-	for _, link := range people.Links(e.now()) {
-		shows := e.name(absolute(link.Root))
+func listLinks(e *env, people *accounts.File) {
+	for _, link := range people.Links(e.Now()) {
+		shows := e.Name(absolute(link.Root))
 		if link.Database != "" {
-			shows += " in " + e.name(link.Database)
+			shows += " in " + e.Name(link.Database)
 		}
 		if link.At != 0 {
 			shows += " at " + strconv.FormatInt(link.At, 10)
 		}
-		e.printf("%s  %s  %-20s %s\n", link.ID, link.Expires.UTC().Format(time.RFC3339), cmp.Or(link.Maker, "-"), shows)
+		e.Printf("%s  %s  %-20s %s\n", link.ID, link.Expires.UTC().Format(time.RFC3339), cmp.Or(link.Maker, "-"), shows)
 	}
 	if people.HasSignedLinks() {
-		e.notice("links made by earlier releases are not listed; --revoke takes their addresses")
+		e.Notice("links made by earlier releases are not listed; --revoke takes their addresses")
 	}
 }
 
@@ -45,11 +45,11 @@ func revokeLink(people *accounts.File, link string) error {
 }
 
 // endingLinks runs a change of accounts, and says so if it ended links that nobody can list.
-func (e *env) endingLinks(people *accounts.File, change func() error) error {
+func endingLinks(e *env, people *accounts.File, change func() error) error {
 	had := people.HasSignedLinks()
 	err := change()
 	if had && !people.HasSignedLinks() {
-		e.notice("links made by earlier releases have ended, since they do not say who made them")
+		e.Notice("links made by earlier releases have ended, since they do not say who made them")
 	}
 	return err
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"fmt"
 	"strconv"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // sizes says how a listing prints numbers of bytes: for people on a terminal,
@@ -25,8 +25,8 @@ func (s *sizes) addFlags(cmd *cobra.Command) {
 
 // format returns a size as the flags and the terminal want it.
 func (s *sizes) format(e *env, n int64) string {
-	if s.human || e.outTerminal && !s.bytes {
-		return humanSize(n)
+	if s.human || e.OutTerminal && !s.bytes {
+		return ui.Size(n)
 	}
 	return strconv.FormatInt(n, 10)
 }
@@ -37,25 +37,5 @@ func (s *sizes) phrase(n int64) string {
 	if s.bytes {
 		return strconv.FormatInt(n, 10) + " B"
 	}
-	return humanSize(n)
+	return ui.Size(n)
 }
-
-// humanSize returns a size for a sentence, such as "1.2 MiB".
-func humanSize(n int64) string {
-	if n < 0 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	return humanize.IBytes(uint64(n))
-}
-
-// plural returns "1 file" or "2 files".
-func plural(n int64, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
-func files(n int64) string { return plural(n, "file", "files") }
-
-func directories(n int64) string { return plural(n, "directory", "directories") }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -24,7 +25,7 @@ type partWriter struct {
 	path       objectstore.Path
 	mode       objectstore.PutMode
 	attributes objectstore.Attributes
-	bar        *bar // may be nil
+	bar        *ui.Bar // may be nil
 }
 
 // sections writes the first size bytes of r.
@@ -98,7 +99,7 @@ func (w *partWriter) upload(ctx context.Context, parts func(ctx context.Context,
 		group.Go(func() error {
 			err := upload.PutPart(groupCtx, number, body)
 			if err == nil && w.bar != nil {
-				w.bar.add(body.Size())
+				w.bar.Add(body.Size())
 			}
 			return err
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -29,22 +30,22 @@ func (t *transferFlags) addFlags(cmd *cobra.Command) {
 // check refuses numbers that make no sense.
 func (t *transferFlags) check() error {
 	if t.workers < 0 || t.workers > 1024 {
-		return usagef("--workers %d: must be 0 to 1024", t.workers)
+		return ui.Usagef("--workers %d: must be 0 to 1024", t.workers)
 	}
 	if t.problems < 0 {
-		return usagef("--problems %d: it cannot be negative", t.problems)
+		return ui.Usagef("--problems %d: it cannot be negative", t.problems)
 	}
 	return nil
 }
 
 // progress shows how far a transfer has come on the bar.
-func (t *transferFlags) progress(b *bar) func(stardust.Progress) {
-	return func(p stardust.Progress) { b.set(p.Bytes) }
+func (t *transferFlags) progress(b *ui.Bar) func(stardust.Progress) {
+	return func(p stardust.Progress) { b.Set(p.Bytes) }
 }
 
 // problem prints problems above the bar: failures and skipped things, each up
 // to the limit, so that a failure among many skipped links is seen.
-func (t *transferFlags) problem(b *bar) func(stardust.Problem) {
+func (t *transferFlags) problem(b *ui.Bar) func(stardust.Problem) {
 	var failed, skipped int
 	return func(p stardust.Problem) {
 		what, count := "failed", &failed
@@ -57,7 +58,7 @@ func (t *transferFlags) problem(b *bar) func(stardust.Problem) {
 		if *count++; t.problems > 0 && *count > t.problems {
 			return
 		}
-		b.printf("%s: %s: %s", what, quote(p.Path), explainWithout(p.Path, p.Err))
+		b.Printf("%s: %s: %s", what, ui.Quote(p.Path), explainWithout(p.Path, p.Err))
 	}
 }
 
@@ -69,7 +70,7 @@ func (t *transferFlags) unlisted(r *stardust.TransferReport) string {
 		one, many string
 	}{{r.Failed, "failure", "failures"}, {r.Skipped, "skipped thing", "skipped things"}} {
 		if more := kind.count - int64(t.problems); t.problems > 0 && more > 0 {
-			parts = append(parts, plural(more, "more "+kind.one, "more "+kind.many))
+			parts = append(parts, ui.Plural(more, "more "+kind.one, "more "+kind.many))
 		}
 	}
 	return strings.Join(parts, " and ")
@@ -77,16 +78,16 @@ func (t *transferFlags) unlisted(r *stardust.TransferReport) string {
 
 // explainWithout explains an error without its path, which was printed already.
 func explainWithout(path string, err error) string {
-	return strings.TrimPrefix(explain(err), path+": ")
+	return strings.TrimPrefix(ui.Explain(err), path+": ")
 }
 
 // finish prints what a transfer did and returns the error that it ends with.
 func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
 	if more := t.unlisted(r); more != "" {
-		e.notice("and %s not listed; --problems 0 lists all", more)
+		e.Notice("and %s not listed; --problems 0 lists all", more)
 	}
 	if t.json {
-		if failed := e.printJSON(newOutcome(r)); failed != nil {
+		if failed := e.PrintJSON(newOutcome(r)); failed != nil {
 			return failed
 		}
 	} else if err == nil {
@@ -97,16 +98,16 @@ func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, 
 		if r.Removed > 0 {
 			rare += fmt.Sprintf("%d removed, ", r.Removed)
 		}
-		e.printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.\n",
-			verb, files(done(r)), humanSize(r.Bytes), printable(where),
+		e.Printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.\n",
+			verb, ui.Files(done(r)), ui.Size(r.Bytes), ui.Printable(where),
 			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed)
 	}
 	if err != nil {
-		note := fmt.Sprintf("%s done so far; run the same command again to continue", files(done(r)))
-		return stopped(ctx, err, note)
+		note := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
+		return ui.Stopped(ctx, err, note)
 	}
 	if r.Failed > 0 {
-		return errors.New(plural(r.Failed, "thing", "things") + " failed; everything else is done")
+		return errors.New(ui.Plural(r.Failed, "thing", "things") + " failed; everything else is done")
 	}
 	return nil
 }
@@ -119,9 +120,9 @@ func done(r *stardust.TransferReport) int64 { return r.Created + r.Updated + r.M
 func changeLine(e *env, place func(string) string, c *stardust.TransferChange) string {
 	line := mark(history.Action(c.Action)) + " "
 	if c.From != "" {
-		line += e.name(place(c.From)) + " -> "
+		line += e.Name(place(c.From)) + " -> "
 	}
-	line += e.name(place(c.Path))
+	line += e.Name(place(c.Path))
 	if c.Directory {
 		line += "/"
 	}
@@ -133,7 +134,7 @@ func (t *transferFlags) change(e *env, place func(string) string, dry bool) func
 	if !dry || t.json {
 		return nil
 	}
-	return func(c stardust.TransferChange) { e.println(changeLine(e, place, &c)) }
+	return func(c stardust.TransferChange) { e.Println(changeLine(e, place, &c)) }
 }
 
 // outcome is a transfer's report as --json prints it.
@@ -168,7 +169,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{
-			printable(p.Path), printable(explainWithout(p.Path, p.Err)), p.Skipped,
+			ui.Printable(p.Path), ui.Printable(explainWithout(p.Path, p.Err)), p.Skipped,
 		})
 	}
 	return o

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
@@ -32,16 +34,16 @@ func splitPath(p string) (directory, name string) {
 
 func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirectory }
 
-// resolve returns the record at a path. If only earlier revisions have one, the error says which.
-func (s *session) resolve(p string) (stardust.Record, error) {
-	r, err := s.tree.Resolve(p)
+// resolvePath returns the record at a path. If only earlier revisions have one, the error says which.
+func resolvePath(s *open.Session, p string) (stardust.Record, error) {
+	r, err := s.Tree.Resolve(p)
 	if !isMissing(err) {
 		return r, err
 	}
-	past, failed := s.tree.PathHistory(0, p)
+	past, failed := s.Tree.PathHistory(0, p)
 	if versions := past.Versions(); failed == nil && len(versions) > 0 {
 		last := versions[len(versions)-1]
-		if view, failed := s.db.KeptFrom(last.Since); failed == nil && last.Until > 0 {
+		if view, failed := s.DB.KeptFrom(last.Since); failed == nil && last.Until > 0 {
 			return r, &removedError{err, last.Until, view.Revision()}
 		}
 	}
@@ -57,22 +59,22 @@ type removedError struct {
 func (r *removedError) Unwrap() error { return r.err }
 
 func (r *removedError) Error() string {
-	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it", explain(r.err), r.until, r.since)
+	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it", ui.Explain(r.err), r.until, r.since)
 }
 
-// has returns a function that reports whether something is at a path below a directory.
-func (s *session) has(directory string) func(string) bool {
+// hasBelow returns a function that reports whether something is at a path below a directory.
+func hasBelow(s *open.Session, directory string) func(string) bool {
 	return func(p string) bool {
-		_, err := s.tree.Resolve(cleanPath(join(directory, p)))
+		_, err := s.Tree.Resolve(cleanPath(join(directory, p)))
 		return err == nil
 	}
 }
 
 // directoryAt returns the record of a directory.
-func (s *session) directoryAt(p string) (stardust.Record, error) {
-	r, err := s.tree.Resolve(p)
+func directoryAt(s *open.Session, p string) (stardust.Record, error) {
+	r, err := s.Tree.Resolve(p)
 	if err == nil && !isDirectory(r) {
-		err = about(absolute(p), errNotDirectory)
+		err = ui.About(absolute(p), open.ErrNotDirectory)
 	}
 	return r, err
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
@@ -23,7 +24,7 @@ func TestAFileSyncedOnAMountReachesAnotherReplica(t *testing.T) {
 	if err := p.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	if code, stderr := p.end(t); code != exitOK {
+	if code, stderr := p.end(t); code != ui.ExitOK {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -18,7 +19,7 @@ func setLocalZone(warnings io.Writer) {
 	}
 	zone, err := parse.Zone(name)
 	if err != nil {
-		fmt.Fprintf(warnings, "stardust: TZ=%s %v; times are in %s\n", quote(name), err, time.Local)
+		fmt.Fprintf(warnings, "stardust: TZ=%s %v; times are in %s\n", ui.Quote(name), err, time.Local)
 		return
 	}
 	time.Local = zone

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package main
-
-import "os"
-
-// wasClosed reports false: here, reading a closed stream fails by itself.
-func wasClosed(*os.File) bool { return false }

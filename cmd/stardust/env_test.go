@@ -1,0 +1,17 @@
+package main
+
+import (
+	"bufio"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+// testEnv returns an environment for commands run in the test's process. Their output
+// goes to the builder; e.err is a separate builder.
+func testEnv() (*env, *strings.Builder) {
+	out := &strings.Builder{}
+	return &env{Opener: open.Opener{Terminal: ui.Terminal{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}}}, out
+}

@@ -1,0 +1,71 @@
+package demo
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+// script is a demo under way.
+type script struct {
+	Options
+	terminal ui.Terminal
+	dir      string // in which its commands work
+}
+
+// say prints a line of explanation.
+func (s *script) say(format string, args ...any) { s.terminal.Println(fmt.Sprintf(format, args...)) }
+
+// show lets people see what was said so far, before something slow. A
+// broken stream shows at the end.
+func (s *script) show() { s.terminal.Out.Flush() }
+
+// prompt prints a command line as a person would type it.
+func (s *script) prompt(line string) { s.terminal.Println("$ " + line) }
+
+// path returns the place of a file in the demo's directory.
+func (s *script) path(name string) string { return filepath.Join(s.dir, name) }
+
+// command shows a command line of stardust and runs it. Arguments that s.path
+// made are shown as seen from the directory.
+func (s *script) command(ctx context.Context, args ...string) error {
+	shown := make([]string, len(args))
+	for i, arg := range args {
+		shown[i] = ui.ShellWord(strings.TrimPrefix(arg, s.dir+string(filepath.Separator)))
+	}
+	s.prompt("stardust " + strings.Join(shown, " "))
+	err := s.Run(ctx, s.terminal, append(args, "--quiet"))
+	if flushed := s.terminal.Out.Flush(); err == nil {
+		err = flushed
+	}
+	return err
+}
+
+// suggestNext says what to try next.
+func (s *script) suggestNext() {
+	program := programName()
+	s.say("\n=== Try next ===")
+	if s.Keep {
+		s.say("The directory is still there; remove it when you are done.")
+		s.prompt("cd " + s.dir)
+	} else {
+		s.say("The demo has removed its directory (--keep leaves it). With your own files:")
+	}
+	s.say("$ %s import my.stardust ~/Documents", program)
+	s.say("$ %s log my.stardust", program)
+	s.say("$ %s mirror serve --upstream s3://bucket --dir mirror --policy lru --limit 10GiB", program)
+	s.say("$ %s --help", program)
+}
+
+// programName returns the command that starts this program again.
+func programName() string {
+	path, err := os.Executable()
+	if err == nil && strings.Contains(path, string(filepath.Separator)+"go-build") {
+		return "go run ./cmd/stardust"
+	}
+	return "stardust"
+}

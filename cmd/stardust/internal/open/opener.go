@@ -1,0 +1,33 @@
+package open
+
+import (
+	"os"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+// Opener opens databases and stores as the flags of a command line say. Only one goroutine
+// may use it at a time.
+type Opener struct {
+	ui.Terminal
+
+	LockTimeout time.Duration
+	// AcceptMissingLog opens a database in the state before its lost log.
+	AcceptMissingLog bool
+	// AcceptMissingContent lets check and heal into a torn copy.
+	AcceptMissingContent bool
+	// Compression is that of a database from now on, or empty.
+	Compression stardust.Compression
+	// Upstream is the URL of the bucket that has every commit, or empty.
+	Upstream string
+	Keys     KeySources
+	NoCreate bool // a missing database is an error
+}
+
+// New returns an opener that asks and tells at a terminal, with the passphrase of the
+// process's environment.
+func New(t ui.Terminal) Opener {
+	return Opener{Terminal: t, Keys: KeySources{Variable: os.Getenv(PassphraseVariable)}}
+}

@@ -1,0 +1,169 @@
+package open
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// passphraseTries is how often the terminal is asked for the passphrase of one database.
+const passphraseTries = 3
+
+// passphrase is a passphrase from a file, a variable or the terminal.
+type passphrase struct {
+	from string // for messages
+	text string // as it would be typed; empty if it cannot be decoded
+	raw  string // the bytes as they were saved, which an existing key may be made of
+}
+
+// passphraseIn returns the first line of a file.
+func passphraseIn(file string) (passphrase, error) {
+	data, err := readSecret(file)
+	if err != nil {
+		return passphrase{}, keyFileError(err)
+	}
+	raw, _, _ := strings.Cut(string(data), "\n")
+	p := passphrase{from: ui.Quote(file), raw: strings.TrimSuffix(raw, "\r")}
+	if text, err := parse.Text(data); err == nil {
+		p.text = parse.Lines(string(text))[0]
+	}
+	if p.raw == "" {
+		return p, fmt.Errorf("%s: its first line, the passphrase, is empty", ui.Quote(file))
+	}
+	return p, nil
+}
+
+// passphraseOf returns a passphrase that was typed or put into a variable, perhaps by
+// $(cat FILE), which leaves the file's mark and carriage return.
+func passphraseOf(from, raw string) passphrase {
+	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.Mark), "\r\n"), raw}
+}
+
+// forNewKey returns the text, unless nobody could type it once its file is lost.
+func (p passphrase) forNewKey() (string, error) {
+	switch {
+	case !utf8.ValidString(p.text), strings.ContainsRune(p.text, 0), p.text == "" && !utf8.ValidString(p.raw):
+		return "", fmt.Errorf("%s: the passphrase is not text in UTF-8 or UTF-16, so typing it would not open the database; nothing was changed", p.from)
+	case p.text == "":
+		return "", fmt.Errorf("%s: the passphrase is empty; nothing was changed", p.from)
+	}
+	return p.text, nil
+}
+
+// ReadPassphrase reads the passphrase of a new key from the first line of a file.
+func ReadPassphrase(file string) (string, error) {
+	p, err := passphraseIn(file)
+	if err != nil {
+		return "", err
+	}
+	return p.forNewKey()
+}
+
+// spellings returns the bytes that a key with this passphrase may be made of, the likeliest
+// first. Editors leave spaces, and systems differ in whether ä is one character or two.
+func (p passphrase) spellings() []string {
+	text := cmp.Or(p.text, p.raw)
+	var all []string
+	for _, one := range []string{text, p.raw, cmp.Or(strings.TrimSpace(text), text), norm.NFC.String(text), norm.NFD.String(text), parse.Mark + text} {
+		if !slices.Contains(all, one) {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// spelling returns one of the spellings, or nothing after the last.
+func spelling(all []string, i int) string {
+	if i < len(all) {
+		return all[i]
+	}
+	return ""
+}
+
+// give puts the passphrase into the keys that open databases.
+func (p passphrase) give(with *stardust.Encryption) {
+	all := p.spellings()
+	with.Passphrase = all[0]
+	with.AnotherPassphrase = func(failed int) (string, error) { return spelling(all, failed), nil }
+}
+
+// giveTyped lets the keys ask the terminal for a passphrase, and again after a wrong one.
+func (o *Opener) giveTyped(ctx context.Context, with *stardust.Encryption) {
+	var left []string // spellings of the last answer
+	var prompts int   // that are left
+	with.AskPassphrase = func(fresh bool) (string, error) {
+		prompts = passphraseTries - 1
+		if o.Keys.Asked != "" {
+			prompts = 0 // it was typed for another database, so it is not mistyped
+		}
+		typed, err := o.AskPassphrase(ctx, fresh)
+		left = passphraseOf("", typed).spellings()
+		return left[0], err
+	}
+	with.AnotherPassphrase = func(int) (string, error) {
+		if left = left[1:]; len(left) == 0 && prompts > 0 {
+			prompts--
+			typed, err := askTerminal(ctx, "Wrong passphrase. Try again: ")
+			if err != nil {
+				return "", err
+			}
+			o.Keys.Asked, left = typed, passphraseOf("", typed).spellings()
+		}
+		return spelling(left, 0), nil
+	}
+}
+
+var errNobodyToAsk = errors.New("the database is encrypted, and there is no terminal to ask for its passphrase: " +
+	"give --passphrase-file, --identity or " + PassphraseVariable)
+
+// askTerminal asks for a secret at the terminal, whatever standard input is.
+func askTerminal(ctx context.Context, prompt string) (string, error) {
+	tty, err := ui.OpenTerminal()
+	if err != nil {
+		return "", errNobodyToAsk
+	}
+	defer tty.Close()
+	typed, err := ui.ReadHidden(ctx, tty, tty, prompt)
+	return typed, ui.About("the terminal", err)
+}
+
+// AskPassphrase asks at the terminal. A new passphrase is asked for twice; one for an
+// existing database is kept for the others of the command.
+func (o *Opener) AskPassphrase(ctx context.Context, fresh bool) (_ string, err error) {
+	if !fresh {
+		prompt := "Passphrase: "
+		if o.Keys.other != "" {
+			prompt = "Passphrase of " + ui.Quote(o.Keys.other) + ": "
+		}
+		if o.Keys.Asked == "" {
+			o.Keys.Asked, err = askTerminal(ctx, prompt)
+		}
+		return o.Keys.Asked, err
+	}
+	first, err := askTerminal(ctx, "New passphrase: ")
+	if err != nil {
+		return "", err
+	}
+	text, err := passphraseOf("the terminal", first).forNewKey()
+	if err != nil {
+		return "", err
+	}
+	second, err := askTerminal(ctx, "The same again: ")
+	if err == nil && first != second {
+		err = errors.New("the two entries do not match; nothing was changed")
+	}
+	if err == nil {
+		o.Keys.Asked = text
+	}
+	return text, err
+}

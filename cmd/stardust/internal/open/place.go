@@ -1,0 +1,104 @@
+package open
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Place is where push, clone and pull find the other database: in a file, or in a
+// store.
+type Place struct {
+	Text string // as it was given
+	File string // of a database, or empty
+}
+
+// FindPlace tells files from stores: a URL is a store and so is a directory; every
+// other path is a file.
+func FindPlace(text string) (Place, error) {
+	if !isPlainPath(text) {
+		if u, err := url.Parse(text); err == nil && len(u.Scheme) > 1 { // one letter is a drive
+			return Place{Text: text}, nil
+		}
+	}
+	if err := checkLocal(text); err != nil {
+		return Place{}, err
+	}
+	info, err := os.Stat(text)
+	switch {
+	case err == nil && info.IsDir():
+		if !isPlainPath(text) {
+			text = "./" + text
+		}
+		return Place{Text: text}, nil
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return Place{}, ui.About(ui.Quote(text), err)
+	}
+	return Place{text, text}, nil
+}
+
+// Absolute returns the place in a form that works from every directory.
+func (p Place) Absolute() (string, error) {
+	if p.File != "" || isPlainPath(p.Text) {
+		return filepath.Abs(p.Text)
+	}
+	u, err := url.Parse(p.Text)
+	if err != nil || u.Scheme != "file" || u.Opaque == "" {
+		return p.Text, nil
+	}
+	name, err := url.PathUnescape(u.Opaque)
+	if err != nil {
+		return "", ui.Usagef("%s is not a URL: %w", p.Text, err)
+	}
+	absolute, err := filepath.Abs(filepath.FromSlash(name))
+	last := url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: u.RawQuery}
+	return last.String(), err
+}
+
+// CheckOther refuses a place that is the database itself.
+func (p Place) CheckOther(file string) error {
+	one, err := os.Stat(file)
+	if err != nil || p.File == "" {
+		return nil // opening it will say what is wrong
+	}
+	if two, err := os.Stat(p.File); err == nil && os.SameFile(one, two) {
+		return ui.Usagef("%s is the database itself", ui.Quote(p.Text))
+	}
+	return nil
+}
+
+// InStore calls fn with the store.
+func (p Place) InStore(ctx context.Context, o *Opener, write bool, fn func(objectstore.Store) error) error {
+	return o.WithPrefix(ctx, p.Text, write, fn)
+}
+
+// InBucket is inStore for the database there, which is opened if it is encrypted; see
+// Opener.unlock.
+func (p Place) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func(objectstore.Store) error) error {
+	return p.InStore(ctx, o, false, func(store objectstore.Store) error {
+		store, err := o.unlock(ctx, store, db)
+		if err != nil {
+			return err
+		}
+		return fn(store)
+	})
+}
+
+// InFile calls fn with the database in the file, which must exist.
+func (p Place) InFile(ctx context.Context, o *Opener, write bool, fn func(*stardust.DB) error) error {
+	run := func(s *Session) error { return fn(s.DB) }
+	if !write {
+		if _, err := os.Stat(p.File); errors.Is(err, fs.ErrNotExist) {
+			return ui.About(ui.Quote(p.Text), errors.New("there is no such file or directory"))
+		}
+		return o.Read(ctx, p.File, nil, run)
+	}
+	return o.Write(ctx, p.File, false, run)
+}

@@ -1,0 +1,141 @@
+package open
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+// ErrNotDirectory says that a path is a file's.
+var ErrNotDirectory = errors.New("is a file, not a directory")
+
+// Session is an open database with the view that a command works on. It lasts
+// for one command, to whose context tree is bound.
+type Session struct {
+	DB   *stardust.DB
+	Tree stardust.Tree
+}
+
+// Revision names a state of a database.
+type Revision interface {
+	View(*stardust.DB) (*stardust.Snapshot, error)
+}
+
+// Read opens a database for reading and calls fn with an unchanging view: the
+// latest state, or an older one. It never makes the file.
+func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Session) error) error {
+	db, err := o.openToRead(ctx, file, o.Options(true))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	find := (*stardust.DB).Snapshot
+	if at != nil {
+		find = at.View
+	}
+	view, err := find(db.DB)
+	if err != nil {
+		return err
+	}
+	return fn(&Session{db.DB, view.Tree().WithContext(ctx)})
+}
+
+// ReadOrNothing is read of the latest state, or of an empty database when there is
+// none.
+func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Session) error) error {
+	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) && file != "" {
+		return o.Read(ctx, file, nil, fn)
+	}
+	dir, err := os.MkdirTemp("", "stardust-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	quiet := *o
+	quiet.Quiet, quiet.NoCreate, quiet.Upstream, quiet.Keys = true, false, "", KeySources{}
+	return quiet.Write(ctx, filepath.Join(dir, "empty"), true, fn)
+}
+
+// Write opens a database for writing and calls fn with its latest state. Only
+// with create does it make a missing file, and says so.
+func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*Session) error) (err error) {
+	_, missing := os.Stat(file)
+	options := o.Options(false)
+	options.MustExist = !create
+	db, err := o.openToWrite(ctx, file, options)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if closed := db.Close(); err == nil {
+			err = closeFailure(file, closed)
+		}
+	}()
+	if errors.Is(missing, fs.ErrNotExist) && o.Upstream == "" {
+		o.Notice("created the database %s", file)
+	}
+	return OnFullDisk(file, fn(&Session{db.DB, db.Tree().WithContext(ctx)}))
+}
+
+func (o *Opener) Options(readOnly bool) *stardust.Options {
+	return &stardust.Options{
+		Plugins:              stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
+		ReadOnly:             readOnly,
+		MustExist:            readOnly,
+		LockTimeout:          o.LockTimeout,
+		AcceptMissingLog:     o.AcceptMissingLog,
+		AcceptMissingContent: o.AcceptMissingContent,
+		Compression:          o.Compression,
+		Logger:               o.Logger(),
+		Now:                  o.Now,
+	}
+}
+
+// OpenFailure says what to do about a database that cannot be opened.
+func OpenFailure(file string, err error) error {
+	var e *stardust.Error
+	info, failed := os.Stat(file)
+	if errors.Is(err, fs.ErrNotExist) && failed != nil {
+		if strings.Contains(file, "://") { // its directory would be no URL, and keep its credentials
+			return fmt.Errorf("%s: is a URL, and this command takes a database file; stardust clone makes one", Redacted(file))
+		}
+		dir := filepath.Dir(file)
+		if _, none := os.Stat(dir); errors.Is(none, fs.ErrNotExist) {
+			return fmt.Errorf("%s: there is no directory %s", ui.Quote(file), ui.Quote(dir))
+		}
+		return fmt.Errorf("%s: no such database; stardust import, put and mkdir make one", file)
+	}
+	if failed == nil && info.IsDir() {
+		return fmt.Errorf("%s: is a directory; the database file comes first on the command line", ui.Quote(file))
+	}
+	if errors.As(err, &e) && e.Code == stardust.CodeReadOnly && e.Message == "" {
+		return fmt.Errorf("%s: cannot be written, or its directory is read-only; commands that only read still work", ui.Quote(file))
+	}
+	return err
+}
+
+// closeFailure explains what happened to earlier work when a database fails to close
+// cleanly.
+func closeFailure(file string, err error) error {
+	var e *stardust.Error
+	if errors.As(err, &e) && e.Code == stardust.CodeNoSpace {
+		return fmt.Errorf("%s: everything is done, but the disk is full: the latest commits stay in the log beside the file until a command that writes finds room; keep the two together", ui.Quote(file))
+	}
+	return ui.About(file, err)
+}
+
+// OnFullDisk says which disk is full.
+func OnFullDisk(place string, err error) error {
+	var e *stardust.Error
+	if errors.As(err, &e) && e.Code == stardust.CodeNoSpace {
+		return ui.About(ui.Quote(place), err)
+	}
+	return err
+}

@@ -1,0 +1,32 @@
+package open
+
+import (
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
+	const advice = "open it read-only"
+	err := &stardust.Error{Status: stardust.StatusUnavailable, Code: stardust.CodeReadOnly, Err: errors.New(advice)}
+	if got := ui.Explain(OpenFailure("my.stardust", err)); !strings.Contains(got, "my.stardust") || strings.Contains(got, advice) {
+		t.Errorf("got %q, want the file's name without the library's advice", got)
+	}
+}
+
+func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
+	e := &Opener{Terminal: ui.Terminal{Err: io.Discard, Now: time.Now}}
+	err := e.Write(t.Context(), filepath.Join(t.TempDir(), "my.stardust"), true, func(*Session) error {
+		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: syscall.ENOSPC}
+	})
+	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(ui.Explain(err), "my.stardust") {
+		t.Errorf("got %v, want a full disk and the file's name", err)
+	}
+}

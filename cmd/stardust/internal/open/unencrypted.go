@@ -1,0 +1,69 @@
+package open
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+)
+
+// Keys only open databases; nothing is encrypted without --encrypt. Whoever gives a key to a
+// command that makes a plain database must not be left believing otherwise.
+
+// source returns the name of the flag or variable that gave a key, or nothing.
+func (k *KeySources) source() string {
+	switch {
+	case k.PassphraseFile != "":
+		return "--passphrase-file"
+	case len(k.IdentityFiles) > 0:
+		return "--identity"
+	case k.Variable != "":
+		return PassphraseVariable
+	}
+	return ""
+}
+
+// Given reports whether the command has a key without asking for one.
+func (k *KeySources) Given() bool { return k.source() != "" }
+
+// RefusePlain is called before data goes into a new, plain database. It refuses that if a key
+// was given.
+func (o *Opener) RefusePlain(name, advice string) error {
+	if o.Keys.Given() {
+		return plainError(name, o.Keys.source(), advice)
+	}
+	return nil
+}
+
+func plainError(name, source, advice string) error {
+	return ui.Usagef("%s would not be encrypted, since %s only opens databases that are: %s", ui.Quote(name), source, advice)
+}
+
+// refusePlainFile is refusePlain for a file that a command makes from nothing.
+func (o *Opener) refusePlainFile(file string) error {
+	return o.RefusePlain(file, "make it with stardust create --encrypt, or leave the key out")
+}
+
+// OpensWithoutKey reports whether a file is a plain database.
+func (o *Opener) OpensWithoutKey(file string) bool {
+	db, err := stardust.Open(file, o.Options(true))
+	if err == nil {
+		_ = db.Close() // it was only read
+	}
+	return err == nil
+}
+
+// CheckPlainCopy is called before a plain database is copied to a new one. With the variable
+// set, the job takes its data for encrypted, so that is refused; a key in a flag gets a
+// warning, even with --quiet. The advice may be empty.
+func (o *Opener) CheckPlainCopy(name, advice string) error {
+	if o.Keys.Variable != "" {
+		return plainError(name, PassphraseVariable, cmp.Or(advice, "stardust clone --encrypt makes an encrypted copy")+"; for a plain one, unset the variable")
+	}
+	if o.Keys.Given() {
+		const text = "%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push"
+		fmt.Fprintln(o.Err, ui.Printable(fmt.Sprintf(text, ui.Quote(name), o.Keys.source())))
+	}
+	return nil
+}

@@ -1,0 +1,354 @@
+package open
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
+	filestore "github.com/stardustdb/stardust/objectstore/file"
+)
+
+// upstreamRetries is how often a command repeats a call to --upstream: whoever
+// waits for one write should soon learn that the bucket cannot be reached.
+const upstreamRetries objectstore.Retries = 3
+
+// Database is an open database, with what connects it to a bucket.
+type Database struct {
+	*stardust.DB
+	ends []func() error // the last one first
+	// refreshed says that it is open for reading, and may pull new commits from
+	// --upstream.
+	refreshed bool
+	// bucket opens the store of which it is a replica; nil if none is needed.
+	bucket func(context.Context) (objectstore.Store, error)
+}
+
+// Close ends everything, and returns the first error.
+func (db *Database) Close() (err error) {
+	for _, end := range slices.Backward(db.ends) {
+		if ended := end(); err == nil {
+			err = ended
+		}
+	}
+	return err
+}
+
+// OpenFile opens a database. If the passphrase that was typed for another one does not open
+// it, its own is asked for.
+func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, error) {
+	options.Upgraded = func(u stardust.Upgrade) { // even with --quiet
+		fmt.Fprintf(o.Err, "upgraded %s: its %s format is now version %d, not %d; earlier releases of stardust refuse it\n",
+			ui.Printable(ui.Quote(file)), u.Format, u.To, u.From)
+	}
+	typedBefore := o.Keys.Asked != ""
+	db, err := stardust.Open(file, options)
+	if typedBefore && isKeyError(err) {
+		o.Keys.Asked, o.Keys.other = "", file
+		db, err = stardust.Open(file, options)
+		o.Keys.other = ""
+	}
+	if err != nil {
+		return nil, OpenFailure(file, err)
+	}
+	return &Database{DB: db, ends: []func() error{db.Close}}, nil
+}
+
+// openToRead opens a database for reading. With --upstream it pulls new commits, if the
+// bucket answers. A file that has only a part of its content reads the rest from
+// --upstream, or from its origin.
+func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if err := o.GiveKeys(ctx, options); err != nil {
+		return nil, err
+	}
+	if o.Upstream == "" {
+		db, err := o.OpenFile(file, options)
+		if err != nil {
+			return nil, err
+		}
+		keep, err := bucketdb.Kept(ctx, db.DB)
+		if err != nil || keep == bucketdb.KeepAll {
+			return db, err
+		}
+		if err := db.Close(); err != nil {
+			return nil, err
+		}
+	}
+	// Content fetched from the bucket stays in the file, unless others are writing
+	// there.
+	if !Exists(file) {
+		return nil, o.noReplica(file)
+	}
+	writing := *options
+	writing.ReadOnly, writing.LockTimeout = false, 0
+	db, err := o.OpenFile(file, &writing)
+	if isKeyError(err) {
+		return nil, err
+	}
+	if err != nil {
+		if db, err = o.OpenFile(file, options); err != nil {
+			return nil, err
+		}
+		if o.Upstream != "" {
+			o.Notice("%s is in use or cannot be written, so nothing was pulled; using the file as it is", file)
+		}
+	} else if o.Upstream != "" {
+		db.refreshed = true
+		if err := o.refresh(ctx, db); err != nil {
+			return nil, errors.Join(err, db.Close())
+		}
+	}
+	if err := o.fetchFor(ctx, db); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+// ReadBeside calls fn with a database that others can write meanwhile. Nothing is pulled, and
+// content that is fetched from a bucket is not kept.
+func (o *Opener) ReadBeside(ctx context.Context, file string, fn func(*stardust.DB) error) error {
+	options := o.Options(true)
+	if err := o.GiveKeys(ctx, options); err != nil {
+		return err
+	}
+	db, err := o.OpenFile(file, options)
+	if err != nil {
+		return err
+	}
+	if err = o.fetchFor(ctx, db); err == nil {
+		err = fn(db.DB)
+	}
+	return cmp.Or(err, db.Close())
+}
+
+func Exists(file string) bool {
+	_, err := os.Stat(file)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// noReplica is the error of a command with --upstream that does not make a missing file.
+func (o *Opener) noReplica(file string) error {
+	return fmt.Errorf("%s: no such database; stardust clone %s %s makes a replica, with --lazy without its content",
+		file, o.Name(Redacted(o.Upstream)), file)
+}
+
+// refresh pulls new commits from --upstream. If that does not respond, the file is
+// unchanged.
+func (o *Opener) refresh(ctx context.Context, db *Database) error {
+	url, err := Place{Text: o.Upstream}.Absolute()
+	if err != nil {
+		return err
+	}
+	store, end, err := openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
+	if err != nil {
+		return err
+	}
+	unlocked, err := o.unlock(ctx, store, db.DB)
+	if err == nil {
+		_, err = bucketdb.Pull(ctx, db.DB, unlocked, &bucketdb.PullOptions{URL: url, Problem: o.Problem})
+	}
+	err = errors.Join(err, end())
+	if ctx.Err() == nil && objectstore.IsTransient(err) {
+		o.Notice("%v; using the file as it is", AboutStore(o.Upstream, err))
+		return nil
+	}
+	return AboutStore(o.Upstream, err)
+}
+
+// fetchFor lets a database read missing content from the bucket. The bucket is not
+// contacted until then, or until something is to be evicted.
+func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
+	url := o.Upstream
+	if url == "" {
+		keep, err := bucketdb.Kept(ctx, db.DB)
+		if err != nil || keep == bucketdb.KeepAll {
+			return err
+		}
+		if url, err = bucketdb.Origin(ctx, db.DB); err != nil || url == "" {
+			return err
+		}
+	}
+	return o.FetchFrom(ctx, db, url)
+}
+
+// FetchFrom is fetchFor with the bucket's URL.
+func (o *Opener) FetchFrom(ctx context.Context, db *Database, url string) error {
+	db.bucket = o.storeOnDemand(url, db)
+	log := o.ServiceLogger()
+	f, err := bucketdb.Fetch(ctx, db.DB, db.bucket, &bucketdb.FetchOptions{
+		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
+	})
+	if err != nil {
+		return err
+	}
+	db.ends = append(db.ends, func() error { f.Close(); return nil })
+	return nil
+}
+
+// storeOnDemand returns a function that opens the bucket of a database when it is first
+// needed. It may be called concurrently, and again. The store is closed with the database.
+func (o *Opener) storeOnDemand(url string, db *Database) func(context.Context) (objectstore.Store, error) {
+	var mu sync.Mutex
+	var store objectstore.Store
+	closeStore := func() error { return nil }
+	db.ends = append(db.ends, func() error { return closeStore() })
+	return func(ctx context.Context) (objectstore.Store, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if store == nil {
+			made, end, err := openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
+			if err != nil {
+				return nil, err
+			}
+			store, closeStore = made, end
+		}
+		return o.unlock(ctx, store, db.DB)
+	}
+}
+
+// OpenToServe opens a database for others. One that is only read keeps up with --upstream
+// until it is closed, unless another process has the file open for writing.
+func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if !options.ReadOnly {
+		return o.openToWrite(ctx, file, options)
+	}
+	db, err := o.openToRead(ctx, file, options)
+	if err == nil && db.refreshed {
+		o.track(ctx, db)
+	}
+	return db, err
+}
+
+// track pulls from --upstream until the database is closed. Reads go on after an error that
+// ends it; closing the database returns that error.
+func (o *Opener) track(ctx context.Context, db *Database) {
+	log := o.ServiceLogger()
+	ctx, stop := context.WithCancel(ctx)
+	var work errgroup.Group
+	work.Go(func() error {
+		err := bucketdb.Track(ctx, db.DB, db.bucket, &bucketdb.TrackOptions{Problem: func(err error) { log.Warn("bucket", "error", err) }})
+		if ctx.Err() != nil {
+			return nil
+		}
+		log.Error("the file no longer follows the bucket", "error", err)
+		return AboutStore(o.Upstream, err)
+	})
+	db.ends = append(db.ends, func() error { stop(); return work.Wait() })
+}
+
+// openToWrite opens a database for writing. With --upstream the bucket has each commit
+// before the command goes on.
+func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if err := o.GiveKeys(ctx, options); err != nil {
+		return nil, err
+	}
+	isNew := !options.MustExist && !Exists(file)
+	if err := cmp.Or(CheckNewPath(file), o.MayCreate(file)); isNew && err != nil {
+		return nil, err
+	}
+	options.MustExist = options.MustExist || o.NoCreate
+	if o.Upstream == "" {
+		if err := o.refusePlainFile(file); isNew && !options.Encryption.Required() && err != nil {
+			return nil, err
+		}
+		db, err := o.OpenFile(file, options)
+		if err != nil {
+			return nil, err
+		}
+		if err := o.fetchFor(ctx, db); err != nil {
+			return nil, errors.Join(err, db.Close())
+		}
+		return db, nil
+	}
+	if options.MustExist && !Exists(file) {
+		return nil, o.noReplica(file)
+	}
+	url, err := Place{Text: o.Upstream}.Absolute()
+	if err != nil {
+		return nil, err
+	}
+	store, end, err := openPrefix(ctx, o.Upstream, filestore.Options{MustExist: o.NoCreate}, upstreamRetries)
+	if err != nil {
+		return nil, err
+	}
+	db, err := o.openLive(ctx, store, file, url, options)
+	if err != nil {
+		return nil, errors.Join(err, end())
+	}
+	o.RecordPush(db.DB, Place{Text: o.Upstream})
+	return &Database{DB: db.DB, ends: []func() error{end, db.Close}}, nil
+}
+
+func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, url string, options *stardust.Options) (*bucketdb.DB, error) {
+	unlocked, err := o.unlock(ctx, store, nil)
+	switch {
+	case err == nil:
+		store = unlocked
+	case !isKeyError(err) || !Exists(file): // the file may have the bucket's key
+		return nil, AboutStore(o.Upstream, err)
+	}
+	if !Exists(file) {
+		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && (o.Keys.Given() || options.Encryption.Required()) && CheckDatabase(ctx, store) == nil {
+			if options.Encryption.Required() {
+				return nil, AboutStore(o.Upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
+			}
+			if err := o.CheckPlainCopy(file, ""); err != nil {
+				return nil, err
+			}
+		}
+		// Writing one file should not wait for all the others to download.
+		_, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{URL: url, Keep: bucketdb.KeepRead, Problem: o.Problem})
+		switch {
+		case err == nil:
+			o.Notice("made %s, a replica without content; stardust pull --keep all brings that", file)
+		case !errors.Is(err, bucketdb.ErrNoDatabase):
+			return nil, AboutStore(o.Upstream, err)
+		case !options.Encryption.Required():
+			if err := o.refusePlainFile(file); err != nil {
+				return nil, err
+			}
+		}
+	} else if (o.Keys.Given() || o.NoCreate) && errors.Is(CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
+		if err := o.MayCreate(Redacted(o.Upstream)); err != nil {
+			return nil, err
+		}
+		if o.OpensWithoutKey(file) {
+			if err := o.CheckPlainCopy(Redacted(o.Upstream), "stardust push --encrypt makes an encrypted bucket"); err != nil {
+				return nil, err
+			}
+		}
+	}
+	log := o.ServiceLogger()
+	db, err := bucketdb.Open(ctx, store, file, &bucketdb.LiveOptions{
+		Database: options, URL: url, Now: o.Now,
+		Problem: func(err error) { log.Warn("bucket", "error", err) },
+	})
+	if errors.Is(err, bucketdb.ErrEncrypted) {
+		return nil, fmt.Errorf("%s is encrypted, and the database in %s is not: push it with --plain instead", file, o.Name(Redacted(o.Upstream)))
+	}
+	if _, own := errors.AsType[*stardust.Error](err); own {
+		return nil, OpenFailure(file, err)
+	}
+	return db, AboutStore(o.Upstream, err)
+}
+
+// RecordPush notes a place in the file, so that forget can ask before it ends the pushes.
+func (o *Opener) RecordPush(db *stardust.DB, to Place) {
+	name, err := to.Absolute()
+	if err == nil {
+		err = bucketdb.RecordPush(db, name)
+	}
+	if err != nil {
+		o.Notice("the file does not record this push, so forget will not warn that it ends pushing: %s", ui.Explain(err))
+	}
+}

@@ -1,0 +1,125 @@
+package ui
+
+import (
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"github.com/vbauerster/mpb/v8"
+	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/stardustdb/stardust"
+)
+
+// barStep is how many bytes pass between two updates of a bar.
+const barStep = 256 << 10
+
+// Bar shows bytes done, their rate and the time left, on standard error and only
+// when that is a terminal; elsewhere it does nothing. All methods but done may
+// be called concurrently; done ends it, once, and waits for its goroutines.
+type Bar struct {
+	out      io.Writer
+	progress *mpb.Progress // nil when nothing is shown
+	bar      *mpb.Bar
+	current  atomic.Int64
+	shown    atomic.Int64
+}
+
+// NewBar starts a bar; total 0 means that setTotal follows.
+func (t *Terminal) NewBar(label string, total int64) *Bar {
+	b := &Bar{out: t.Err}
+	if !t.ErrTerminal || t.Quiet {
+		return b
+	}
+	b.progress = mpb.New(mpb.WithConsoleWriter(newConsole(t.Err)), mpb.WithAutoRefresh())
+	r := rate{start: t.Now(), now: t.Now}
+	b.bar = b.progress.New(0,
+		mpb.BarStyle().Lbound("[").Filler("=").Tip(">").Padding(" ").Rbound("]"),
+		mpb.PrependDecorators(decor.Name(label+"  "), decor.Any(r.done)),
+		mpb.AppendDecorators(decor.NewPercentage("%d", decor.WC{W: 5}), decor.Any(r.speed, decor.WC{W: 12}), decor.Any(r.left, decor.WC{W: 14})))
+	b.SetTotal(total)
+	return b
+}
+
+// SetTotal says how many bytes there will be, as far as is known.
+func (b *Bar) SetTotal(n int64) {
+	if b.bar != nil {
+		b.bar.SetTotal(n, false)
+	}
+}
+
+// Set says how many bytes are done.
+func (b *Bar) Set(n int64) {
+	if b.bar != nil && n-b.shown.Load() >= barStep {
+		b.shown.Store(n)
+		b.bar.SetCurrent(n)
+	}
+}
+
+// Add says that more bytes are done.
+func (b *Bar) Add(n int64) { b.Set(b.current.Add(n)) }
+
+// Printf prints a line above the bar.
+func (b *Bar) Printf(format string, args ...any) {
+	line := []byte(Printable(fmt.Sprintf(format, args...)) + "\n")
+	if b.progress != nil {
+		if _, err := b.progress.Write(line); err == nil {
+			return
+		}
+	}
+	_, _ = b.out.Write(line) // nowhere left to say it
+}
+
+// Done ends the bar at what was reached, n bytes.
+func (b *Bar) Done(n int64) {
+	if b.progress == nil {
+		return
+	}
+	b.bar.SetCurrent(n)
+	b.bar.SetTotal(n, true)
+	b.progress.Wait()
+}
+
+// countingReader tells a bar of the bytes that pass.
+type countingReader struct {
+	r io.Reader
+	b *Bar
+}
+
+func (c countingReader) Read(p []byte) (int, error) {
+	n, err := c.r.Read(p)
+	c.b.Add(int64(n))
+	return n, err
+}
+
+// countingWriter tells a bar of the bytes that pass.
+type countingWriter struct{ b *Bar }
+
+func (c countingWriter) Write(p []byte) (int, error) {
+	c.b.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// Reader returns a reader that counts the bytes of r as done.
+func (b *Bar) Reader(r io.Reader) io.Reader { return countingReader{r, b} }
+
+// Writer returns a writer that counts what it is given as done, and discards it.
+func (b *Bar) Writer() io.Writer { return countingWriter{b} }
+
+// Count returns how many bytes were added.
+func (b *Bar) Count() int64 { return b.current.Load() }
+
+// Visible reports whether the bar is drawn.
+func (b *Bar) Visible() bool { return b.progress != nil }
+
+// Check shows the progress of a check or backup.
+func (b *Bar) Check(p stardust.CheckProgress) {
+	b.SetTotal(p.TotalBytes)
+	b.Set(p.Bytes)
+}
+
+// Salvage shows the progress of a salvage or repair.
+func (b *Bar) Salvage(p stardust.SalvageProgress) {
+	b.SetTotal(p.Size + p.Total)
+	b.Set(p.Read + p.Saved)
+}

@@ -1,0 +1,77 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stardustdb/stardust"
+)
+
+// usageError is a command line that makes no sense.
+type usageError struct{ err error }
+
+func (u *usageError) Error() string { return u.err.Error() }
+func (u *usageError) Unwrap() error { return u.err }
+
+func Usagef(format string, args ...any) error {
+	return &usageError{fmt.Errorf(format, args...)}
+}
+
+// stoppedError is an interruption, with what the person should know about it.
+type stoppedError struct {
+	note string
+	err  error
+}
+
+func (s *stoppedError) Error() string { return s.note }
+func (s *stoppedError) Unwrap() error { return s.err }
+
+// Stopped adds a note to err when ctx was interrupted.
+func Stopped(ctx context.Context, err error, note string) error {
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	return &stoppedError{note, err}
+}
+
+// ExitCode returns the exit code that an error means.
+func ExitCode(ctx context.Context, err error) int {
+	switch {
+	case IsUsage(err):
+		return ExitUsage
+	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, stardust.StatusCanceled)):
+		return ExitInterrupted
+	}
+	return ExitFailed
+}
+
+// Complaint is the message for the person.
+func Complaint(code int, err error) string {
+	if code != ExitInterrupted {
+		return Explain(err)
+	}
+	// The innermost note knows most.
+	note := "unfinished work was discarded"
+	for s := (*stoppedError)(nil); errors.As(err, &s); err = s.err {
+		note = s.note
+	}
+	return "interrupted; " + note
+}
+
+// The exit codes.
+const (
+	ExitOK          = 0
+	ExitFailed      = 1
+	ExitUsage       = 2
+	ExitInterrupted = 130
+)
+
+// Usage marks an error as one of the command line itself.
+func Usage(err error) error { return &usageError{err} }
+
+// IsUsage reports whether an error is one of the command line itself.
+func IsUsage(err error) bool {
+	_, ok := errors.AsType[*usageError](err)
+	return ok
+}

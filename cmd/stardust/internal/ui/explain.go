@@ -1,0 +1,104 @@
+package ui
+
+import (
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/container"
+)
+
+// subjectError says what an error is about.
+type subjectError struct {
+	subject string
+	err     error
+}
+
+func (s *subjectError) Error() string { return s.subject + ": " + Explain(s.err) }
+func (s *subjectError) Unwrap() error { return s.err }
+
+// About says what an error is about; nil stays nil.
+func About(subject string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &subjectError{subject, err}
+}
+
+// Explain returns an error in the words of someone who keeps files, not of
+// someone who writes programs: which thing, what happened, what to do.
+func Explain(err error) string {
+	if err == bucketdb.ErrEncrypted {
+		return err.Error() + "; use --plain to allow that"
+	}
+	switch e := err.(type) { //nolint:errorlint // each layer describes what it wraps
+	case *stardust.Error:
+		return explainStatus(e)
+	case *stoppedError:
+		return Explain(e.err)
+	case *fs.PathError:
+		return e.Path + ": " + Explain(e.Err)
+	case *os.LinkError:
+		return e.New + ": " + Explain(e.Err)
+	case *os.SyscallError:
+		return Explain(e.Err)
+	case interface{ Unwrap() []error }:
+		var parts []string
+		for _, one := range e.Unwrap() {
+			parts = append(parts, Explain(one))
+		}
+		return strings.Join(parts, "; ")
+	}
+	return err.Error()
+}
+
+func explainStatus(e *stardust.Error) string {
+	text := e.Message
+	switch {
+	case e.Code == stardust.CodeNameTaken:
+		text = "something else has that name already"
+	case (e.Code == stardust.CodeKeyRequired || e.Code == stardust.CodeWrongKey) && e.Err != nil:
+		text = Explain(e.Err)
+	case e.Code == stardust.CodeLogMissing && e.Err != nil:
+		text = Explain(e.Err)
+	case text == "" && e.Err != nil:
+		text = Explain(e.Err)
+		if e.Status == stardust.StatusEvaluationFailed {
+			text = "stored bytes are damaged: " + text
+		}
+	case text == "":
+		text = strings.ReplaceAll(e.Status.String(), "_", " ")
+	case e.Err != nil && e.Code == stardust.CodeNotLocal:
+		text += ": " + Explain(e.Err)
+	case e.Err != nil && e.Code == "" && (e.Status == stardust.StatusIO || e.Status == stardust.StatusEvaluationFailed):
+		text += ": " + Explain(e.Err)
+	}
+	if hint := hint(e); hint != "" {
+		text += "; " + hint
+	}
+	return text
+}
+
+// hint says what can be done on the command line about an error of the
+// database.
+func hint(e *stardust.Error) string {
+	switch {
+	case e.Code == stardust.CodeOtherKind:
+		return "import --delete replaces it, stardust rm -r removes it; its history stays either way"
+	case e.Code == stardust.CodeInUse && !container.RefusedAtOnce(e.Err):
+		return "--lock-timeout says how long to wait for it"
+	case e.Code == stardust.CodeNotDatabase, e.Code == stardust.CodeNewerFormat:
+		return "the file was left as it is"
+	case e.Code == stardust.CodeLogMissing:
+		return "put the log that belongs to the file back beside it, restore a backup, try stardust salvage, or open it as it was before with --accept-missing-log"
+	case e.Code == stardust.CodeNotLocal && e.Err == nil:
+		return "name the bucket with --upstream URL"
+	case e.Code == stardust.CodeKeyRequired:
+		return "give --passphrase-file, --identity or STARDUST_PASSPHRASE"
+	case e.Status == stardust.StatusOutOfMemory:
+		return "try again with fewer --workers"
+	}
+	return ""
+}

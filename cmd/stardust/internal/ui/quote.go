@@ -1,0 +1,72 @@
+package ui
+
+import (
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// Printable returns s with escapes for everything that could move a cursor,
+// change a color or break a line, and for bytes that are not UTF-8. Messages go
+// through it.
+func Printable(s string) string {
+	if Plain(s) {
+		return s
+	}
+	var b strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		if isPlain(r, size) {
+			b.WriteString(s[:size])
+		} else {
+			quoted := strconv.Quote(s[:size])
+			b.WriteString(quoted[1 : len(quoted)-1])
+		}
+		s = s[size:]
+	}
+	return b.String()
+}
+
+// Quote returns a name for a terminal: as it is if nothing about it is unclear,
+// otherwise quoted with escapes.
+func Quote(name string) string {
+	if name != "" && Plain(name) && !strings.ContainsAny(name, `"\`) && strings.TrimSpace(name) == name {
+		return name
+	}
+	return strconv.Quote(name)
+}
+
+// Plain reports whether a text has nothing that printable would escape.
+func Plain(s string) bool {
+	for i := 0; i < len(s); {
+		r, size := utf8.DecodeRuneInString(s[i:])
+		if !isPlain(r, size) {
+			return false
+		}
+		i += size
+	}
+	return true
+}
+
+func isPlain(r rune, size int) bool {
+	return (r != utf8.RuneError || size > 1) && strconv.IsPrint(r)
+}
+
+// Name returns a name or path for a listing: quoted on a terminal, as it is in a
+// pipe, where programs read it.
+func (t *Terminal) Name(s string) string {
+	if t.OutTerminal {
+		return Quote(s)
+	}
+	return s
+}
+
+// ShellWord quotes a word for a shell.
+func ShellWord(word string) string {
+	for _, r := range word {
+		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_./=:,+@%", r) {
+			return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return word
+}
