@@ -2,7 +2,10 @@ package main
 
 import (
 	"bufio"
+	"os"
+	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -14,4 +17,14 @@ import (
 func testEnv() (*env, *strings.Builder) {
 	out := &strings.Builder{}
 	return &env{Opener: open.Opener{Terminal: ui.Terminal{In: strings.NewReader(""), Out: bufio.NewWriter(out), Err: &strings.Builder{}, Now: time.Now}}}, out
+}
+
+// saved returns a new file with the data.
+func saved(t *testing.T, data string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "saved")
+	if err := os.WriteFile(file, []byte(data), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }

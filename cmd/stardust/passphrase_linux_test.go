@@ -14,7 +14,7 @@ import (
 func TestAMistypedPassphraseIsAskedForAgain(t *testing.T) {
 	t.Setenv(open.PassphraseVariable, "")
 	dir := t.TempDir()
-	if code, _, stderr := stardustCommand(t, dir, "create", "db", "--encrypt", "--passphrase-file", open.Saved(t, "right")); code != 0 {
+	if code, _, stderr := stardustCommand(t, dir, "create", "db", "--encrypt", "--passphrase-file", saved(t, "right")); code != 0 {
 		t.Fatal(stderr)
 	}
 	for answers, want := range map[string]int{"wrong right": ui.ExitOK, "one two three": ui.ExitFailed} {

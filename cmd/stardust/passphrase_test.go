@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -20,11 +19,7 @@ func TestAKeyMadeOfOtherBytesStillOpens(t *testing.T) {
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
 		}
-		file := filepath.Join(dir, "passphrase")
-		if err := os.WriteFile(file, []byte(given), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if code, _, stderr := stardustCommand(t, dir, "ls", "db", "--passphrase-file", file); code != 0 {
+		if code, _, stderr := stardustCommand(t, dir, "ls", "db", "--passphrase-file", saved(t, given)); code != 0 {
 			t.Errorf("%q does not open the key %q: %s", given, key, stderr)
 		}
 	}

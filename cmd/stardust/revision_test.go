@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 // The commits follow each other within a second, in a zone that only POSIX defines.
@@ -21,7 +19,7 @@ func TestEveryPrintedTimeSelectsItsRevision(t *testing.T) {
 		return stdout
 	}
 	for _, content := range []string{"one", "two", "three"} {
-		must("put", "db", open.Saved(t, content), "f")
+		must("put", "db", saved(t, content), "f")
 		must("tag", "db", content)
 	}
 	printed := regexp.MustCompile(`revision +(\d+)\s+(?:changed +)?(\d{4}-\S+ \S+)`)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func Saved(t *testing.T, data string) string {
+func saved(t *testing.T, data string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte(data), 0o600); err != nil {
@@ -22,7 +22,7 @@ func TestAPassphraseFileIsWhatWouldBeTyped(t *testing.T) {
 		"bär ", "bär \n", "bär \r\nmore", "bär \rmore", "\ufeffbär \r\n",
 		"\xff\xfeb\x00\xe4\x00r\x00 \x00\r\x00\n\x00", "\xfe\xff\x00b\x00\xe4\x00r\x00 ", "b\x00\xe4\x00r\x00 \x00\n\x00",
 	} {
-		file := Saved(t, data)
+		file := saved(t, data)
 		if got, err := ReadPassphrase(file); got != "bär " || err != nil {
 			t.Errorf("%q is %q, %v", data, got, err)
 		}
@@ -32,7 +32,7 @@ func TestAPassphraseFileIsWhatWouldBeTyped(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{"b\xe4r\n": "not text", "\xff\xfeb": "not text", "\ufeff\n": "empty", "\nsecond": "empty"} {
-		if got, err := ReadPassphrase(Saved(t, data)); err == nil || !strings.Contains(err.Error(), want) {
+		if got, err := ReadPassphrase(saved(t, data)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is %q, %v; want %s", data, got, err, want)
 		}
 	}

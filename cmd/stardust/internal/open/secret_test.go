@@ -6,7 +6,7 @@ import (
 )
 
 func TestAKeyFileIsDecoded(t *testing.T) {
-	if got, err := readKeyFile(Saved(t, "\xff\xfe#\x00\r\x00K\x00 \x00")); got != "#\nK\n" || err != nil {
+	if got, err := readKeyFile(saved(t, "\xff\xfe#\x00\r\x00K\x00 \x00")); got != "#\nK\n" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
 }
