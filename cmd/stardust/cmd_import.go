@@ -106,7 +106,7 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 		return err
 	}
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
-		return open.OpenFailure(file, errIsDirectory)
+		return open.Failure(file, errIsDirectory)
 	}
 	root, err := openLocalDirectory(from)
 	if err != nil {

@@ -166,7 +166,7 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to o
 			}
 		}
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			origin, err := open.Place{file, file}.Absolute()
+			origin, err := open.Place{Text: file, File: file}.Absolute()
 			if err != nil {
 				return new(bucketdb.Report), err
 			}

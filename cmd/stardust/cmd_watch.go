@@ -98,7 +98,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return ui.Usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
 	}
 	if info, err := os.Stat(w.file); err == nil && info.IsDir() {
-		return open.OpenFailure(w.file, errIsDirectory)
+		return open.Failure(w.file, errIsDirectory)
 	}
 	root, err := openLocalDirectory(w.from)
 	if err != nil {

@@ -17,7 +17,7 @@ func TestDirectoriesMayBeMadeByAnotherMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	s := &open.Session{db, db.Tree()}
+	s := &open.Session{DB: db, Tree: db.Tree()}
 	for i := range 50 {
 		var all sync.WaitGroup
 		for j := range 4 {

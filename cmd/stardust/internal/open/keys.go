@@ -36,6 +36,7 @@ type KeySources struct {
 	opened func(number int) // is told which key opened a database; may be nil
 }
 
+// AddFlags adds the flags that name the keys of existing databases.
 func (k *KeySources) AddFlags(flags *pflag.FlagSet) {
 	k.passphrase, k.identities = nil, nil // the demo runs several command lines
 	flags.StringVar(&k.PassphraseFile, "passphrase-file", "", "file with the passphrase of an encrypted database; otherwise "+PassphraseVariable+" or the terminal")

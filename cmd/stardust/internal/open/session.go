@@ -84,6 +84,7 @@ func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*S
 	return OnFullDisk(file, fn(&Session{db.DB, db.Tree().WithContext(ctx)}))
 }
 
+// Options returns those of a database as the flags say, without keys.
 func (o *Opener) Options(readOnly bool) *stardust.Options {
 	return &stardust.Options{
 		Plugins:              stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
@@ -98,8 +99,8 @@ func (o *Opener) Options(readOnly bool) *stardust.Options {
 	}
 }
 
-// OpenFailure says what to do about a database that cannot be opened.
-func OpenFailure(file string, err error) error {
+// Failure says what to do about a database that cannot be opened.
+func Failure(file string, err error) error {
 	var e *stardust.Error
 	info, failed := os.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) && failed != nil {

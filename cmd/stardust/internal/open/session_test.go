@@ -16,7 +16,7 @@ import (
 func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
 	const advice = "open it read-only"
 	err := &stardust.Error{Status: stardust.StatusUnavailable, Code: stardust.CodeReadOnly, Err: errors.New(advice)}
-	if got := ui.Explain(OpenFailure("my.stardust", err)); !strings.Contains(got, "my.stardust") || strings.Contains(got, advice) {
+	if got := ui.Explain(Failure("my.stardust", err)); !strings.Contains(got, "my.stardust") || strings.Contains(got, advice) {
 		t.Errorf("got %q, want the file's name without the library's advice", got)
 	}
 }

@@ -121,6 +121,7 @@ func serverReason(err error) string {
 // Redacted returns a URL without the secret that somebody may have put into it.
 func Redacted(rawURL string) string { return redact.Text(rawURL) }
 
+// WithoutQuery returns a URL without its parameters, and a path as it is.
 func WithoutQuery(rawURL string) string {
 	if !isPlainPath(rawURL) {
 		rawURL, _, _ = strings.Cut(rawURL, "?")

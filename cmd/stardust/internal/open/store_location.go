@@ -16,9 +16,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore/file"
 )
 
-// location is a URL divided into a store's URL and a path in it: of an object,
+// Location is a URL divided into a store's URL and a path in it: of an object,
 // or of the prefix that objects share, which may be empty.
-type location struct {
+type Location struct {
 	text  string // as it was given
 	store string
 	path  string
@@ -27,21 +27,21 @@ type location struct {
 // Locate divides a URL. The store of s3://bucket/path is the bucket. That of a
 // file is the nearest directory at or above it that is a store already, so that
 // one store doesn't grow within another; see enclosingStore.
-func Locate(rawURL string, object bool) (location, error) {
+func Locate(rawURL string, object bool) (Location, error) {
 	if isPlainPath(rawURL) {
 		return locateFile(rawURL, rawURL, "", object)
 	}
 	u, err := redact.ParseURL(rawURL)
 	if err != nil {
-		return location{}, ui.Usagef("not a URL: %w", err)
+		return Location{}, ui.Usagef("not a URL: %w", err)
 	}
 	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // it would name another object
-		return location{}, ui.Usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", Redacted(rawURL))
+		return Location{}, ui.Usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", Redacted(rawURL))
 	}
 	file := u.Path
 	if u.Opaque != "" {
 		if file, err = url.PathUnescape(u.Opaque); err != nil {
-			return location{}, ui.Usagef("%s is not a URL: %w", rawURL, err)
+			return Location{}, ui.Usagef("%s is not a URL: %w", rawURL, err)
 		}
 	}
 	local := u.Host == "" || u.Host == "localhost"
@@ -49,11 +49,11 @@ func Locate(rawURL string, object bool) (location, error) {
 	case u.Scheme == "file" && local && file != "" && u.Fragment == "" && u.User == nil:
 		return locateFile(rawURL, file, u.RawQuery, object)
 	case u.Opaque != "" || u.Scheme == "" || u.Scheme == "file":
-		return location{rawURL, rawURL, "?"}, nil // opening it reports what is wrong
+		return Location{rawURL, rawURL, "?"}, nil // opening it reports what is wrong
 	}
 	path := strings.TrimPrefix(u.Path, "/")
 	u.Path, u.RawPath = "", ""
-	return location{rawURL, u.String(), path}, nil
+	return Location{rawURL, u.String(), path}, nil
 }
 
 // isPlainPath reports whether a URL is a local path as people write it; those of
@@ -70,10 +70,10 @@ func isPlainPath(rawURL string) bool {
 	return false
 }
 
-func locateFile(text, name, query string, object bool) (location, error) {
+func locateFile(text, name, query string, object bool) (Location, error) {
 	absolute, err := filepath.Abs(filepath.FromSlash(name))
 	if err != nil {
-		return location{}, err
+		return Location{}, err
 	}
 	dir := absolute
 	if object && !strings.HasSuffix(name, "/") {
@@ -82,7 +82,7 @@ func locateFile(text, name, query string, object bool) (location, error) {
 	root := enclosingStore(dir)
 	path, err := filepath.Rel(root, absolute)
 	if err != nil {
-		return location{}, err
+		return Location{}, err
 	}
 	if path = filepath.ToSlash(path); path == "." {
 		path = ""
@@ -91,7 +91,7 @@ func locateFile(text, name, query string, object bool) (location, error) {
 		path += "/"
 	}
 	store := url.URL{Scheme: "file", Path: filepath.ToSlash(root), RawQuery: query}
-	return location{text, store.String(), path}, nil
+	return Location{text, store.String(), path}, nil
 }
 
 // enclosingStore returns the nearest directory at or above dir that is a store.
@@ -130,7 +130,7 @@ func Listed(ctx context.Context, store objectstore.Store) iter.Seq2[objectstore.
 
 // object returns the path of an object. A name completes a location that is a
 // directory: it is empty or ends in a slash.
-func (l location) object(name string) (objectstore.Path, error) {
+func (l Location) object(name string) (objectstore.Path, error) {
 	full := l.path
 	if name != "" && (full == "" || strings.HasSuffix(full, "/")) {
 		full += name
@@ -144,7 +144,7 @@ func (l location) object(name string) (objectstore.Path, error) {
 
 // prefix returns the location's path as a prefix for a store, without slashes at
 // its ends.
-func (l location) prefix() (objectstore.Path, error) {
+func (l Location) prefix() (objectstore.Path, error) {
 	trimmed := strings.Trim(l.path, "/")
 	if trimmed == "" {
 		return "", nil
@@ -157,7 +157,7 @@ func (l location) prefix() (objectstore.Path, error) {
 }
 
 // Directory returns the location as a local path, or "" if it is elsewhere.
-func (l location) Directory() string {
+func (l Location) Directory() string {
 	u, err := url.Parse(l.store)
 	if err != nil || u.Scheme != "file" {
 		return ""
@@ -167,7 +167,7 @@ func (l location) Directory() string {
 
 // checkDirectory returns an error when the location is a local directory that is
 // missing: a listing would show nothing, as if it were empty.
-func (l location) checkDirectory() error {
+func (l Location) checkDirectory() error {
 	if l.Directory() == "" {
 		return nil
 	}

@@ -59,7 +59,7 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 		o.Keys.other = ""
 	}
 	if err != nil {
-		return nil, OpenFailure(file, err)
+		return nil, Failure(file, err)
 	}
 	return &Database{DB: db, ends: []func() error{db.Close}}, nil
 }
@@ -131,6 +131,7 @@ func (o *Opener) ReadBeside(ctx context.Context, file string, fn func(*stardust.
 	return cmp.Or(err, db.Close())
 }
 
+// Exists reports whether a local path may lead to something.
 func Exists(file string) bool {
 	_, err := os.Stat(file)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -337,7 +338,7 @@ func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, ur
 		return nil, fmt.Errorf("%s is encrypted, and the database in %s is not: push it with --plain instead", file, o.Name(Redacted(o.Upstream)))
 	}
 	if _, own := errors.AsType[*stardust.Error](err); own {
-		return nil, OpenFailure(file, err)
+		return nil, Failure(file, err)
 	}
 	return db, AboutStore(o.Upstream, err)
 }

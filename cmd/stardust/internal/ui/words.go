@@ -23,6 +23,8 @@ func Plural(n int64, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
+// Files returns "1 file" or "2 files".
 func Files(n int64) string { return Plural(n, "file", "files") }
 
+// Directories returns "1 directory" or "2 directories".
 func Directories(n int64) string { return Plural(n, "directory", "directories") }
