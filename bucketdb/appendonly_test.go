@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -45,7 +46,7 @@ func TestAppendOnlyCredentialsSufficeForWriters(t *testing.T) {
 	if err := writer.live.snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, prefix := range []string{packPrefix, bundlePrefix, snapshotPrefix} {
+	for _, prefix := range []string{packPrefix, batchlog.BundlePrefix, snapshotPrefix} {
 		if len(pathsUnder(t, store, prefix)) == 0 {
 			t.Errorf("nothing was written under %s", prefix)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
@@ -81,17 +82,17 @@ func (b *badBucket) remove(path objectstore.Path) {
 
 // edit changes a batch and fixes up its checksum.
 func (b *badBucket) edit(n int64, change func(*batch.Batch)) {
-	l, err := batch.Decode(b.read(logPath(n)))
+	l, err := batch.Decode(b.read(batchlog.Path(n)))
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	change(l)
-	b.write(logPath(n), l.Encode())
+	b.write(batchlog.Path(n), l.Encode())
 }
 
 func (b *badBucket) head() int64 {
-	paths := pathsUnder(b.t, b.plain, logPrefix)
-	n, _ := logNumber(paths[len(paths)-1])
+	paths := pathsUnder(b.t, b.plain, batchlog.Prefix)
+	n, _ := batchlog.Number(paths[len(paths)-1])
 	return n
 }
 
@@ -159,25 +160,25 @@ func TestBadInputIsNamed(t *testing.T) {
 			return "belongs to the database"
 		}, ErrDamaged, "", []string{"push", "clone", "fsck", "gc"}},
 		"a foreign log": {func(b *badBucket) string {
-			for _, p := range pathsUnder(b.t, b.plain, logPrefix) {
+			for _, p := range pathsUnder(b.t, b.plain, batchlog.Prefix) {
 				b.write(p, other.read(p))
 			}
-			return logPrefix
+			return batchlog.Prefix
 		}, ErrDamaged, "from a copy", all},
 		"a newer batch": {func(b *badBucket) string {
-			data := b.read(logPath(b.head()))
+			data := b.read(batchlog.Path(b.head()))
 			data[3]++
-			b.write(logPath(b.head()), data)
-			return string(logPath(b.head()))
+			b.write(batchlog.Path(b.head()), data)
+			return string(batchlog.Path(b.head()))
 		}, ErrNewer, "upgrade to read it", all},
 		"a cut batch": {func(b *badBucket) string {
-			data := b.read(logPath(b.head()))
-			b.write(logPath(b.head()), data[:len(data)/2])
-			return string(logPath(b.head()))
+			data := b.read(batchlog.Path(b.head()))
+			b.write(batchlog.Path(b.head()), data[:len(data)/2])
+			return string(batchlog.Path(b.head()))
 		}, ErrDamaged, "from a copy", all},
 		"an edited batch": {func(b *badBucket) string {
 			b.edit(b.head()-1, func(l *batch.Batch) { l.Writer[0]++ })
-			return string(logPath(b.head()))
+			return string(batchlog.Path(b.head()))
 		}, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck", "gc"}},
 		"an edited digest": {func(b *badBucket) string {
 			b.edit(b.head(), func(l *batch.Batch) { l.Rows.Chunks[0].Digest[0]++ })
@@ -188,12 +189,12 @@ func TestBadInputIsNamed(t *testing.T) {
 			return "have diverged"
 		}, ErrDiverged, "push to another place", []string{"push"}},
 		"a batch in the middle deleted": {func(b *badBucket) string {
-			b.remove(logPath(b.head() - 1))
-			return string(logPath(b.head() - 1))
+			b.remove(batchlog.Path(b.head() - 1))
+			return string(batchlog.Path(b.head() - 1))
 		}, ErrDamaged, "from a copy", all},
 		"the first batch deleted": {func(b *badBucket) string {
-			b.remove(logPath(1))
-			return string(logPath(1))
+			b.remove(batchlog.Path(1))
+			return string(batchlog.Path(1))
 		}, ErrDamaged, "from a copy", all},
 		"something else in the log": {func(b *badBucket) string {
 			b.write("log/readme.txt", []byte("hello"))
@@ -222,7 +223,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		"no right to read":           {func(b *badBucket) string { b.denied(objectstore.OpGet, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "needs the rights to read", all},
 		"no right to list":           {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "list", all},
 		"no right to create":         {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create", []string{"push", "gc"}},
-		"no right to create batches": {func(b *badBucket) string { b.denied(objectstore.OpPut, logPrefix); return logPrefix }, objectstore.ErrPermissionDenied, "create", []string{"push"}},
+		"no right to create batches": {func(b *badBucket) string { b.denied(objectstore.OpPut, batchlog.Prefix); return batchlog.Prefix }, objectstore.ErrPermissionDenied, "create", []string{"push"}},
 		"no right to read packs":     {func(b *badBucket) string { b.denied(objectstore.OpGet, packPrefix); return packPrefix }, objectstore.ErrPermissionDenied, "needs the rights to read", []string{"pull", "clone", "fsck"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -28,9 +29,9 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 			return storetest.Fault{}
 		}
 		switch path {
-		case logPath(1):
+		case batchlog.Path(1):
 			<-second // a reader that does not read ahead blocks forever
-		case logPath(2):
+		case batchlog.Path(2):
 			close(second)
 		}
 		return storetest.Fault{}
@@ -41,7 +42,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 	}
 	reading.Store(true)
 	next := int64(1)
-	for l, err := range b.batches(t.Context(), 1, pushes) {
+	for l, err := range b.log.Range(t.Context(), 1, pushes) {
 		if err != nil || l.Number != next {
 			t.Fatalf("batch %d: %v", next, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -31,7 +32,7 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 		db, puts := openLive(t, inner, nil), 0
 		faulty := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
-			case !strings.HasPrefix(path.String(), logPrefix):
+			case !strings.HasPrefix(path.String(), batchlog.Prefix):
 				return storetest.Fault{}
 			case op != objectstore.OpPut:
 				return storetest.Fault{Before: c.read}
@@ -41,7 +42,7 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 			}
 			return storetest.Fault{Before: c.later}
 		}})
-		db.live.bucket.store = retry.New(faulty, &retry.Options{MaxRetries: 1, Sleep: func(context.Context, time.Duration) error { return nil }})
+		db.live.bucket.setStore(retry.New(faulty, &retry.Options{MaxRetries: 1, Sleep: func(context.Context, time.Duration) error { return nil }}))
 		db.live.bucket.again = func(_ context.Context, attempt int) bool { return attempt == 0 }
 		_, err := db.Tree().Put("a", strings.NewReader("1"), nil)
 		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != c.code {

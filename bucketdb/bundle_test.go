@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -72,11 +73,11 @@ func counting(store objectstore.Store, prefix string) (objectstore.Store, *atomi
 func TestALongLogIsShort(t *testing.T) {
 	need.AlsoEncrypted(t)
 	db, inner := longLog(t, 39)
-	if got := pathsUnder(t, inner, bundlePrefix); len(got) != 2+9 || got[0] != "bundles/00000000000000000001-00000000000000000004" {
+	if got := pathsUnder(t, inner, batchlog.BundlePrefix); len(got) != 2+9 || got[0] != "bundles/00000000000000000001-00000000000000000004" {
 		t.Errorf("bundles %q", got)
 	}
-	store, bundles := counting(inner, bundlePrefix)
-	store, batches := counting(store, logPrefix)
+	store, bundles := counting(inner, batchlog.BundlePrefix)
+	store, batches := counting(store, batchlog.Prefix)
 	path := filepath.Join(need.FastDir(t), "clone")
 	report, err := Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches()})
 	if err != nil || report.Batches != 39 {
@@ -106,7 +107,7 @@ func TestALongLogIsShort(t *testing.T) {
 func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 	db, store := longLog(t, 10)
 	_, foreign := longLog(t, 10)
-	paths := pathsUnder(t, store, bundlePrefix)
+	paths := pathsUnder(t, store, batchlog.BundlePrefix)
 	if len(paths) != 2 {
 		t.Fatalf("%q", paths)
 	}
@@ -136,7 +137,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 	}
 	for what, data := range map[string][]byte{
 		"missing": nil, "empty": {}, "cut": whole[:len(whole)-1], "altered": flipped, "newer": newer,
-		"another": read(store, paths[1]), "foreign": read(foreign, paths[0]), "disordered": disordered, "a batch": read(store, logPath(1)),
+		"another": read(store, paths[1]), "foreign": read(foreign, paths[0]), "disordered": disordered, "a batch": read(store, batchlog.Path(1)),
 	} {
 		if err := store.Delete(t.Context(), paths[0]); err != nil {
 			t.Fatal(err)
@@ -173,7 +174,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 	inner, db := newStore(), newDB(t)
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), bundlePrefix) {
+		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.BundlePrefix) {
 			return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 		}
 		return storetest.Fault{}
@@ -185,7 +186,7 @@ func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 		t.Errorf("told %v", told)
 	}
 	pushEach(t, db, inner, 3, options)
-	if got := pathsUnder(t, inner, bundlePrefix); len(got) != 3 || len(told) != 2 {
+	if got := pathsUnder(t, inner, batchlog.BundlePrefix); len(got) != 3 || len(told) != 2 {
 		t.Errorf("bundles %q, told %v", got, told)
 	}
 	mustEqual(t, db, mustClone(t, inner))
@@ -194,14 +195,14 @@ func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 func TestAFastWriterLeavesNoBundleUnwritten(t *testing.T) {
 	store := newStore()
 	db := openLive(t, store, &LiveOptions{sizes: []int64{2, 1024}, Every: time.Hour})
-	const want = bundlesAtOnce + 3
+	const want = batchlog.MaxOverdue + 3
 	for i := range 2 * want {
 		put(t, db.DB, fmt.Sprint(i), nil)
 	}
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := len(pathsUnder(t, store, bundlePrefix)); got != want {
+	if got := len(pathsUnder(t, store, batchlog.BundlePrefix)); got != want {
 		t.Errorf("%d bundles, want %d", got, want)
 	}
 }

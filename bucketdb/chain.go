@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -90,7 +91,7 @@ func (c *chain) take(ctx context.Context, last int64) ([]replica.Record, error) 
 		}
 		c.page, c.read = append(c.page, more...), lastOf(more)
 		if size += 1 << 20; size > 2*batch.MaxSize {
-			return nil, damaged("the transactions up to %d do not fit in one batch", last)
+			return nil, damage.Errorf("the transactions up to %d do not fit in one batch", last)
 		}
 	}
 	n, _ := slices.BinarySearchFunc(c.page, last+1, func(r replica.Record, id int64) int { return cmp.Compare(r.ID, id) })

@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -121,7 +123,7 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 	defer compressor.Close()
 	group, reading := errgroup.WithContext(ctx)
 	group.SetLimit(c.options.Workers)
-	err = c.log(reading, last, func(l *link, pack int) {
+	err = c.log(reading, last, func(l *batchlog.Batch, pack int) {
 		group.Go(func() error { return c.found(c.read(reading, l, pack, compressor)) })
 	})
 	if read := group.Wait(); read != nil {
@@ -152,13 +154,13 @@ func (c *check) keys(ctx context.Context, store objectstore.Store) error {
 
 // lastNumber returns the largest number in the log, even if there are gaps.
 func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
-	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: logPrefix}) {
+	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 		if err != nil {
 			return 0, err
 		}
-		n, ok := logNumber(meta.Path)
+		n, ok := batchlog.Number(meta.Path)
 		if !ok {
-			err = c.found(damaged("%q in %s is not the name of a batch", meta.Path, c.bucket.store))
+			err = c.found(damage.Errorf("%q in %s is not the name of a batch", meta.Path, c.bucket.store))
 		}
 		if err != nil {
 			return 0, err
@@ -169,12 +171,12 @@ func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
 }
 
 // log checks the batches up to a number, and the packs that they name.
-func (c *check) log(ctx context.Context, last int64, read func(*link, int)) error {
-	var previous *link
+func (c *check) log(ctx context.Context, last int64, read func(*batchlog.Batch, int)) error {
+	var previous *batchlog.Batch
 	chunks := make(chunkRows)
 	whole := true // there was no gap before
 	n := int64(0)
-	for l, err := range c.bucket.everyBatch(ctx, last) {
+	for l, err := range c.bucket.log.Scan(ctx, last) {
 		n++
 		c.sums, c.objects = append(c.sums, digest.Digest{}), append(c.objects, digest.Digest{})
 		if errors.Is(err, ErrNewer) {
@@ -194,12 +196,12 @@ func (c *check) log(ctx context.Context, last int64, read func(*link, int)) erro
 			}
 		}
 		if err := chunks.add(l); err != nil {
-			_ = c.found(damaged("%q in %s: %w", logPath(n), c.bucket.store, err)) // damage is noted, not returned
+			_ = c.found(damage.Errorf("%q in %s: %w", batchlog.Path(n), c.bucket.store, err)) // damage is noted, not returned
 		}
 		previous, whole = l, true
-		c.sums[n-1], c.objects[n-1] = l.sum, l.sum
+		c.sums[n-1], c.objects[n-1] = l.Sum, l.Sum
 		if l.Pack != nil {
-			c.objects[n-1] = digest.Of(l.data)
+			c.objects[n-1] = digest.Of(l.Data)
 		}
 		if err := c.batch(l, read); err != nil {
 			return err
@@ -209,7 +211,7 @@ func (c *check) log(ctx context.Context, last int64, read func(*link, int)) erro
 }
 
 // batch counts what is in a batch, and looks for its packs.
-func (c *check) batch(l *link, read func(*link, int)) error {
+func (c *check) batch(l *batchlog.Batch, read func(*batchlog.Batch, int)) error {
 	c.mu.Lock()
 	r := c.report
 	r.Batches++
@@ -232,9 +234,9 @@ func (c *check) batch(l *link, read func(*link, int)) error {
 		var err error
 		switch {
 		case !there:
-			err = damaged("%q in %s is missing, although %q refers to it: somebody deleted it", path, c.bucket.store, logPath(l.Number))
+			err = damage.Errorf("%q in %s is missing, although %q refers to it: somebody deleted it", path, c.bucket.store, batchlog.Path(l.Number))
 		case size != ref.Size:
-			err = damaged("%q in %s has %d bytes, %d were written", path, c.bucket.store, size, ref.Size)
+			err = damage.Errorf("%q in %s has %d bytes, %d were written", path, c.bucket.store, size, ref.Size)
 		}
 		if err != nil {
 			if err := c.found(err); err != nil {
@@ -255,16 +257,16 @@ func (c *check) batch(l *link, read func(*link, int)) error {
 
 // bundles counts the bundles, and compares what is in them with the log.
 func (c *check) bundles(ctx context.Context) error {
-	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: bundlePrefix}) {
+	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.BundlePrefix}) {
 		if err != nil {
 			return err
 		}
-		s, ok := spanOf(meta.Path)
+		s, ok := batchlog.SpanOf(meta.Path)
 		if !ok {
 			continue // a later version's
 		}
 		c.report.Bundles++
-		if !c.options.Read || s.last > int64(len(c.sums)) {
+		if !c.options.Read || s.Last > int64(len(c.sums)) {
 			continue
 		}
 		if err := c.found(c.bundle(ctx, s)); err != nil {
@@ -310,20 +312,15 @@ func (c *check) snapshot(ctx context.Context, n int64) error {
 	return err
 }
 
-func (c *check) bundle(ctx context.Context, s span) error {
-	path := s.path()
-	data, err := c.bucket.read(ctx, path)
-	if err != nil {
-		return err
-	}
-	u, err := c.bucket.decodeBundle(&s, data)
+func (c *check) bundle(ctx context.Context, s batchlog.Span) error {
+	u, err := c.bucket.log.GetBundle(ctx, s)
 	if err != nil {
 		return err
 	}
 	for i, data := range u.Batches {
-		n := s.first + int64(i)
+		n := s.First + int64(i)
 		if sum := c.objects[n-1]; sum != (digest.Digest{}) && sum != digest.Of(data) {
-			return damaged("%q in %s disagrees with the log about batch %d", path, c.bucket.store, n)
+			return damage.Errorf("%q in %s disagrees with the log about batch %d", s.Path(), c.bucket.store, n)
 		}
 	}
 	return nil
@@ -339,14 +336,14 @@ func (c *check) tell() {
 
 // read compares a pack with its own list and with the batch, and the chunks in it
 // with their digests.
-func (c *check) read(ctx context.Context, l *link, pack int, compressor *batch.Compressor) error {
+func (c *check) read(ctx context.Context, l *batchlog.Batch, pack int, compressor *batch.Compressor) error {
 	path := packPath(l.Packs[pack].Name)
 	data := l.Pack
 	if !l.Packs[pack].Name.InLog() {
 		var err error
 		data, _, err = objectstore.ReadAll(ctx, c.bucket.store, path)
 		if errors.Is(err, objectstore.ErrNotFound) {
-			return damaged("%q in %s disappeared while being read", path, c.bucket.store)
+			return damage.Errorf("%q in %s disappeared while being read", path, c.bucket.store)
 		}
 		if err != nil {
 			return err
@@ -354,7 +351,7 @@ func (c *check) read(ctx context.Context, l *link, pack int, compressor *batch.C
 	}
 	listed, err := batch.DecodePack(data)
 	if err != nil {
-		return objectError(c.bucket.store, path, err)
+		return batchlog.DecodeError(c.bucket.store, path, err)
 	}
 	own := make(map[int64]batch.Listed, len(listed)) // by offset
 	for _, at := range listed {
@@ -365,7 +362,7 @@ func (c *check) read(ctx context.Context, l *link, pack int, compressor *batch.C
 			continue
 		}
 		if err := c.chunk(data, l.Rows.Chunks[i], place, own[place.Offset], compressor); err != nil {
-			return damaged("chunk %v in %q of %s: %w", l.Rows.Chunks[i].Digest, path, c.bucket.store, err)
+			return damage.Errorf("chunk %v in %q of %s: %w", l.Rows.Chunks[i].Digest, path, c.bucket.store, err)
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,7 +18,7 @@ import (
 func TestCheckComparesBundlesWithTheLog(t *testing.T) {
 	_, store := longLog(t, 9)
 	_, foreign := longLog(t, 9)
-	paths := pathsUnder(t, store, bundlePrefix)
+	paths := pathsUnder(t, store, batchlog.BundlePrefix)
 	read := func(store objectstore.Store, path objectstore.Path) []byte {
 		data, _, err := objectstore.ReadAll(t.Context(), store, path)
 		if err != nil {
@@ -72,7 +73,7 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 	}
 	last := paths[0]
 	for _, path := range paths {
-		if strings.HasPrefix(path.String(), logPrefix) {
+		if strings.HasPrefix(path.String(), batchlog.Prefix) {
 			last = path
 		}
 	}
@@ -106,7 +107,7 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 			if err != nil || r.Damaged == 0 || len(told) != int(r.Damaged) || !strings.Contains(told[0].Error(), path.String()) {
 				t.Errorf("%s %s: %+v, %v", path, what, r, err)
 			}
-			if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged == 0 && (what != "altered" || strings.HasPrefix(path.String(), logPrefix)) {
+			if r, err := Check(t.Context(), store, nil); err != nil || r.Damaged == 0 && (what != "altered" || strings.HasPrefix(path.String(), batchlog.Prefix)) {
 				t.Errorf("%s %s, without reading: %+v, %v", path, what, r, err)
 			}
 		}

@@ -1,6 +1,10 @@
 package bucketdb
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+)
 
 // chunkRows has enough of every chunk in a log, by row id, to check manifests against.
 type chunkRows map[int64]chunkRow
@@ -13,7 +17,7 @@ type chunkRow struct {
 // add notes the chunks of the next batch, and returns an error if one of its manifests
 // contradicts them. Chunks of batches that could not be read are given the benefit of
 // the doubt.
-func (rows chunkRows) add(l *link) error {
+func (rows chunkRows) add(l *batchlog.Batch) error {
 	for _, c := range l.Rows.Chunks {
 		rows[c.Row] = chunkRow{uint32(c.Size), [4]byte(c.Digest[:])}
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -58,7 +59,7 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 		var problems []error
 		err := p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
 		if len(problems) > 0 {
-			err = damaged("the log of %s makes tables that contradict themselves: %w", store, problems[0])
+			err = damage.Errorf("the log of %s makes tables that contradict themselves: %w", store, problems[0])
 		}
 		return err
 	})

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -16,11 +18,11 @@ import (
 // diverged.
 type relation struct {
 	local replica.Position
-	head  *link // nil while the log is empty
+	head  *batchlog.Batch // nil while the log is empty
 	// from is the first batch with rows that the file lacks, or zero.
 	from int64
 	// previous is the batch before from, or nil when that is the first.
-	previous *link
+	previous *batchlog.Batch
 }
 
 // end returns the bucket's last position.
@@ -45,7 +47,7 @@ func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
 	if err != nil {
 		return nil, err
 	}
-	head, err := b.head(ctx)
+	head, err := b.log.Head(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
 		return nil, c.parted(ctx, head.Number)
 	}
 	// The first batch that reaches as far as the file, or further.
-	k, at, err := c.search(ctx, head.Number, func(l *link) (bool, error) { return reaches(l.After, local), nil })
+	k, at, err := c.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, local), nil })
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +86,7 @@ func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
 
 // join returns the batch from which the log continues the file, given the first
 // batch that reaches as far. It returns zero when they have diverged.
-func (c *comparison) join(ctx context.Context, k int64, at *link) (from int64, previous *link, err error) {
+func (c *comparison) join(ctx context.Context, k int64, at *batchlog.Batch) (from int64, previous *batchlog.Batch, err error) {
 	if at.After == c.local {
 		agrees, err := c.agrees(ctx, at)
 		if err != nil || !agrees {
@@ -94,12 +96,12 @@ func (c *comparison) join(ctx context.Context, k int64, at *link) (from int64, p
 	}
 	// The file may end between two batches, or have parts of several: a push sends all
 	// chunks before the rows that reference them.
-	from, _, err = c.search(ctx, k, func(l *link) (bool, error) { return !reaches(c.local, l.After), nil })
+	from, _, err = c.search(ctx, k, func(l *batchlog.Batch) (bool, error) { return !reaches(c.local, l.After), nil })
 	if err != nil {
 		return 0, nil, err
 	}
 	if from > 1 {
-		if previous, err = c.bucket.mustGet(ctx, from-1); err != nil {
+		if previous, err = c.bucket.log.MustGet(ctx, from-1); err != nil {
 			return 0, nil, err
 		}
 		agrees, err := c.agrees(ctx, previous)
@@ -107,7 +109,7 @@ func (c *comparison) join(ctx context.Context, k int64, at *link) (from int64, p
 			return 0, nil, err
 		}
 	}
-	for l, err := range c.bucket.batches(ctx, from, k) {
+	for l, err := range c.bucket.log.Range(ctx, from, k) {
 		if err != nil {
 			return 0, nil, err
 		}
@@ -128,7 +130,7 @@ func reaches(p, other replica.Position) bool {
 // agrees reports whether the last rows of a batch are the file's, as far as the
 // file goes. A zero digest stands for a row that was removed before it was
 // pushed.
-func (c *comparison) agrees(ctx context.Context, l *link) (bool, error) {
+func (c *comparison) agrees(ctx context.Context, l *batchlog.Batch) (bool, error) {
 	record, chunk, payload, err := c.db.At(ctx, l.After)
 	if err != nil {
 		return false, err
@@ -140,15 +142,15 @@ func (c *comparison) agrees(ctx context.Context, l *link) (bool, error) {
 
 // search returns the first batch up to last for which a condition holds; it
 // must hold for all later ones, the last included.
-func (c *comparison) search(ctx context.Context, last int64, holds func(*link) (bool, error)) (int64, *link, error) {
+func (c *comparison) search(ctx context.Context, last int64, holds func(*batchlog.Batch) (bool, error)) (int64, *batchlog.Batch, error) {
 	low, high := int64(0), last
-	var at *link
+	var at *batchlog.Batch
 	for high-low > 1 || at == nil {
 		middle := low + (high-low+1)/2
 		if high-low == 1 {
 			middle = high
 		}
-		l, err := c.bucket.mustGet(ctx, middle)
+		l, err := c.bucket.log.MustGet(ctx, middle)
 		if err != nil {
 			return 0, nil, err
 		}
@@ -160,7 +162,7 @@ func (c *comparison) search(ctx context.Context, last int64, holds func(*link) (
 		case ok:
 			high, at = middle, l
 		case middle == high:
-			return 0, nil, damaged("batch %d of %s does not follow those before it", middle, c.bucket.store)
+			return 0, nil, damage.Errorf("batch %d of %s does not follow those before it", middle, c.bucket.store)
 		default:
 			low = middle
 		}
@@ -172,7 +174,7 @@ func (c *comparison) search(ctx context.Context, last int64, holds func(*link) (
 // diverged.
 func (c *comparison) parted(ctx context.Context, last int64) error {
 	// The first batch that the file does not have.
-	_, at, err := c.search(ctx, last, func(l *link) (bool, error) {
+	_, at, err := c.search(ctx, last, func(l *batchlog.Batch) (bool, error) {
 		agrees, err := c.agrees(ctx, l)
 		return !agrees || !reaches(c.local, l.After), err
 	})
@@ -192,7 +194,7 @@ func (c *comparison) parted(ctx context.Context, last int64) error {
 
 // difference describes the first row of a batch that differs in the file, or
 // returns "".
-func (c *comparison) difference(ctx context.Context, l *link) (string, error) {
+func (c *comparison) difference(ctx context.Context, l *batchlog.Batch) (string, error) {
 	last := min(c.local.Transaction, l.After.Transaction)
 	records, err := c.db.Records(ctx, l.Before.Transaction, last, batch.MaxSize)
 	if err != nil {
@@ -217,7 +219,7 @@ func (c *comparison) difference(ctx context.Context, l *link) (string, error) {
 	return c.chunks(ctx, l)
 }
 
-func (c *comparison) payloads(ctx context.Context, l *link) (string, error) {
+func (c *comparison) payloads(ctx context.Context, l *batchlog.Batch) (string, error) {
 	theirs := make(map[int64]digest.Digest, len(l.Rows.Payloads))
 	last := min(c.local.Payload, l.After.Payload)
 	for i := range l.Rows.Payloads {
@@ -238,7 +240,7 @@ func (c *comparison) payloads(ctx context.Context, l *link) (string, error) {
 	}
 }
 
-func (c *comparison) chunks(ctx context.Context, l *link) (string, error) {
+func (c *comparison) chunks(ctx context.Context, l *batchlog.Batch) (string, error) {
 	theirs := make(map[int64]digest.Digest, len(l.Rows.Chunks))
 	last := min(c.local.Chunk, l.After.Chunk)
 	for _, r := range l.Rows.Chunks {

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -35,7 +37,7 @@ func (b *bucket) holds(ctx context.Context, w *replica.Whereabouts) (bool, error
 		return meta.Size == w.Places.Size, err
 	}
 	// Unlike the name of a pack, the number of a batch can be used again.
-	l, err := b.get(ctx, n)
+	l, err := b.log.Get(ctx, n)
 	if err != nil {
 		return false, err
 	}
@@ -72,10 +74,10 @@ func (w *witness) look(ctx context.Context, b *bucket) (err error) {
 		after, err = w.watched.number, w.compare(ctx, b)
 	}
 	if err == nil && latest != nil {
-		err = b.gapless(ctx, after, latest.number)
+		err = b.log.CheckBetween(ctx, after, latest.number)
 	}
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
-		err = damaged("%s was emptied, or restored from an older copy: %s", b.store, err.Error())
+		err = damage.Errorf("%s was emptied, or restored from an older copy: %s", b.store, err.Error())
 		w.lost.Store(&err)
 	}
 	if err != nil {
@@ -88,40 +90,17 @@ func (w *witness) look(ctx context.Context, b *bucket) (err error) {
 }
 
 func (w *witness) compare(ctx context.Context, b *bucket) error {
-	meta, err := objectstore.Head(ctx, b.store, logPath(w.watched.number))
+	meta, err := objectstore.Head(ctx, b.store, batchlog.Path(w.watched.number))
 	if err != nil || w.etag != "" && meta.ETag == w.etag {
 		return err
 	}
-	l, err := b.get(ctx, w.watched.number)
+	l, err := b.log.Get(ctx, w.watched.number)
 	if err != nil {
 		return err
 	}
-	if l.sum != w.watched.sum {
-		return damaged("%q is not the batch that this file has", logPath(l.Number))
+	if l.Sum != w.watched.sum {
+		return damage.Errorf("%q is not the batch that this file has", batchlog.Path(l.Number))
 	}
 	w.etag = meta.ETag
-	return nil
-}
-
-// gapless returns objectstore.ErrNotFound if a batch between two numbers is missing.
-func (b *bucket) gapless(ctx context.Context, after, before int64) error {
-	n := after + 1
-	if n >= before {
-		return nil
-	}
-	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: logPrefix, Offset: string(logPath(after))}) {
-		if err != nil {
-			return err
-		}
-		if meta.Path != logPath(n) {
-			break
-		}
-		n++
-	}
-	for ; n < before; n++ { // the listing may be stale
-		if _, err := objectstore.Head(ctx, b.store, logPath(n)); err != nil {
-			return err
-		}
-	}
 	return nil
 }

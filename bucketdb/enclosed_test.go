@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -27,10 +28,11 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 		calls = append(calls, op+" "+string(path))
 		return storetest.Fault{}
 	}})
-	one.live.bucket.store, two.live.bucket.store = watched, watched
+	one.live.bucket.setStore(watched)
+	two.live.bucket.setStore(watched)
 	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
 	mustSync(t, two)
-	if want := []string{"put " + string(logPath(2)), "get " + string(logPath(2)), "get " + string(logPath(3))}; !slices.Equal(calls, want) {
+	if want := []string{"put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}; !slices.Equal(calls, want) {
 		t.Errorf("it took %q, want %q", calls, want)
 	}
 	calls = nil
@@ -50,7 +52,7 @@ func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	if got := pathsUnder(t, inner, packPrefix); len(got) > 1 {
 		t.Fatalf("packs apart: %q", got)
 	}
-	store, batches := counting(inner, logPrefix)
+	store, batches := counting(inner, batchlog.Prefix)
 	for name, options := range map[string]*PullOptions{"whole": {}, "of the past": {At: 60}, "lazy": {Keep: KeepRead}} {
 		options.sizes, options.Problem = fewBatches(), func(err error) { t.Errorf("%s: %v", name, err) }
 		batches.Store(0)
@@ -125,7 +127,7 @@ func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 		return problems, err
 	}
 
-	path := span{1, 4}.path()
+	path := batchlog.Span{First: 1, Last: 4}.Path()
 	bundle, err := batch.DecodeBundle(good[path])
 	if err != nil {
 		t.Fatal(err)
@@ -146,8 +148,8 @@ func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 	if err := store.Delete(t.Context(), path); err != nil {
 		t.Fatal(err)
 	}
-	write(logPath(2), damage(good[logPath(2)]))
-	if _, err := clone(); !errors.Is(err, ErrDamaged) || !bytes.Contains([]byte(err.Error()), []byte(logPath(2))) {
+	write(batchlog.Path(2), damage(good[batchlog.Path(2)]))
+	if _, err := clone(); !errors.Is(err, ErrDamaged) || !bytes.Contains([]byte(err.Error()), []byte(batchlog.Path(2))) {
 		t.Errorf("a wrong batch: %v", err)
 	}
 	if report, err := Check(t.Context(), store, &CheckOptions{Read: true}); err != nil || report.Damaged != 1 {

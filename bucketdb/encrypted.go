@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/seal"
@@ -25,7 +26,7 @@ type EncryptedStore struct {
 	key     seal.Key
 	slots   []seal.Slot // the slots that unlocked the key, or will
 	fresh   bool        // it had not begun
-	objects *seal.Cipher
+	objects *crypt.Store
 }
 
 // Encrypt wraps store for an encrypted database. The keys in with open an existing
@@ -50,7 +51,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		}
 		_, _ = rand.Read(g.Identity[:]) // it never fails
 		g.Key = s.Key.Name(g.Identity)
-		return &EncryptedStore{store, g, s.Key, s.Slots, true, s.Key.Objects(g.Identity)}, nil
+		return &EncryptedStore{store, g, s.Key, s.Slots, true, crypt.New(store, s.Key.Objects(g.Identity))}, nil
 	case err != nil:
 		return nil, advise(err, pullRights)
 	case !g.Encrypted() && with.Required():
@@ -87,7 +88,7 @@ func unlock(ctx context.Context, store objectstore.Store, g batch.Genesis, with 
 	if s.key.Name(g.Identity) != g.Key {
 		return nil, wrongKey(store)
 	}
-	s.objects = s.key.Objects(g.Identity)
+	s.objects = crypt.New(store, s.key.Objects(g.Identity))
 	return s, nil
 }
 

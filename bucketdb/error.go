@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -24,7 +26,7 @@ var (
 	// ErrDiverged: each has something that the other lacks; see [DivergedError].
 	ErrDiverged = errors.New("the file and the bucket have diverged")
 	// ErrDamaged: an object is missing, or is not what was written.
-	ErrDamaged = errors.New("the database in the bucket is damaged")
+	ErrDamaged = damage.Err
 	// ErrForgotten: the file has forgotten a part of its history, so that it can
 	// neither be pushed nor pulled to.
 	ErrForgotten = replica.ErrForgotten
@@ -32,7 +34,7 @@ var (
 	ErrNewer = batch.ErrNewer
 	// ErrUnknown: whether a batch was written is not known. The next push finds
 	// out, and does nothing twice.
-	ErrUnknown = errors.New("it is not known whether the batch was written; push again")
+	ErrUnknown = batchlog.ErrUnknown
 )
 
 // DivergedError is the error of a file and a bucket that have diverged. It wraps
@@ -52,10 +54,6 @@ func (d *DivergedError) Error() string {
 
 // Unwrap returns ErrDiverged.
 func (d *DivergedError) Unwrap() error { return ErrDiverged }
-
-func damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{ErrDamaged}, args...)...)
-}
 
 // The permissions that each operation needs, for use in access-denied errors.
 const (

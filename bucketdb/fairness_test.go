@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
@@ -28,7 +29,7 @@ type distant struct {
 }
 
 func (s *distant) count(path objectstore.Path, n *int) {
-	if strings.HasPrefix(string(path), logPrefix) {
+	if strings.HasPrefix(string(path), batchlog.Prefix) {
 		s.mu.Lock()
 		*n++
 		s.mu.Unlock()
@@ -112,7 +113,7 @@ func contend(t *testing.T, writers, callers int, period time.Duration, options *
 		}
 		sessions.Wait()
 		c.least = slices.Min(made)
-		for meta, err := range store.List(t.Context(), &objectstore.ListOptions{Prefix: logPrefix}) {
+		for meta, err := range store.List(t.Context(), &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 			if err != nil || meta.Path == "" {
 				t.Fatal(err)
 			}

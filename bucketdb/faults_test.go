@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -154,7 +155,7 @@ type lateStore struct {
 }
 
 func (s *lateStore) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	if !strings.HasPrefix(path.String(), logPrefix) {
+	if !strings.HasPrefix(path.String(), batchlog.Prefix) {
 		return s.Store.Put(ctx, path, body, options)
 	}
 	data, err := body.ReadAll()
@@ -180,7 +181,7 @@ func TestOneOfTwoPushersIsTold(t *testing.T) {
 	// The other push lands between reading the log and the PUT.
 	var once sync.Once
 	between := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), logPrefix) {
+		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			once.Do(func() { mustPush(t, other, store) })
 		}
 		return storetest.Fault{}
@@ -245,7 +246,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 	}
 	last := paths[0]
 	for _, p := range paths {
-		if strings.HasPrefix(p.String(), logPrefix) {
+		if strings.HasPrefix(p.String(), batchlog.Prefix) {
 			last = p
 		}
 	}
@@ -283,7 +284,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 				}
 				continue
 			}
-			if err == nil || !strings.Contains(err.Error(), path.String()) && !strings.Contains(err.Error(), logPrefix) ||
+			if err == nil || !strings.Contains(err.Error(), path.String()) && !strings.Contains(err.Error(), batchlog.Prefix) ||
 				!errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNewer) {
 				t.Errorf("%s %s: %v", path, what, err)
 			}

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -63,10 +65,10 @@ func (p *puller) enclosed(ctx context.Context, packs []packFetch) error {
 			wanted[n], first, last = append(wanted[n], &packs[i]), min(first, n), max(last, n)
 		}
 	}
-	if n := int64(len(wanted)); n <= batchesAhead || last-first >= 4*n {
+	if n := int64(len(wanted)); n <= batchlog.ReadAhead || last-first >= 4*n {
 		return nil
 	}
-	for l, err := range p.bucket.batches(ctx, first, last) {
+	for l, err := range p.bucket.log.Range(ctx, first, last) {
 		if err != nil {
 			return err
 		}
@@ -108,17 +110,17 @@ func (f *packFetch) run(ctx context.Context) error {
 	switch {
 	case errors.Is(err, objectstore.ErrNotFound):
 		if f.number == 0 {
-			return damaged("%q in %s is missing: somebody deleted it", path, f.bucket.store)
+			return damage.Errorf("%q in %s is missing: somebody deleted it", path, f.bucket.store)
 		}
-		return damaged("%q in %s is missing, although %q refers to it: somebody deleted it", path, f.bucket.store, logPath(f.number))
+		return damage.Errorf("%q in %s is missing, although %q refers to it: somebody deleted it", path, f.bucket.store, batchlog.Path(f.number))
 	case errors.Is(err, objectstore.ErrInvalidRange):
-		return damaged("%q in %s is cut short", path, f.bucket.store)
+		return damage.Errorf("%q in %s is cut short", path, f.bucket.store)
 	case err != nil:
 		return err
 	}
 	defer result.Body.Close()
 	if result.Meta.Size != f.pack.Size && !f.pack.Name.InLog() {
-		return damaged("%q in %s has %d bytes, %d were written", path, f.bucket.store, result.Meta.Size, f.pack.Size)
+		return damage.Errorf("%q in %s has %d bytes, %d were written", path, f.bucket.store, result.Meta.Size, f.pack.Size)
 	}
 	return f.take(ctx, at, result.Body)
 }
@@ -140,14 +142,14 @@ func (f *packFetch) take(ctx context.Context, at int64, from io.Reader) error {
 		at = place.Offset + place.Stored
 		data, err := f.compressor.Open(plain, stored, place.Codec, c.Size)
 		if err != nil {
-			return damaged("chunk %v in %q of %s: %w", c.Digest, path, f.bucket.store, err)
+			return damage.Errorf("chunk %v in %q of %s: %w", c.Digest, path, f.bucket.store, err)
 		}
 		if place.Codec != batch.Raw {
 			plain = data
 		}
 		switch err := f.to.Add(ctx, c, data); {
 		case errors.Is(err, replica.ErrMismatch):
-			return damaged("%q in %s: %w", path, f.bucket.store, err)
+			return damage.Errorf("%q in %s: %w", path, f.bucket.store, err)
 		case err != nil:
 			return err
 		}

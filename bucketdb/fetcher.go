@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -260,13 +261,13 @@ func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places
 	if err != nil {
 		return nil, err
 	}
-	head, err := b.head(ctx)
+	head, err := b.log.Head(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if head != nil && head.After.Chunk >= c.ID {
 		search := comparison{bucket: b}
-		_, l, err := search.search(ctx, head.Number, func(l *link) (bool, error) { return l.After.Chunk >= c.ID, nil })
+		_, l, err := search.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk >= c.ID, nil })
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -73,7 +74,7 @@ func (s *gated) fail(op string, path objectstore.Path, err error) error {
 func (s *gated) doubt(path objectstore.Path, failed bool) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	s.p.doubtful = s.p.doubtful || failed && strings.HasPrefix(string(path), logPrefix)
+	s.p.doubtful = s.p.doubtful || failed && strings.HasPrefix(string(path), batchlog.Prefix)
 }
 
 // Put implements objectstore.Store.

@@ -9,11 +9,14 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -180,14 +183,14 @@ func (c *collection) readWhole(ctx context.Context) error {
 		err = c.read(ctx)
 	}
 	if err == nil && len(snapshots) > 0 && (c.log.last == nil || c.log.last.Number < snapshots[0]) {
-		return damaged("the log ends before %q (delete that snapshot to give up the lost batches)", snapshotPath(snapshots[0]))
+		return damage.Errorf("the log ends before %q (delete that snapshot to give up the lost batches)", snapshotPath(snapshots[0]))
 	}
 	return err
 }
 
 // read records the packs referenced by the part of the log not yet read.
 func (c *collection) read(ctx context.Context) error {
-	head, err := c.bucket.head(ctx)
+	head, err := c.bucket.log.Head(ctx)
 	if err != nil || head == nil {
 		return err
 	}
@@ -195,7 +198,7 @@ func (c *collection) read(ctx context.Context) error {
 	if c.log.last != nil {
 		next = c.log.last.Number + 1
 	}
-	for l, err := range c.bucket.batches(ctx, next, head.Number) {
+	for l, err := range c.bucket.log.Range(ctx, next, head.Number) {
 		if err != nil {
 			return err
 		}
@@ -292,7 +295,7 @@ func (c *collection) delete(ctx context.Context, path objectstore.Path) error {
 func (c *collection) writeHorizon(ctx context.Context) (written bool, err error) {
 	b := &batch.Batch{Identity: c.bucket.identity, Number: 1, Time: c.options.Now().UTC().Truncate(time.Millisecond)}
 	if l := c.log.last; l != nil {
-		b.Number, b.Previous, b.Before, b.After, b.Tip, b.Horizon = l.Number+1, l.sum, l.After, l.After, l.Tip, l.Horizon
+		b.Number, b.Previous, b.Before, b.After, b.Tip, b.Horizon = l.Number+1, l.Sum, l.After, l.After, l.Tip, l.Horizon
 	}
 	reached := true
 	for name := range c.garbage {
@@ -307,8 +310,8 @@ func (c *collection) writeHorizon(ctx context.Context) (written bool, err error)
 		_, _ = io.ReadFull(c.options.random, id) // it never fails
 	}
 	data := b.Encode()
-	if written, err = c.bucket.put(ctx, b.Number, data); written {
-		c.log.last = &link{b, data, batch.Sum(data)}
+	if written, err = c.bucket.log.Append(ctx, b.Number, data, c.bucket.again); written {
+		c.log.last = batchlog.NewBatch(b, data)
 	}
 	return written, err
 }
@@ -339,7 +342,7 @@ func (c *collection) remove(ctx context.Context) error {
 
 // packName returns the name of the pack at a path.
 func packName(p objectstore.Path) (name batch.Name, ok bool) {
-	text, found := cutPrefix(p, packPrefix)
+	text, found := strings.CutPrefix(string(p), packPrefix)
 	id, err := ulid.ParseStrict(text)
 	name = batch.Name(id)
 	return name, found && err == nil && packPath(name) == p

@@ -10,6 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -22,7 +23,7 @@ import (
 func interrupted(t *testing.T, db *stardust.DB, store objectstore.Store) {
 	t.Helper()
 	_, err := Push(t.Context(), db, storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), logPrefix) {
+		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{Before: errCut}
 		}
 		return storetest.Fault{}
@@ -79,8 +80,8 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	if got := pathsUnder(t, store, probePrefix); len(got) != 0 {
 		t.Errorf("probes are left: %q", got)
 	}
-	batches := len(pathsUnder(t, store, logPrefix))
-	if r := gc(new(GCOptions)); r.Packs != 0 || len(pathsUnder(t, store, logPrefix)) != batches {
+	batches := len(pathsUnder(t, store, batchlog.Prefix))
+	if r := gc(new(GCOptions)); r.Packs != 0 || len(pathsUnder(t, store, batchlog.Prefix)) != batches {
 		t.Errorf("again: %+v", r)
 	}
 	// Pushes, pulls and clones work across the horizon, even with a clock far in the past.
@@ -165,7 +166,7 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 			t.Fatalf("cut off after %d calls: %v", n, err)
 		}
 	}
-	path := logPath(2)
+	path := batchlog.Path(2)
 	whole, _, err := objectstore.ReadAll(t.Context(), store, path)
 	if err != nil {
 		t.Fatal(err)
@@ -213,8 +214,8 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 		"back":      {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
 		"before":    {batch.Batch{Horizon: int64(ahead) - 1}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
-		p := puller{bucket: &bucket{store: newStore()}, last: &link{Batch: &test.last}}
-		err := p.follows(&link{Batch: &test.next})
+		p := puller{bucket: &bucket{store: newStore()}, last: &batchlog.Batch{Batch: &test.last}}
+		err := p.follows(&batchlog.Batch{Batch: &test.next})
 		if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -248,7 +249,7 @@ func TestGCRefusesALogThatEndsBeforeASnapshot(t *testing.T) {
 	put(t, db, "f", noise.Bytes(7, 900<<10))
 	mustPush(t, db, store)
 	_, err := store.Put(t.Context(), snapshotPath(1), objectstore.Bytes(nil), nil)
-	if err := errors.Join(err, store.Delete(t.Context(), logPath(1))); err != nil {
+	if err := errors.Join(err, store.Delete(t.Context(), batchlog.Path(1))); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := GC(t.Context(), store, &GCOptions{Grace: -1}); !errors.Is(err, ErrDamaged) || report.Packs > 0 {

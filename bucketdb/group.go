@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -30,7 +31,7 @@ func (p *puller) full() bool {
 
 // gather adds the part of a batch that the file lacks to the group: its rows, and where
 // the bytes of the chunks are.
-func (p *puller) gather(l *link) {
+func (p *puller) gather(l *batchlog.Batch) {
 	g := &p.group
 	for i, c := range l.Rows.Chunks {
 		if c.Row > p.next.Chunk {
@@ -61,7 +62,7 @@ func (p *puller) gather(l *link) {
 
 // chunk adds a chunk of a batch, to the same GET as the chunk before it if it
 // follows that one in the pack.
-func (g *group) chunk(l *link, i int) {
+func (g *group) chunk(l *batchlog.Batch, i int) {
 	c, place := l.Rows.Chunks[i], l.Places[i]
 	g.rows.Chunks = append(g.rows.Chunks, c)
 	g.content += c.Size

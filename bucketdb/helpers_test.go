@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -175,9 +176,16 @@ type racing struct {
 }
 
 func (s *racing) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	if first := s.first; first != nil && strings.HasPrefix(path.String(), logPrefix) {
+	if first := s.first; first != nil && strings.HasPrefix(path.String(), batchlog.Prefix) {
 		s.first = nil
 		first()
 	}
 	return s.Store.Put(ctx, path, body, options)
+}
+
+// setStore sends all later requests to another store.
+func (b *bucket) setStore(store objectstore.Store) {
+	log := batchlog.New(store, b.identity, b.tell)
+	log.BundleSizes = b.log.BundleSizes
+	b.store, b.log = store, log
 }

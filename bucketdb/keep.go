@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -130,12 +132,12 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 		return err
 	}
 	c := comparison{bucket: p.bucket, db: p.db, local: r.local}
-	first, _, err := c.search(ctx, r.head.Number, func(l *link) (bool, error) { return l.After.Chunk > placed, nil })
+	first, _, err := c.search(ctx, r.head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > placed, nil })
 	if err != nil {
 		return err
 	}
 	var g group
-	for l, err := range p.bucket.batches(ctx, first, r.head.Number) {
+	for l, err := range p.bucket.log.Range(ctx, first, r.head.Number) {
 		if err != nil {
 			return err
 		}
@@ -237,7 +239,7 @@ func (p *puller) fill(ctx context.Context, file partialRows, keeper *replica.Kee
 		for len(there) > 0 {
 			near, rest := together(there)
 			if len(near) == 0 {
-				return damaged("the location of chunk %v is unknown", there[0].Chunk.Digest)
+				return damage.Errorf("the location of chunk %v is unknown", there[0].Chunk.Digest)
 			}
 			for i := range near {
 				to.rows[near[i].Chunk.ID] = &near[i].Chunk
@@ -267,7 +269,7 @@ func (f *Fetcher) isPartial() bool { return f != nil && f.keep != KeepAll }
 // place records, from within a transaction, the locations of a written batch's chunks,
 // so that they can be evicted. Chunks whose location cannot be recorded stay in the
 // file.
-func (f *Fetcher) place(tx *catalog.Tx, last *link) {
+func (f *Fetcher) place(tx *catalog.Tx, last *batchlog.Batch) {
 	if !f.isPartial() {
 		return
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -44,15 +46,15 @@ func (s *EncryptedStore) inspectKeys(ctx context.Context) (slots stardust.Slots,
 		}
 		switch slot, err := batch.DecodeKey(data); {
 		case err != nil:
-			problems = append(problems, objectError(s.store, meta.Path, err))
+			problems = append(problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
-			problems = append(problems, damaged("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
+			problems = append(problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
 		default:
 			slots = append(slots, slot)
 		}
 	}
 	if len(slots) == 0 {
-		problems = append(problems, damaged("%s is encrypted, and has no object under %q that opens it: somebody deleted them", s.store, prefix))
+		problems = append(problems, damage.Errorf("%s is encrypted, and has no object under %q that opens it: somebody deleted them", s.store, prefix))
 	}
 	return slots, problems, nil
 }
@@ -84,7 +86,7 @@ func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 			return nil
 		}
 		if slot.Number++; slot.Number == 0 {
-			return damaged("%s has no number left for a key under %q", s.store, keyPrefix)
+			return damage.Errorf("%s has no number left for a key under %q", s.store, keyPrefix)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
@@ -184,7 +185,7 @@ type committing interface {
 	// within returns the rows, for reading, as a transaction under way sees them.
 	within(tx *catalog.Tx) database
 	// behind returns the rows with drafts that commit by apply.
-	behind(apply func(plan func(*commit.Plan) error) error) database
+	behind(apply commit.ApplyFunc) database
 }
 
 // live is the upstream of an open database: see [commit.Upstream].
@@ -198,7 +199,7 @@ type live struct {
 	content *Fetcher
 	witness witness
 
-	last    *link            // the last batch that the file has; the queue's goroutine uses it
+	last    *batchlog.Batch  // the last batch that the file has; the queue's goroutine uses it
 	wrote   atomic.Bool      // whether it has appended any
 	bundled int64            // bundles are handled up to here; used by poll, then by finish
 	at      replica.Position // likewise for snapshots and keepSnapshots
@@ -307,7 +308,7 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 	if err := l.bundles(ctx); err != nil {
 		return false, err
 	}
-	if more, err := l.bucket.has(ctx, l.number()+1); err != nil || !more {
+	if more, err := l.bucket.log.Has(ctx, l.number()+1); err != nil || !more {
 		return false, err
 	}
 	err = l.file.Follow(ctx)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -79,7 +80,7 @@ func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	same()
-	batches := len(pathsUnder(t, store, logPrefix))
+	batches := len(pathsUnder(t, store, batchlog.Prefix))
 	db.Close()
 	// Writes made without the bucket are pushed by the next Open.
 	plain := openDB(t, path)
@@ -87,7 +88,7 @@ func TestAWriteIsInTheBucketBeforeItReturns(t *testing.T) {
 	plain.Close()
 	db = openLiveAt(t, store, path, nil)
 	same()
-	if now := len(pathsUnder(t, store, logPrefix)); now <= batches {
+	if now := len(pathsUnder(t, store, batchlog.Prefix)); now <= batches {
 		t.Errorf("%d batches, there were %d", now, batches)
 	}
 	other := openLive(t, store, nil)
@@ -106,7 +107,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	lossy := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		mu.Lock()
 		defer mu.Unlock()
-		if !strings.HasPrefix(path.String(), logPrefix) {
+		if !strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{}
 		}
 		switch fate := random.Float64(); {
@@ -119,7 +120,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}})
 	dbs := []*DB{openLive(t, inner, nil), openLive(t, inner, nil), openLive(t, inner, nil)}
 	for _, db := range dbs {
-		db.live.bucket.store = lossy
+		db.live.bucket.setStore(lossy)
 		db.live.bucket.again = func(ctx context.Context, _ int) bool { return ctx.Err() == nil } // at once
 	}
 	acked, unknown, failed := make(map[string]bool), make(map[string]bool), make(map[string]bool)
@@ -147,7 +148,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}
 	work.Wait()
 	for _, db := range dbs {
-		db.live.bucket.store = inner
+		db.live.bucket.setStore(inner)
 		mustSync(t, db)
 	}
 	for _, db := range dbs[1:] {
@@ -164,7 +165,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 			t.Errorf("%s was said not to be written: %v", name, err)
 		}
 	}
-	batches := len(pathsUnder(t, inner, logPrefix))
+	batches := len(pathsUnder(t, inner, batchlog.Prefix))
 	t.Logf("%d writes returned, %d are unknown, %d failed, in %d batches", len(acked), len(unknown), len(failed), batches)
 	if len(acked) < 2*writers*each {
 		t.Error("few writes returned")
@@ -226,8 +227,8 @@ func TestALookThatIsCutOffIsRepeated(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	var first, cut sync.Once
-	two.live.bucket.store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (fault storetest.Fault) {
-		if strings.HasPrefix(path.String(), logPrefix) {
+	two.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (fault storetest.Fault) {
+		if strings.HasPrefix(path.String(), batchlog.Prefix) {
 			if op == objectstore.OpPut {
 				first.Do(func() { put(t, one.DB, "theirs", []byte("1")) })
 			} else {
@@ -235,7 +236,7 @@ func TestALookThatIsCutOffIsRepeated(t *testing.T) {
 			}
 		}
 		return fault
-	}})
+	}}))
 	put(t, two.DB, "ours", []byte("2"))
 	if got := content(t, two.DB, "theirs"); string(got) != "1" {
 		t.Errorf("%q", got)
@@ -250,15 +251,15 @@ func TestWhatMayStillArriveIsNotSaidToBeRefused(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
 	puts := 0
-	db.live.bucket.store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op != objectstore.OpPut || !strings.HasPrefix(path.String(), logPrefix) {
+	db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op != objectstore.OpPut || !strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{}
 		}
 		if puts++; puts == 1 {
 			return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
 		}
 		return storetest.Fault{Before: objectstore.ErrPermissionDenied}
-	}})
+	}}))
 	_, err := db.Tree().Put("a", strings.NewReader("1"), nil)
 	var e *stardust.Error
 	if !errors.As(err, &e) || e.Code != CodeUnknownOutcome || puts != 2 {
@@ -273,21 +274,21 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 		inner := newStore()
 		db := openLive(t, inner, &LiveOptions{Timeout: 100 * time.Millisecond})
 		put(t, db.DB, "first", []byte("1"))
-		db.live.bucket.store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
-			case !strings.HasPrefix(path.String(), logPrefix):
+			case !strings.HasPrefix(path.String(), batchlog.Prefix):
 				return storetest.Fault{}
 			case op == objectstore.OpPut && arrived:
 				return storetest.Fault{After: objectstore.Transient(errCut, 0)}
 			}
 			return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
-		}})
+		}}))
 		_, err := db.Tree().Put("second", strings.NewReader("2"), nil)
 		var e *stardust.Error
 		if !errors.As(err, &e) || e.Code != CodeUnknownOutcome || !errors.Is(err, stardust.StatusIO) {
 			t.Fatalf("%v", err)
 		}
-		db.live.bucket.store = inner
+		db.live.bucket.setStore(inner)
 		put(t, db.DB, "third", []byte("3"))
 		_, err = db.Tree().Lookup(0, "second")
 		if (err == nil) != arrived {
@@ -305,13 +306,13 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
 	put(t, db.DB, "first", []byte("1"))
-	for _, prefix := range []string{logPrefix, packPrefix} {
-		db.live.bucket.store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+	for _, prefix := range []string{batchlog.Prefix, packPrefix} {
+		db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			if op == objectstore.OpPut && strings.HasPrefix(path.String(), prefix) {
 				return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 			}
 			return storetest.Fault{}
-		}})
+		}}))
 		_, err := db.Tree().Put("second", bytes.NewReader(noise.Bytes(uint64(len(prefix)), 2*mostInBatch)), nil)
 		var e *stardust.Error
 		if !errors.As(err, &e) || e.Code != CodeNotWritten || !strings.Contains(err.Error(), "rights to read, list and create") {
@@ -321,7 +322,7 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 			t.Errorf("%s: %v", prefix, err)
 		}
 	}
-	db.live.bucket.store = inner
+	db.live.bucket.setStore(inner)
 	put(t, db.DB, "second", []byte("2"))
 	mustEqual(t, db.DB, mustClone(t, inner))
 }
@@ -331,16 +332,16 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
 	put(t, db.DB, "first", []byte("1"))
-	before := len(pathsUnder(t, inner, logPrefix))
+	before := len(pathsUnder(t, inner, batchlog.Prefix))
 	const callers = 60
 	held, waiting := make(chan struct{}), make(chan struct{}, callers)
 	var once sync.Once
-	db.live.bucket.store = storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(path.String(), logPrefix) {
+	db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			once.Do(func() { <-held })
 		}
 		return storetest.Fault{}
-	}})
+	}}))
 	var work sync.WaitGroup
 	for i := range callers {
 		work.Go(func() {
@@ -355,7 +356,7 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 	}
 	close(held)
 	work.Wait()
-	if batches := len(pathsUnder(t, inner, logPrefix)) - before; batches > callers/2 {
+	if batches := len(pathsUnder(t, inner, batchlog.Prefix)) - before; batches > callers/2 {
 		t.Errorf("%d writes took %d batches", callers, batches)
 	}
 	mustEqual(t, db.DB, mustClone(t, inner))
@@ -366,7 +367,7 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 func TestALingeringWriteSharesItsBatch(t *testing.T) {
 	store := newStore()
 	db := openLive(t, store, &LiveOptions{Linger: 500 * time.Millisecond})
-	before := len(pathsUnder(t, store, logPrefix))
+	before := len(pathsUnder(t, store, batchlog.Prefix))
 	var work sync.WaitGroup
 	for i := range 10 {
 		begun := make(chan struct{})
@@ -379,7 +380,7 @@ func TestALingeringWriteSharesItsBatch(t *testing.T) {
 		<-begun
 	}
 	work.Wait()
-	if batches := len(pathsUnder(t, store, logPrefix)) - before; batches != 1 {
+	if batches := len(pathsUnder(t, store, batchlog.Prefix)) - before; batches != 1 {
 		t.Errorf("ten writes took %d batches", batches)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -23,15 +24,15 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 		says string
 	}{
 		"a batch deleted": {func(b *badBucket) string {
-			b.remove(logPath(b.head() - 1))
-			return string(logPath(b.head() - 1))
+			b.remove(batchlog.Path(b.head() - 1))
+			return string(batchlog.Path(b.head() - 1))
 		}, ErrDamaged, "from a copy"},
 		"a pack deleted": {func(b *badBucket) string { b.remove(b.packs[1]); return string(b.packs[1]) }, ErrDamaged, "from a copy"},
 		"a newer batch": {func(b *badBucket) string {
-			data := b.read(logPath(b.head()))
+			data := b.read(batchlog.Path(b.head()))
 			data[3]++
-			b.write(logPath(b.head()), data)
-			return string(logPath(b.head()))
+			b.write(batchlog.Path(b.head()), data)
+			return string(batchlog.Path(b.head()))
 		}, ErrNewer, "upgrade to read it"},
 		"no right to list":        {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "rights"},
 		"no right to create":      {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create"},

@@ -58,7 +58,7 @@ type PushOptions struct {
 	// batchChunks and packSize, for tests, make batches and packs smaller. inBatch is
 	// the maximum size of a pack embedded in its batch's object; negative means none.
 	batchChunks, packSize, inBatch int
-	// sizes are those of bundles; nil means bundleSizes.
+	// sizes are those of bundles; nil means the log's own.
 	sizes []int64
 	// random is where names and nonces come from; nil means crypto/rand.
 	random io.Reader

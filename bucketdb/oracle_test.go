@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -28,7 +29,7 @@ type oracle struct {
 // observe processes new batches in the log.
 func (w *world) observe() {
 	for {
-		data, _, err := objectstore.ReadAll(context.Background(), w.inner, logPath(int64(len(w.oracle.bytes))+1))
+		data, _, err := objectstore.ReadAll(context.Background(), w.inner, batchlog.Path(int64(len(w.oracle.bytes))+1))
 		if errors.Is(err, objectstore.ErrNotFound) {
 			return
 		}
@@ -119,7 +120,7 @@ func (w *world) deleted(path objectstore.Path) {
 
 // snapshotsAreRight compares the snapshots with the log.
 func (w *world) snapshotsAreRight() {
-	b := &bucket{store: w.inner, identity: w.identity}
+	b := newBucket(w.inner, w.identity)
 	numbers, err := b.snapshots(context.Background())
 	if err != nil {
 		w.fail("%v", err)
@@ -143,7 +144,7 @@ func (w *world) snapshotsAreRight() {
 // unchanged checks that the log and its bundles have not changed since they were written.
 func (w *world) unchanged() {
 	for _, meta := range w.listing(false) {
-		s, ok := spanOf(meta.Path)
+		s, ok := batchlog.SpanOf(meta.Path)
 		if !ok {
 			continue
 		}
@@ -152,14 +153,14 @@ func (w *world) unchanged() {
 			w.fail("%v", err)
 		}
 		u, err := batch.DecodeBundle(data)
-		if err != nil || u.First != s.first || !slices.EqualFunc(u.Batches, w.oracle.bytes[s.first-1:s.last], bytes.Equal) {
+		if err != nil || u.First != s.First || !slices.EqualFunc(u.Batches, w.oracle.bytes[s.First-1:s.Last], bytes.Equal) {
 			w.fail("bundle: %s is not what the log has: %v", meta.Path, err)
 		}
 		w.bundles++
 	}
 	w.snapshotsAreRight()
 	for i, data := range w.oracle.bytes {
-		now, _, err := objectstore.ReadAll(context.Background(), w.inner, logPath(int64(i)+1))
+		now, _, err := objectstore.ReadAll(context.Background(), w.inner, batchlog.Path(int64(i)+1))
 		if err != nil || !bytes.Equal(now, data) {
 			w.fail("log: batch %d was changed: %v", i+1, err)
 		}

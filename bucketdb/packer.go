@@ -8,6 +8,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -150,7 +151,7 @@ func (b *bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte
 	case other == nil && meta.Size == int64(len(data)):
 		return nil // the answer was lost
 	case other == nil:
-		return damaged("%q in %s has %d bytes, %d were sent", path, b.store, meta.Size, len(data))
+		return damage.Errorf("%q in %s has %d bytes, %d were sent", path, b.store, meta.Size, len(data))
 	case errors.Is(other, objectstore.ErrNotFound):
 		return err
 	}

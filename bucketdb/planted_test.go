@@ -21,15 +21,16 @@ type bug struct {
 
 func bugs() []bug {
 	const pushes, live = "TestSimulation", "TestSimulationOfLiveDatabases"
+	const appending = "internal/batchlog/append.go"
 	return []bug{
-		{"a lost race counts as won", pushes, "bucket.go", "bytes.Equal(there, data)", "bytes.Equal(there, there)"},
+		{"a lost race counts as won", pushes, appending, "bytes.Equal(there, data)", "bytes.Equal(there, there)"},
 		{
-			"batches replace what is there", pushes, "bucket.go",
-			"logPath(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "logPath(n), objectstore.Bytes(data), nil",
+			"batches replace what is there", pushes, appending,
+			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
-		{"a batch that may still arrive counts as failed", pushes, "bucket.go", "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
+		{"a batch that may still arrive counts as failed", pushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
 		{"rows name chunks that are not written yet", pushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
-		{"a push forgets the horizon", pushes, "push.go", "p.last.sum, p.last.Horizon", "p.last.sum, 0"},
+		{"a push forgets the horizon", pushes, "push.go", "p.last.Sum, p.last.Horizon", "p.last.Sum, 0"},
 		{"a lost pack counts as written", pushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},
 		{"names of packs ignore the horizon", pushes, "packer.go", "uint64(k.batch.Horizon)+1", "0"},
 		{"GC writes no horizon", pushes, "gc.go", "for len(c.garbage) > 0 {", "for false {"},
@@ -75,7 +76,7 @@ func (b *bug) plant(t *testing.T) string {
 		t.Fatalf("%s has %q %d times: adapt the bug to the code", b.file, b.right, n)
 	}
 	dir := t.TempDir()
-	planted, overlay := filepath.Join(dir, b.file), filepath.Join(dir, "overlay.json")
+	planted, overlay := filepath.Join(dir, filepath.Base(b.file)), filepath.Join(dir, "overlay.json")
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {b.file: planted}})
 	if err = errors.Join(err,
 		os.WriteFile(planted, []byte(strings.Replace(string(source), b.right, b.wrong, 1)), 0o600),

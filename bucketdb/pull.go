@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -53,8 +55,8 @@ type puller struct {
 	local replica.Position
 	next  replica.Position // where the file will be once the group is applied
 	group group
-	last  *link // the last batch of the group, or that the file has, or nil
-	head  *link // the last batch of the log when the pull looked, or nil
+	last  *batchlog.Batch // the last batch of the group, or that the file has, or nil
+	head  *batchlog.Batch // the last batch of the log when the pull looked, or nil
 }
 
 func (p *puller) run(ctx context.Context, store objectstore.Store) error {
@@ -106,7 +108,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 func (p *puller) batches(ctx context.Context, r *relation) error {
 	p.report.TotalChunks = r.end().Chunk - p.local.Chunk
 	p.next = p.local
-	for l, err := range p.bucket.batches(ctx, r.from, r.head.Number) {
+	for l, err := range p.bucket.log.Range(ctx, r.from, r.head.Number) {
 		if err != nil {
 			return err
 		}
@@ -170,7 +172,7 @@ func (p *puller) apply(ctx context.Context) error {
 	}
 	if err := draft.Apply(ctx, p.local, p.next, &g.rows); err != nil {
 		if errors.Is(err, replica.ErrMismatch) || errors.Is(err, stardust.StatusEvaluationFailed) {
-			return damaged("batches up to %d of %s: %w", p.last.Number, p.bucket.store, err)
+			return damage.Errorf("batches up to %d of %s: %w", p.last.Number, p.bucket.store, err)
 		}
 		return err
 	}
@@ -189,22 +191,22 @@ func (p *puller) applied(to replica.Position, rows *replica.Rows, batches int64)
 }
 
 // follows refuses a batch that does not follow the last one.
-func (p *puller) follows(l *link) error {
+func (p *puller) follows(l *batchlog.Batch) error {
 	var sum digest.Digest
 	var end replica.Position
 	var horizon int64
 	if p.last != nil {
-		sum, end, horizon = p.last.sum, p.last.After, p.last.Horizon
+		sum, end, horizon = p.last.Sum, p.last.After, p.last.Horizon
 	}
 	if l.Previous != sum || l.Before != end {
-		return damaged("%q in %s does not follow the batch before it: one of the two was replaced", logPath(l.Number), p.bucket.store)
+		return damage.Errorf("%q in %s does not follow the batch before it: one of the two was replaced", batchlog.Path(l.Number), p.bucket.store)
 	}
 	if l.Horizon < horizon {
-		return damaged("%q in %s moves the horizon backward", logPath(l.Number), p.bucket.store)
+		return damage.Errorf("%q in %s moves the horizon backward", batchlog.Path(l.Number), p.bucket.store)
 	}
 	for _, pack := range l.Packs {
 		if !pack.Name.InLog() && timeOf(pack.Name) <= horizon {
-			return damaged("%q in %s names %q, which lies before the horizon and may be deleted", logPath(l.Number), p.bucket.store, packPath(pack.Name))
+			return damage.Errorf("%q in %s names %q, which lies before the horizon and may be deleted", batchlog.Path(l.Number), p.bucket.store, packPath(pack.Name))
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -49,7 +50,7 @@ type pusher struct {
 
 	goal  replica.Position // the file's, when the push began
 	began replica.Position // the log's
-	last  *link            // the head of the log
+	last  *batchlog.Batch  // the head of the log
 }
 
 func (p *pusher) run(ctx context.Context, store objectstore.Store) (err error) {
@@ -79,7 +80,7 @@ func (p *pusher) snapshot(ctx context.Context) error {
 	if p.report.Batches == 0 || p.options.At != 0 || !p.bucket.passes(p.began, p.last.After) {
 		return nil
 	}
-	err := p.bucket.snapshot(ctx, p.db, func(ctx context.Context, at replica.Position) (*link, error) {
+	err := p.bucket.snapshot(ctx, p.db, func(ctx context.Context, at replica.Position) (*batchlog.Batch, error) {
 		if p.last.After != at { // the file has gone on meanwhile: the log follows it
 			p.goal = at
 			if err := p.attempt(ctx); err != nil || p.last.After != at {
@@ -100,11 +101,11 @@ func (p *pusher) bundles(ctx context.Context) error {
 	if p.report.Batches == 0 {
 		return nil
 	}
-	n, size := p.last.Number, p.bucket.sizes[0]
+	n, size := p.last.Number, p.bucket.log.BundleSizes[0]
 	if n/size == (n-p.report.Batches)/size {
 		return nil
 	}
-	if err := p.bucket.bundle(ctx, n-p.report.Batches, n); err != nil {
+	if err := p.bucket.log.WriteBundles(ctx, n-p.report.Batches, n); err != nil {
 		p.bucket.tell(fmt.Errorf("everything was pushed, but a bundle of batches, which only saves time, was not written: %w", err))
 	}
 	return ctx.Err()
@@ -161,7 +162,7 @@ func (p *pusher) batch(ctx context.Context, from replica.Position) (replica.Posi
 	}
 	_, _ = io.ReadFull(p.options.random, b.Nonce[:]) // it never fails
 	if p.last != nil {
-		b.Number, b.Previous, b.Horizon = p.last.Number+1, p.last.sum, p.last.Horizon
+		b.Number, b.Previous, b.Horizon = p.last.Number+1, p.last.Sum, p.last.Horizon
 	}
 	end, err := p.chunks(ctx, b, from)
 	if err != nil {
@@ -220,14 +221,14 @@ func (p *pusher) write(ctx context.Context, b *batch.Batch) error {
 	if len(data) > batch.MaxSize {
 		return fmt.Errorf("batch %d has %d bytes, more than a batch can have: a payload has too many chunks", b.Number, len(data))
 	}
-	ours, err := p.bucket.put(ctx, b.Number, data)
+	ours, err := p.bucket.log.Append(ctx, b.Number, data, p.bucket.again)
 	if err != nil {
 		return err
 	}
 	if !ours {
 		return errTaken
 	}
-	p.last = &link{b, data, batch.Sum(data)}
+	p.last = batchlog.NewBatch(b, data)
 	p.report.Batches++
 	p.report.Payloads += int64(len(b.Rows.Payloads))
 	p.report.Transactions += int64(len(b.Rows.Records))

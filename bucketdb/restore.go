@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -25,7 +27,7 @@ func (p *puller) begin(ctx context.Context) (err error) {
 		return err
 	}
 	if at := p.options.At; at != 0 { // before the file has anything
-		head, err := p.bucket.head(ctx)
+		head, err := p.bucket.log.Head(ctx)
 		if err != nil || head == nil {
 			return err
 		}
@@ -38,9 +40,9 @@ func (p *puller) begin(ctx context.Context) (err error) {
 		return err
 	}
 	for _, n := range numbers {
-		l, err := p.bucket.get(ctx, n)
+		l, err := p.bucket.log.Get(ctx, n)
 		if errors.Is(err, objectstore.ErrNotFound) {
-			p.bucket.tell(damaged("%q in %s is missing, of which there is a snapshot: somebody deleted it", logPath(n), p.bucket.store))
+			p.bucket.tell(damage.Errorf("%q in %s is missing, of which there is a snapshot: somebody deleted it", batchlog.Path(n), p.bucket.store))
 			continue
 		}
 		if err != nil {
@@ -53,7 +55,7 @@ func (p *puller) begin(ctx context.Context) (err error) {
 		if err == nil {
 			return nil
 		}
-		if !replaceable(err) {
+		if !batchlog.CanFallBack(err) {
 			return err
 		}
 		p.bucket.tell(err)
@@ -64,7 +66,7 @@ func (p *puller) begin(ctx context.Context) (err error) {
 
 // restore gives the file the state that the log has at a batch, from the batch's
 // snapshot.
-func (p *puller) restore(ctx context.Context, l *link) error {
+func (p *puller) restore(ctx context.Context, l *batchlog.Batch) error {
 	s, err := p.bucket.getSnapshot(ctx, l.Number)
 	if err != nil {
 		return err
@@ -73,7 +75,7 @@ func (p *puller) restore(ctx context.Context, l *link) error {
 	if err := s.fill(); err != nil {
 		return err
 	}
-	counts, err := s.verify(ctx, p.db, l.Number, l.sum)
+	counts, err := s.verify(ctx, p.db, l.Number, l.Sum)
 	if err != nil {
 		return err
 	}
@@ -109,14 +111,14 @@ func (p *puller) contents(ctx context.Context, s *snapshot) error {
 		n++
 		stub.Number = n
 		stub.Before.Transaction, stub.After.Transaction = 0, 0 // they come later, all at once
-		next := &link{Batch: stub}
+		next := &batchlog.Batch{Batch: stub}
 		if had.local.Chunk > stub.Before.Chunk || had.local.Payload > stub.Before.Payload {
 			what, err := had.content(ctx, next)
 			if err != nil {
 				return err
 			}
 			if what != "" {
-				return fmt.Errorf("what an interrupted clone left is not of %s: %s; %w", p.bucket.store, what, errBundle)
+				return fmt.Errorf("what an interrupted clone left is not of %s: %s; %w", p.bucket.store, what, batchlog.ErrFallback)
 			}
 		}
 		p.gather(next)
@@ -141,12 +143,12 @@ type snapshot struct {
 }
 
 // getSnapshot begins to read the snapshot of a batch, up to the end of its stubs. The
-// caller closes it. An error after which the log can be read instead wraps errBundle.
+// caller closes it. An error after which the log can be read instead wraps batchlog.ErrFallback.
 func (b *bucket) getSnapshot(ctx context.Context, n int64) (*snapshot, error) {
 	s := &snapshot{bucket: b, path: snapshotPath(n)}
 	result, err := b.store.Get(ctx, s.path, nil)
 	if errors.Is(err, objectstore.ErrNotFound) {
-		return nil, fmt.Errorf("%w; %w", err, errBundle)
+		return nil, fmt.Errorf("%w; %w", err, batchlog.ErrFallback)
 	}
 	if err != nil {
 		return nil, err
@@ -272,19 +274,19 @@ func (s *snapshot) verify(ctx context.Context, db database, n int64, sum digest.
 		}
 	}
 	if chain.number != n || chain.sum != sum {
-		return Progress{}, s.wrong(fmt.Sprintf("does not make %q", logPath(n)))
+		return Progress{}, s.wrong(fmt.Sprintf("does not make %q", batchlog.Path(n)))
 	}
 	return chain.counts, nil
 }
 
 // wrong returns the error for a bad snapshot, in which case the log is read instead.
 func (s *snapshot) wrong(what string) error {
-	return fmt.Errorf("%w; %w", damaged("%q in %s %s", s.path, s.bucket.store, what), errBundle)
+	return fmt.Errorf("%w; %w", damage.Errorf("%q in %s %s", s.path, s.bucket.store, what), batchlog.ErrFallback)
 }
 
 // noRoom returns the error for a snapshot that could not be stored on disk.
 func (s *snapshot) noRoom(err error) error {
-	return fmt.Errorf("%q in %s needs room for a while in %s: %w; %w", s.path, s.bucket.store, os.TempDir(), err, errBundle)
+	return fmt.Errorf("%q in %s needs room for a while in %s: %w; %w", s.path, s.bucket.store, os.TempDir(), err, batchlog.ErrFallback)
 }
 
 // readError says whether the snapshot is damaged, or could not be read.
@@ -292,17 +294,17 @@ func (s *snapshot) readError(err error) error {
 	switch {
 	case s.body.err != nil:
 		return &objectstore.Error{Op: objectstore.OpGet, Store: s.bucket.store.String(), Path: string(s.path), Err: s.body.err}
-	case errors.Is(err, errBundle), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, batchlog.ErrFallback), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.Is(err, batch.ErrNewer), errors.Is(err, catalog.ErrNewer):
-		return fmt.Errorf("%q in %s: %w; %w", s.path, s.bucket.store, err, errBundle)
+		return fmt.Errorf("%q in %s: %w; %w", s.path, s.bucket.store, err, batchlog.ErrFallback)
 	}
 	return s.wrong(err.Error())
 }
 
 // content describes the first difference between the chunks and payloads of a
 // batch and those of the file, or returns "".
-func (c *comparison) content(ctx context.Context, l *link) (string, error) {
+func (c *comparison) content(ctx context.Context, l *batchlog.Batch) (string, error) {
 	if what, err := c.payloads(ctx, l); what != "" || err != nil {
 		return what, err
 	}
@@ -314,7 +316,7 @@ func (p *puller) relate(ctx context.Context) (*relation, error) {
 	if !p.whole {
 		return p.bucket.compare(ctx, p.db)
 	}
-	head, err := p.bucket.headFrom(ctx, p.last.Number)
+	head, err := p.bucket.log.HeadFrom(ctx, p.last.Number)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -176,7 +177,7 @@ func (s *simulation) there(at replica.Position) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	head, err := b.head(s.t.Context())
+	head, err := b.log.Head(s.t.Context())
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -267,8 +268,8 @@ func (s *simulation) finish() {
 // log checks that the log is numbered without gaps.
 func (s *simulation) log() {
 	next := int64(1)
-	for meta, err := range s.inner.List(s.t.Context(), &objectstore.ListOptions{Prefix: logPrefix}) {
-		n, ok := logNumber(meta.Path)
+	for meta, err := range s.inner.List(s.t.Context(), &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
+		n, ok := batchlog.Number(meta.Path)
 		if err != nil || !ok || n != next {
 			s.t.Fatalf("%v follows batch %d: %v", meta.Path, next-1, err)
 		}

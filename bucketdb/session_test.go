@@ -112,7 +112,7 @@ func (s *session) Follow(context.Context) error {
 
 func (s *session) within(*catalog.Tx) database { return s.tx }
 
-func (s *session) behind(func(func(*commit.Plan) error) error) database { return s.memoryDB }
+func (s *session) behind(commit.ApplyFunc) database { return s.memoryDB }
 
 // serve commits requests, like the queue in package commit.
 func (s *session) serve() {
@@ -149,7 +149,7 @@ func (s *session) group(first *ask) {
 	if len(writes) == 0 {
 		return
 	}
-	err := commit.Agree(s.live, func() (bool, error) { return s.write(writes) }, nil)
+	err := commit.WithRetry(s.live, func() (bool, error) { return s.write(writes) }, nil)
 	upstream, ofBucket := errors.AsType[*commit.UpstreamError](err)
 	for _, a := range writes {
 		switch {

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
@@ -336,7 +337,7 @@ func (w *world) arrive() {
 	if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrNotFound) {
 		w.fail("late: %v", err)
 	}
-	if err == nil && l.p != nil && w.failed[l.p] && strings.HasPrefix(l.what, "put "+logPrefix) {
+	if err == nil && l.p != nil && w.failed[l.p] && strings.HasPrefix(l.what, "put "+batchlog.Prefix) {
 		w.fail("told: a push failed with %v, and its batch came to the log later", l.p.err)
 	}
 }

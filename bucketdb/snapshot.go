@@ -9,7 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,7 +20,7 @@ import (
 
 // snapshotRows is the minimum number of rows, in total and since the last snapshot,
 // before another snapshot is due. Replaying that many takes a second or two.
-func (b *bucket) snapshotRows() int64 { return 4 * b.sizes[len(b.sizes)-1] }
+func (b *bucket) snapshotRows() int64 { return 4 * b.log.BundleSizes[len(b.log.BundleSizes)-1] }
 
 func snapshotPath(n int64) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%020d", snapshotPrefix, n))
@@ -30,7 +33,7 @@ func (b *bucket) snapshots(ctx context.Context) (numbers []int64, err error) {
 		if err != nil {
 			return nil, err
 		}
-		digits, _ := cutPrefix(meta.Path, snapshotPrefix)
+		digits, _ := strings.CutPrefix(string(meta.Path), snapshotPrefix)
 		if n, err := strconv.ParseInt(digits, 10, 64); err == nil && n > 0 && snapshotPath(n) == meta.Path {
 			numbers = append(numbers, n)
 		}
@@ -55,7 +58,7 @@ func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due 
 	if err != nil || len(numbers) == 0 {
 		return 0, rowsUpTo(at) >= b.snapshotRows(), err
 	}
-	l, err := b.mustGet(ctx, numbers[0])
+	l, err := b.log.MustGet(ctx, numbers[0])
 	if err != nil {
 		return 0, false, err
 	}
@@ -65,7 +68,7 @@ func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due 
 
 // snapshot writes a snapshot of the database's current state if one is due. reach
 // returns the batch at which the log reaches that state, or nil if there is none.
-func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.Context, replica.Position) (*link, error)) error {
+func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.Context, replica.Position) (*batchlog.Batch, error)) error {
 	at, err := db.Position(ctx)
 	if err != nil || db.Sealed() {
 		return err
@@ -99,16 +102,16 @@ func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.C
 type snapshotWriter struct {
 	bucket *bucket
 	db     database
-	image  string   // path of the tables
-	of     *link    // the batch
-	file   *os.File // the object, before it is sent
+	image  string          // path of the tables
+	of     *batchlog.Batch // the batch
+	file   *os.File        // the object, before it is sent
 }
 
 // write makes the object in the file and sends it. last is the number of an earlier
 // snapshot, or zero.
 func (w *snapshotWriter) write(ctx context.Context, last int64) error {
 	stubs, err := w.stubs(ctx, last)
-	if last != 0 && errors.Is(err, errBundle) {
+	if last != 0 && errors.Is(err, batchlog.ErrFallback) {
 		w.bucket.tell(err)
 		stubs, err = w.stubs(ctx, 0)
 	}
@@ -132,7 +135,7 @@ func (w *snapshotWriter) write(ctx context.Context, last int64) error {
 	if err != nil {
 		return err
 	}
-	header := batch.Snapshot{Identity: w.bucket.identity, Number: w.of.Number, Sum: w.of.sum, Stubs: stubs}
+	header := batch.Snapshot{Identity: w.bucket.identity, Number: w.of.Number, Sum: w.of.Sum, Stubs: stubs}
 	if _, err := w.file.WriteAt(header.Encode(), 0); err != nil {
 		return err
 	}
@@ -177,7 +180,7 @@ func (w *snapshotWriter) stubs(ctx context.Context, last int64) (int64, error) {
 			return 0, err
 		}
 	}
-	for l, err := range w.bucket.batches(ctx, last+1, w.of.Number) {
+	for l, err := range w.bucket.log.Range(ctx, last+1, w.of.Number) {
 		if err != nil {
 			return 0, err
 		}
@@ -185,8 +188,8 @@ func (w *snapshotWriter) stubs(ctx context.Context, last int64) (int64, error) {
 			return 0, err
 		}
 	}
-	if chain.sum != w.of.sum {
-		return 0, damaged("the file's transactions up to %d are not those of the log of %s", w.of.After.Transaction, w.bucket.store)
+	if chain.sum != w.of.Sum {
+		return 0, damage.Errorf("the file's transactions up to %d are not those of the log of %s", w.of.After.Transaction, w.bucket.store)
 	}
 	if err := frame.Close(); err != nil {
 		return 0, err

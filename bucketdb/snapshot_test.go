@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -67,7 +68,7 @@ func TestACloneBeginsWithASnapshot(t *testing.T) {
 	}
 	var read []string
 	watched := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if n, ok := logNumber(path); ok && op == objectstore.OpGet && n < numbers[0] || strings.HasPrefix(string(path), bundlePrefix) {
+		if n, ok := batchlog.Number(path); ok && op == objectstore.OpGet && n < numbers[0] || strings.HasPrefix(string(path), batchlog.BundlePrefix) {
 			read = append(read, string(path))
 		}
 		return storetest.Fault{}
@@ -287,8 +288,8 @@ func TestWritersThatNeverPollShortenTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	batches := len(pathsUnder(t, store, logPrefix))
-	if got, want := len(pathsUnder(t, store, bundlePrefix)), batches/4+batches/16; got != want {
+	batches := len(pathsUnder(t, store, batchlog.Prefix))
+	if got, want := len(pathsUnder(t, store, batchlog.BundlePrefix)), batches/4+batches/16; got != want {
 		t.Errorf("%d batches have %d bundles, want %d", batches, got, want)
 	}
 	if len(snapshotsOf(t, store)) == 0 {

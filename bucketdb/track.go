@@ -98,12 +98,12 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 		}
 	}
 	if p := t.pull; p != nil && p.head != nil {
-		if more, err := p.bucket.has(ctx, p.head.Number+1); err != nil || !more {
+		if more, err := p.bucket.log.Has(ctx, p.head.Number+1); err != nil || !more {
 			return err
 		}
 		if p.head.After == p.local { // nothing needs comparing
 			p.report, p.last = report, p.head
-			if p.head, err = p.bucket.headFrom(ctx, p.last.Number+1); err != nil {
+			if p.head, err = p.bucket.log.HeadFrom(ctx, p.last.Number+1); err != nil {
 				return err
 			}
 			return p.batches(ctx, &relation{head: p.head, from: p.last.Number + 1})

@@ -49,7 +49,7 @@ func (t *turns) before(w batch.Nonce) int { return max(0, slices.Index(t.order, 
 
 // Turn implements commit.Upstream: it waits while others should go first, and follows
 // what they write meanwhile.
-func (l *live) Turn(apply func(plan func(*commit.Plan) error) error) {
+func (l *live) Turn(apply commit.ApplyFunc) {
 	if l.lost == 0 {
 		_ = clock.Sleep(context.Background(), max(l.options.Linger, l.returning()))
 	}
@@ -85,7 +85,7 @@ func (l *live) returning() time.Duration {
 
 // watch waits for another writer's batch and applies it. It gives up when ctx ends or
 // something goes wrong, which the write will find, too.
-func (l *live) watch(ctx context.Context, apply func(plan func(*commit.Plan) error) error) bool {
+func (l *live) watch(ctx context.Context, apply commit.ApplyFunc) bool {
 	f, err := l.follower(ctx, apply)
 	for err == nil && ctx.Err() == nil {
 		var came bool

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -25,11 +26,11 @@ func (l *live) finish(ctx context.Context) {
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.
 func (l *live) bundles(ctx context.Context) error {
-	n, size := l.number(), l.bucket.sizes[0]
+	n, size := l.number(), l.bucket.log.BundleSizes[0]
 	if n/size <= l.bundled/size {
 		return nil
 	}
-	if err := l.bucket.bundle(ctx, l.bundled, n); err != nil {
+	if err := l.bucket.log.WriteBundles(ctx, l.bundled, n); err != nil {
 		return err
 	}
 	l.bundled = n
@@ -57,16 +58,16 @@ func (l *live) snapshot(ctx context.Context) error {
 	if err != nil || !l.bucket.passes(l.at, at) {
 		return err
 	}
-	err = l.bucket.snapshot(ctx, l.file, func(ctx context.Context, at replica.Position) (*link, error) {
+	err = l.bucket.snapshot(ctx, l.file, func(ctx context.Context, at replica.Position) (*batchlog.Batch, error) {
 		last := l.number()
 		if last == 0 {
 			return nil, nil
 		}
-		if end, err := l.bucket.mustGet(ctx, last); err != nil || !reaches(end.After, at) {
+		if end, err := l.bucket.log.MustGet(ctx, last); err != nil || !reaches(end.After, at) {
 			return nil, err // the file has just taken the next one
 		}
 		c := comparison{l.bucket, l.file, at}
-		_, found, err := c.search(ctx, last, func(l *link) (bool, error) { return reaches(l.After, at), nil })
+		_, found, err := c.search(ctx, last, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, at), nil })
 		if err != nil || found.After != at {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -63,11 +64,11 @@ func (l *live) end() replica.Position {
 	return l.last.After
 }
 
-func (l *live) reached(last *link) {
+func (l *live) reached(last *batchlog.Batch) {
 	if last != nil {
-		last.data, last.Pack = nil, nil // nobody needs them any more
+		last.Data, last.Pack = nil, nil // nobody needs them any more
 		l.last = last
-		l.witness.latest.Store(&mark{last.Number, last.sum})
+		l.witness.latest.Store(&mark{last.Number, last.Sum})
 		l.turns.wrote(last.Writer)
 	}
 }
@@ -75,7 +76,7 @@ func (l *live) reached(last *link) {
 // latest returns errTaken when there is a batch after the last one that the file has.
 func (l *live) latest(ctx context.Context) error {
 	for attempt := 0; ; attempt++ {
-		_, err := objectstore.Head(ctx, l.bucket.store, logPath(l.number()+1))
+		_, err := objectstore.Head(ctx, l.bucket.store, batchlog.Path(l.number()+1))
 		switch {
 		case err == nil:
 			return errTaken
@@ -122,7 +123,7 @@ func (l *live) NotHere(err error) error {
 }
 
 // Follow implements commit.Upstream: it is a pull of the batches after the last.
-func (l *live) Follow(apply func(plan func(*commit.Plan) error) error) error {
+func (l *live) Follow(apply commit.ApplyFunc) error {
 	ctx, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
 	defer cancel()
 	f, err := l.follower(ctx, apply)
@@ -142,7 +143,7 @@ type liveFollower struct {
 	began replica.Position
 }
 
-func (l *live) follower(ctx context.Context, apply func(plan func(*commit.Plan) error) error) (*liveFollower, error) {
+func (l *live) follower(ctx context.Context, apply commit.ApplyFunc) (*liveFollower, error) {
 	at, err := l.file.Position(ctx)
 	if err == nil && at != l.end() {
 		err = l.locate(ctx)
@@ -158,7 +159,7 @@ func (l *live) follower(ctx context.Context, apply func(plan func(*commit.Plan) 
 func (f *liveFollower) next(ctx context.Context) (came bool, err error) {
 	l := f.live
 	for attempt := 0; ; attempt++ {
-		next, err := f.bucket.get(ctx, l.number()+1)
+		next, err := f.bucket.log.Get(ctx, l.number()+1)
 		if errors.Is(err, objectstore.ErrNotFound) {
 			return false, nil
 		}
@@ -216,7 +217,7 @@ func (l *live) locate(ctx context.Context) error {
 
 func (f fileRows) within(tx *catalog.Tx) database { return rowsWithin{fileRows{f.Within(tx)}} }
 
-func (f fileRows) behind(apply func(plan func(*commit.Plan) error) error) database {
+func (f fileRows) behind(apply commit.ApplyFunc) database {
 	return rowsBehind{f, apply}
 }
 
@@ -235,7 +236,7 @@ func (r rowsWithin) read(ctx context.Context, c replica.Chunk, use func(data []b
 // rowsBehind is a file that follows the bucket.
 type rowsBehind struct {
 	fileRows
-	apply func(plan func(*commit.Plan) error) error
+	apply commit.ApplyFunc
 }
 
 func (r rowsBehind) draft() draft { return r.NewUpstreamDraft(r.apply) }

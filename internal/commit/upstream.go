@@ -7,6 +7,11 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
+// ApplyFunc commits one plan of what others wrote upstream, in a transaction of its own.
+// The plan's chunks must have been added to the heap. It is valid only during the call
+// that received it.
+type ApplyFunc func(plan func(*Plan) error) error
+
 // Upstream is a remote authority for commits: a group of writes takes effect when the
 // upstream has it. Its methods are called on the queue's goroutine, one at a time.
 type Upstream interface {
@@ -17,13 +22,12 @@ type Upstream interface {
 	// stored. If the group wrote nothing, possibly just because of the local state,
 	// Append only checks whether the upstream is ahead.
 	Append(tx *catalog.Tx, before catalog.Position) error
-	// Follow fetches the upstream commits that the tables lack. apply commits one plan,
-	// whose chunks were added to the heap.
-	Follow(apply func(plan func(*Plan) error) error) error
+	// Follow fetches the upstream commits that the tables lack. It commits them with apply.
+	Follow(apply ApplyFunc) error
 	// Turn waits until a group may be written, so that other writers to the upstream
 	// have their turns, too, and more writes can share a group. apply is as in Follow.
 	// Turn affects only timing, not correctness.
-	Turn(apply func(plan func(*Plan) error) error)
+	Turn(apply ApplyFunc)
 	// NotTaken returns the error for writes that were not appended because other
 	// writers got there first and Follow failed.
 	NotTaken(err error) error
@@ -142,14 +146,14 @@ func (q *Queue) turn(first *request) {
 
 // apply writes a group, to the upstream when there is one.
 func (q *Queue) apply(group []*request) error {
-	return Agree(q.upstream, func() (bool, error) { return q.write(group) }, q.applyOthers)
+	return WithRetry(q.upstream, func() (bool, error) { return q.write(group) }, q.applyOthers)
 }
 
-// Agree commits a group through an upstream. write runs the group in one transaction
-// and reports whether the upstream has it, even if the local commit failed. apply
-// commits changes from the upstream. It is used when other writers got there first,
-// after which the group runs again, and when only the upstream has the group.
-func Agree(u Upstream, write func() (appended bool, err error), apply func(plan func(*Plan) error) error) error {
+// WithRetry commits a group through an upstream. write runs the group in one
+// transaction and reports whether the upstream has it, even if the local commit failed.
+// apply is used when other writers got there first, after which the group runs again, and
+// when only the upstream has the group.
+func WithRetry(u Upstream, write func() (appended bool, err error), apply ApplyFunc) error {
 	for {
 		appended, err := write()
 		switch {

@@ -35,6 +35,9 @@ var rules = []rule{
 	{"internal/replica", []string{module + "/objectstore", "net/http"}, "rows know no store"},
 	{"internal/batch", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
+	{"bucketdb/internal/batchlog", []string{module + "/bucketdb/internal/crypt", "net/http"}, "the log does not know whether its store encrypts"},
+	{"bucketdb/internal/crypt", []string{module + "/bucketdb/internal/batchlog", module + "/internal/batch", module + "/internal/catalog", module + "/internal/container", "net/http"}, "objects are encrypted whatever they hold"},
+	{"bucketdb/internal/damage", []string{module + "/internal/", module + "/objectstore"}, "errors depend on nothing of ours"},
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
 	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
 	{"internal/digest", []string{module + "/", "net/http"}, "a digest depends on nothing of ours but its error"},
@@ -85,6 +88,9 @@ func checkLicenses(t *testing.T, p *listed, folder string) {
 // importsRoot reports whether the packages in a folder may import the root package, as
 // code built on the database does.
 func importsRoot(folder string) bool {
+	if applies("bucketdb/internal", folder) {
+		return false // they work on objects, not on files
+	}
 	return strings.HasPrefix(folder, "cmd/") || strings.HasPrefix(folder, "gateway") ||
 		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "history" || folder == ""
 }

@@ -28,7 +28,7 @@ var (
 type Draft struct {
 	db *DB
 	// commit commits the plan, if it should bypass the queue.
-	commit func(plan func(*commit.Plan) error) error
+	commit commit.ApplyFunc
 
 	mu      sync.Mutex
 	records map[int64]heap.Location // by the chunk's row
@@ -45,7 +45,7 @@ func (d *DB) NewDraft() *Draft { return &Draft{db: d, records: make(map[int64]he
 // NewUpstreamDraft returns a Draft whose Apply commits through apply, as passed to a
 // [commit.Upstream]. It uses no memory from the database's budget, since the callers
 // waiting for the commit may hold all of it.
-func (d *DB) NewUpstreamDraft(apply func(plan func(*commit.Plan) error) error) *Draft {
+func (d *DB) NewUpstreamDraft(apply commit.ApplyFunc) *Draft {
 	t := d.NewDraft()
 	t.commit = apply
 	return t

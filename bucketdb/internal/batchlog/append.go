@@ -1,0 +1,60 @@
+package batchlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
+)
+
+// RetryFunc waits before a request that failed is sent again, and reports whether to send
+// it. Attempts count from zero.
+type RetryFunc func(ctx context.Context, attempt int) bool
+
+// Append writes batch n and reports whether the log has it. False without an error means
+// that another batch has its number. The store may have written the batch whatever it
+// answered, so unless it reported success, Append reads the batch back. After ErrUnknown
+// the batch may be in the log; after any other error it never will be. again may be nil.
+func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc) (bool, error) {
+	late := false // one that was sent may still arrive
+	for attempt := 0; ; attempt++ {
+		_, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
+		if err == nil {
+			return true, nil
+		}
+		late = late || objectstore.MayTakeEffect(err) || errors.Is(err, retry.ErrAmbiguous)
+		there, other := l.readBack(ctx, n)
+		switch {
+		case other == nil:
+			return bytes.Equal(there, data), nil
+		case refused(err) && !late:
+			return false, err
+		case errors.Is(other, objectstore.ErrNotFound) && !late && !objectstore.IsTransient(err):
+			return false, err
+		case (objectstore.IsTransient(err) || objectstore.IsTransient(other)) && again != nil && again(ctx, attempt):
+			continue // the same bytes: whichever of the two arrives first is ours
+		case objectstore.IsTransient(err) && !late: // no attempt was ever sent
+			return false, err
+		}
+		return false, fmt.Errorf("%w (%q in %s): %w", ErrUnknown, Path(n), l.store, errors.Join(err, other))
+	}
+}
+
+// refused reports whether a store turned a write away for a reason that may keep it from
+// answering reads as well.
+func refused(err error) bool {
+	return errors.Is(err, objectstore.ErrUnauthenticated) || errors.Is(err, objectstore.ErrPermissionDenied) ||
+		errors.Is(err, objectstore.ErrNoBucket) || errors.Is(err, objectstore.ErrNoSpace)
+}
+
+// readBack reads a batch back to learn the outcome of a write, even if the caller has
+// stopped waiting.
+func (l *Log) readBack(ctx context.Context, n int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	return l.read(ctx, Path(n))
+}

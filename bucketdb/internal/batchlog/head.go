@@ -1,0 +1,111 @@
+package batchlog
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Head returns the last batch, or nil when there is none. A gap that it meets is damage.Err.
+func (l *Log) Head(ctx context.Context) (*Batch, error) { return l.HeadFrom(ctx, 0) }
+
+// HeadFrom is Head when the log is known to have at least the given number of batches.
+func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
+	for {
+		n, err := l.headNumber(ctx, known)
+		if err != nil {
+			return nil, err
+		}
+		next, err := l.after(ctx, n)
+		switch {
+		case err != nil:
+			return nil, err
+		case next == n+1:
+			continue // it has just been written
+		case next != 0:
+			return nil, damage.Errorf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
+		case n == 0:
+			return nil, nil
+		}
+		return l.Get(ctx, n)
+	}
+}
+
+// Has reports whether the log has a batch of that number.
+func (l *Log) Has(ctx context.Context, n int64) (bool, error) {
+	_, err := objectstore.Head(ctx, l.store, Path(n))
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// headNumber finds the end of the log by doubling and halving the distance to a batch
+// that is there, or to its beginning.
+func (l *Log) headNumber(ctx context.Context, known int64) (int64, error) {
+	low, high := known, known+1
+	for ; ; high += high - known {
+		ok, err := l.Has(ctx, high)
+		if err != nil {
+			return 0, err
+		}
+		if !ok {
+			break
+		}
+		low = high
+	}
+	for high-low > 1 {
+		middle := low + (high-low)/2
+		ok, err := l.Has(ctx, middle)
+		if err != nil {
+			return 0, err
+		}
+		if ok {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return low, nil
+}
+
+// after returns the first number in the log after n, or zero.
+func (l *Log) after(ctx context.Context, n int64) (int64, error) {
+	options := &objectstore.ListOptions{Prefix: Prefix, Offset: string(Path(n))}
+	for meta, err := range l.store.List(ctx, options) {
+		if err != nil {
+			return 0, err
+		}
+		number, ok := Number(meta.Path)
+		if !ok {
+			return 0, damage.Errorf("%q in %s is not the name of a batch", meta.Path, l.store)
+		}
+		return number, nil
+	}
+	return 0, nil
+}
+
+// CheckBetween returns objectstore.ErrNotFound if a batch between two numbers is missing.
+func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
+	n := after + 1
+	if n >= before {
+		return nil
+	}
+	for meta, err := range l.store.List(ctx, &objectstore.ListOptions{Prefix: Prefix, Offset: string(Path(after))}) {
+		if err != nil {
+			return err
+		}
+		if meta.Path != Path(n) {
+			break
+		}
+		n++
+	}
+	for ; n < before; n++ { // the listing may be stale
+		if _, err := objectstore.Head(ctx, l.store, Path(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package batchlog
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Log is the log of one database. Its methods may be called concurrently.
+type Log struct {
+	// BundleSizes are the possible numbers of batches in a bundle, ascending. A bundle ends
+	// at a multiple of its size. They may be changed before the log is first used.
+	BundleSizes []int64
+
+	store    objectstore.Store
+	identity batch.Identity
+	problem  func(error)
+}
+
+// New returns the log of the database with an identity. It makes no request. problem is
+// called, perhaps concurrently, for each bundle in whose place the log is read.
+func New(store objectstore.Store, identity batch.Identity, problem func(error)) *Log {
+	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, problem: problem}
+}
+
+// Batch is a batch as the log holds it.
+type Batch struct {
+	*batch.Batch
+	Data []byte        // the whole object
+	Sum  digest.Digest // what the next batch has as Previous
+}
+
+// NewBatch returns the Batch of b, whose object is data.
+func NewBatch(b *batch.Batch, data []byte) *Batch { return &Batch{b, data, batch.Sum(data)} }
+
+// Get reads a batch. A missing one is objectstore.ErrNotFound; one that is not batch n of
+// this database is damage.Err.
+func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) {
+	data, err := l.read(ctx, Path(n))
+	if err != nil {
+		return nil, err
+	}
+	return l.decode(n, data)
+}
+
+// MustGet is Get for a batch that must exist. A missing one is damage.Err.
+func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
+	got, err := l.Get(ctx, n)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		err = damage.Errorf("%q in %s is missing: somebody deleted it", Path(n), l.store)
+	}
+	return got, err
+}
+
+func (l *Log) decode(n int64, data []byte) (*Batch, error) {
+	got, err := batch.Decode(data)
+	switch {
+	case err != nil:
+		return nil, DecodeError(l.store, Path(n), err)
+	case got.Identity != l.identity:
+		return nil, damage.Errorf("%q in %s belongs to the database %s, not to %s", Path(n), l.store, got.Identity, l.identity)
+	case got.Number != n:
+		return nil, damage.Errorf("%q in %s is batch %d under another name", Path(n), l.store, got.Number)
+	}
+	return NewBatch(got, data), nil
+}
+
+// read returns a log object, whose size must be valid for a batch.
+func (l *Log) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
+	result, err := l.store.Get(ctx, path, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer result.Body.Close()
+	if result.Meta.Size > batch.MaxSize {
+		return nil, damage.Errorf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
+	}
+	data := make([]byte, result.Meta.Size)
+	if _, err := io.ReadFull(result.Body, data); err != nil {
+		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: l.store.String(), Path: string(path), Err: err}
+	}
+	return data, nil
+}
