@@ -134,7 +134,7 @@ func TestFilesThatAreNotCommittedAreRenamedAndReplaced(t *testing.T) {
 		exec 3>c; echo gone >&3; mv d c; echo more >&3; exec 3>&-; cat c
 		exec 3>e; mv e f; exec 3>&-; ls
 		exec 3<>g; echo x >&3; mv b g; cat /proc/self/fd/3; exec 3>&-; cat g`)
-	if got != "one\ntwo\nover\nc\nf\nx\none\ntwo\n" && got != "one\ntwo\nover\nb\nc\nf\nx\none\ntwo\n" {
+	if got != "one\ntwo\nover\nb\nc\nf\nx\none\ntwo\n" {
 		t.Errorf("got %q", got)
 	}
 	f.stop()
