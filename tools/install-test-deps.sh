@@ -4,11 +4,11 @@
 #   - the S3 server versitygw and the tests that it brings, and fake-gcs-server, an emulator of Google Cloud
 #     Storage, into bin/ (tools/versitygw/go.mod, tools/fakegcs/go.mod)
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
-#     Blob Storage, and what compiles the TypeScript client, by npm ci (package-lock.json)
+#     Blob Storage, what compiles the TypeScript client, and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
-#     g++, clang with its sanitizers, valgrind, pkg-config and python3, where apt-get works
-#   - conda-forge's litestream, SeaweedFS and golangci-lint, into bin/, where micromamba
+#     g++, clang with its sanitizers, valgrind, pkg-config and python3; and mypy, where apt-get works
+#   - conda-forge's litestream, SeaweedFS, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #
 # It does nothing that is done already, and what it cannot install it names and
@@ -65,6 +65,7 @@ packages() {
 	ls /usr/lib/llvm-*/lib/clang/*/lib/linux/libclang_rt.asan-* >/dev/null 2>&1 || missing="$missing libclang-rt-dev"
 	[ -x /usr/bin/pkg-config ] || missing="$missing pkg-config"
 	[ -x /usr/bin/python3 ] || missing="$missing python3"
+	[ -x /usr/bin/mypy ] || missing="$missing mypy"
 	[ -x /usr/bin/valgrind ] || missing="$missing valgrind libc6-dbg"
 	[ -x /usr/bin/rclone ] || missing="$missing rclone"
 	[ -x /usr/bin/cadaver ] || missing="$missing cadaver"
@@ -128,8 +129,8 @@ linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2)
 packages &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda golangci-lint "golangci-lint=$linter") &
-for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite bindings/node; do
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
+for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint bindings/node; do
 	modules "$folder"
 done
 wait

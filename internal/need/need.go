@@ -58,6 +58,10 @@ const (
 	Git             Thing = "git"                // git
 	Rsync           Thing = "rsync"              // rsync
 	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
+	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
+	Mypy            Thing = "mypy"               // Debian's checker of Python's types
+	ESLint          Thing = "eslint"             // the linter of JavaScript, by npm
+	TSC             Thing = "tsc"                // checks JavaScript's types, by npm
 )
 
 // WithoutVariable names an environment variable with things, separated by
@@ -122,6 +126,10 @@ func entries() []entry {
 		{Git, "git on the mount", "apt-get install git", program("git")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
+		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
+		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},
+		{ESLint, "the lint of JavaScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
+		{TSC, "the types of JavaScript", deps + ", with npm", module("tools/lint/node_modules/typescript")},
 	}
 }
 

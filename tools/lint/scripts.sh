@@ -1,0 +1,31 @@
+#!/bin/sh
+# Lints Python and JavaScript, and checks the types of all but tests. The files in
+# unchecked.txt are exempt. A tool that is absent is left out: tools/needs names it.
+set -eu
+cd -- "$(dirname -- "$0")/../.."
+tools=tools/lint
+
+files() { # pattern of names
+	find . -type d \( -name node_modules -o -name dist -o -name '.?*' -o -path ./bin -o -path ./build \) -prune -o -type f -print |
+		cut -c3- | grep -E "$1" | grep -vxFf $tools/unchecked.txt || true
+}
+
+sources() {
+	files "$1" | grep -vE '(^|/)(e2e|tests?|testdata)/|(^|/)test_|[._]test\.' || true
+}
+
+failed=0
+check() { # thing of internal/need, files, command
+	thing=$1 names=$2
+	shift 2
+	if [ -n "$names" ] && "${GO:-go}" run ./tools/needs "$thing"; then
+		printf '%s\n' "$names" | tr '\n' '\0' | xargs -0 "$@" || failed=1
+	fi
+}
+
+python='\.py$' javascript='\.[cm]?js$'
+check ruff "$(files "$python")" bin/ruff check --quiet --no-cache
+check mypy "$(sources "$python")" mypy --strict --follow-imports=silent --cache-dir=.lint-cache/mypy
+check eslint "$(files "$javascript")" $tools/node_modules/.bin/eslint --config $tools/eslint.config.js
+check tsc "$(sources "$javascript")" $tools/types.sh
+exit $failed
