@@ -1,4 +1,4 @@
-# What "make lint" runs; docs/decisions/0027-lint.md says why these. The arrows
+# What "make lint" runs; docs/testing.md says why these. The arrows
 # between packages are internal/lint's.
 version: "2"
 

@@ -9,7 +9,7 @@ import (
 // PluginObjects is the name of the objects plugin in Call and Stream.
 const PluginObjects = "objects"
 
-// Call runs an operation of a plugin by name (the spec's plugin_call), for callers that
+// Call runs an operation of a plugin by name (see docs/objects.md), for callers that
 // have requests as documents, such as other languages or a server. The request's
 // members are the operation's parameters in lowerCamelCase, such as {entity 1
 // expectedRevision 2}; for create it is {nodes [...]} or the array itself. Digests may
@@ -134,7 +134,7 @@ func (v Objects) callCreate(document *Document) (*Document, error) {
 	return v.Create(newDocument(nodes))
 }
 
-// Stream opens a stream of a plugin by name (the spec's plugin_stream): upload,
+// Stream opens a stream of a plugin by name: upload,
 // whose request is empty or nil, or open, whose request is {digest ...}. Its
 // errors are like those of [DB.Call].
 func (db *DB) Stream(plugin, operation string, request *Document) (*PluginStream, error) {

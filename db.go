@@ -36,7 +36,7 @@ type DB struct {
 // state and in Go values.
 func (db *DB) Tree() Tree { return Tree{db: db, at: catalog.Live} }
 
-// Objects returns the same operations with documents, as the objects spec defines them.
+// Objects returns the same operations with documents, as docs/objects.md defines them.
 func (db *DB) Objects() Objects { return Objects{db.Tree()} }
 
 // Close waits for the calls under way, abandons unfinished uploads, commits

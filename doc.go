@@ -11,13 +11,13 @@
 //     [Record] describes a file or directory, an [Upload] writes a payload and
 //     a [Reader] reads one.
 //   - [Objects] are the same operations with a [Document] wherever a Tree has
-//     Go values, as the objects spec writes them; a [PluginStream] is its upload
+//     Go values, as docs/objects.md writes them; a [PluginStream] is its upload
 //     and its reader. [Parse] makes a document from DUST or JSON.
 //   - A [Snapshot] reads the tree as it was at a revision; a [Transaction] is
 //     what one commit wrote.
 //   - An [Error] carries the [Status] that says why a call failed.
 //
-// The twelve operations have the spec's names in both forms: Get, Lookup,
+// The twelve operations have the same names in both forms: Get, Lookup,
 // Children, Path, Files, Manifest, Create, Update, Move, Remove, Upload and
 // Open. Go programs use the Tree, which adds what Go expects, such as Put, Walk
 // and FS; documents are for requests and results that travel as text.

@@ -18,10 +18,10 @@ import (
 
 // Status classifies why a call failed. A Status is an error, so that
 // errors.Is(err, stardust.StatusNotFound) works on an [Error]. Its String is the
-// spec's spelling, such as "not_found".
+// usual spelling, such as "not_found".
 type Status = status.Status
 
-// The statuses. The objects spec lists the ones that each operation may return.
+// The statuses. docs/objects.md says when the twelve operations return which.
 const (
 	// StatusInvalidArgument: the request is malformed or makes no sense.
 	StatusInvalidArgument = status.InvalidArgument

@@ -38,7 +38,7 @@ func TestParseNamesLineAndColumn(t *testing.T) {
 	}
 }
 
-// The requests printed in the objects spec parse as expected.
+// Requests of the twelve operations parse as expected.
 func TestParseReadsTheRequestsOfTheSpec(t *testing.T) {
 	need.Also32Bit(t)
 	const digest = "95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb"

@@ -22,7 +22,7 @@ func openFast(t testing.TB, options *stardust.Options) *stardust.DB {
 	return openAt(t, filepath.Join(need.FastDir(t), "db"), options)
 }
 
-// Chunk sizes from the objects spec.
+// Chunk sizes from docs/objects.md.
 const (
 	minChunk = 256 << 10
 	maxChunk = 4 << 20
@@ -106,7 +106,7 @@ func manifest(t *testing.T, db *stardust.DB, digest stardust.Digest) string {
 }
 
 // checkManifest checks that the chunks are the payload's bytes in order, and of
-// the sizes that the spec allows.
+// the sizes that docs/objects.md allows.
 func checkManifest(t *testing.T, db *stardust.DB, digest stardust.Digest, data []byte) {
 	t.Helper()
 	rest := data

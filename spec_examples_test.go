@@ -9,7 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// specExample is an example of the objects spec: its code as printed there, and
+// specExample is an example of an operation in docs/objects.md: its code, and
 // the result that it prints.
 type specExample struct {
 	operation, title string
@@ -17,7 +17,7 @@ type specExample struct {
 	result           string
 }
 
-// TestSpecExamples runs every example of the objects spec on a new database and
+// TestSpecExamples runs every example on a new database and
 // compares the result byte for byte.
 func TestSpecExamples(t *testing.T) {
 	need.Also32Bit(t)
@@ -36,7 +36,7 @@ func TestSpecExamples(t *testing.T) {
 	}
 }
 
-// show prints a result as the spec does: two spaces a level.
+// show prints a result with two spaces a level.
 func show(t *testing.T, result any) string {
 	t.Helper()
 	document, ok := result.(*stardust.Document)

@@ -10,8 +10,8 @@ import (
 )
 
 // Tree is the files and directories of one database, or of a [Snapshot] of it, and the
-// payloads that files name, in Go values. It has the operations of the objects spec
-// under the spec's names; [Objects] has the same ones in documents. A Tree is cheap to
+// payloads that files name, in Go values. It has the operations of docs/objects.md
+// under the same names; [Objects] has the same ones in documents. A Tree is cheap to
 // copy; all methods may be called concurrently.
 //
 // Entity 0 is the root directory, which has no record. An expected revision,
@@ -122,7 +122,7 @@ func newRecord(n *catalog.Node) Record {
 	return r
 }
 
-// recordValue is a record as a document's value, in the spec's
+// recordValue is a record as a document's value, in the documented
 // order of members.
 func recordValue(r *Record) dust.Value {
 	return new(recordArena).value(r)
@@ -164,7 +164,7 @@ func (a *recordArena) value(r *Record) dust.Value {
 	return dust.NewObject(members...)
 }
 
-// MarshalJSON returns the record as the objects spec prints it: a directory
+// MarshalJSON returns the record as docs/objects.md describes it: a directory
 // has neither size nor digest.
 func (r Record) MarshalJSON() ([]byte, error) {
 	return dust.AppendJSON(nil, recordValue(&r)), nil

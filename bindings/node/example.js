@@ -1,4 +1,4 @@
-// The examples of the objects specification in JavaScript, and what the wrapper
+// The twelve operations (docs/objects.md) in JavaScript, and what the wrapper
 // adds. Argument: a directory with files to import in "in".
 "use strict";
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// Each wrapper in bindings/ runs the spec's examples and its own additional tests.
+// Each wrapper in bindings/ runs each operation's example and its own additional tests.
 func (l *library) testBindings(t *testing.T) {
 	bindings, err := filepath.Abs(filepath.Join("..", "..", "bindings"))
 	if err != nil {

@@ -73,7 +73,7 @@ func (l *library) testHeader(t *testing.T) {
 	}
 }
 
-// compareExamples compares what a program printed with the spec's results.
+// compareExamples compares what a program printed with the examples' results.
 func compareExamples(t *testing.T, got string) {
 	t.Helper()
 	want, err := os.ReadFile(filepath.Join("testdata", "spec.golden"))

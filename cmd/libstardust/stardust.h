@@ -3,7 +3,7 @@
  *
  * A database is one file: immutable payloads under their SHA-256, and a tree of
  * files and directories that names them. docs/c.md is a guide with a complete
- * program; the objects specification says what each operation takes, returns
+ * program; docs/objects.md says what each operation takes, returns
  * and refuses.
  *
  * Handles. Databases, documents, streams and so on are numbers, and 0 is none.
@@ -53,7 +53,7 @@ extern "C" {
  */
 #define STARDUST_ABI_VERSION 1001
 
-/* Why a call failed: the statuses of the specification. */
+/* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
 enum {
 	STARDUST_OK = 0,
@@ -141,7 +141,7 @@ typedef struct stardust_watch {
 /* Returns STARDUST_ABI_VERSION of the library that runs. */
 uint32_t stardust_abi_version(void);
 
-/* Returns the status as the specification spells it, such as "not_found", and
+/* Returns the status as docs/objects.md spells it, such as "not_found", and
  * "unknown" for other numbers. The text is there for good. */
 const char *stardust_status_name(stardust_status status);
 
@@ -220,7 +220,7 @@ stardust_result stardust_db_close(stardust_db db);
 
 /*
  * Runs an operation of a plugin: plugin "objects" and an operation of the
- * specification such as "get", "create" or "move". request is a document
+ * twelve in docs/objects.md, such as "get", "create" or "move". request is a document
  * (borrowed) with its parameters in lowerCamelCase: {entity 1}. The result has
  * the document that the operation returns (null for "remove").
  *

@@ -7,7 +7,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// call describes one of the spec's operations.
+// call describes one of the operations in docs/objects.md.
 type call struct {
 	name, summary string
 	request       any

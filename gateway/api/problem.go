@@ -20,10 +20,10 @@ import (
 
 const typeProblem = "application/problem+json"
 
-// Problem is an error document. Its status is the spec's status name; the HTTP status
+// Problem is an error document. Its status is the database's status name; the HTTP status
 // is in the response's status line.
 type Problem struct {
-	Status  string `json:"status" example:"not_found" doc:"The status of the objects spec."`
+	Status  string `json:"status" example:"not_found" doc:"The status of docs/objects.md."`
 	Code    string `json:"code,omitempty" example:"name_taken" doc:"What the status means here, where it has several meanings."`
 	Message string `json:"message" doc:"What happened, to which thing, and what to do."`
 	Type    string `json:"type" example:"about:blank" doc:"As in RFC 9457."`

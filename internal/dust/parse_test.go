@@ -20,7 +20,7 @@ func parse(t testing.TB, text string, format dust.Format) dust.Value {
 // as the DUST in the third column.
 func TestDUSTMeansTheSameAsItsJSON(t *testing.T) {
 	for _, c := range []struct{ text, json, dust string }{
-		// The texts of the objects spec.
+		// Requests of the twelve operations.
 		{`plugins {objects {}}`, `{"plugins":{"objects":{}}}`, `{plugins {objects {}}}`},
 		{`[{name notes}]`, `[{"name":"notes"}]`, `[{name notes}]`},
 		{
@@ -108,7 +108,7 @@ func TestJSONPrintsAsItWas(t *testing.T) {
 	}
 }
 
-// The objects spec prints results with two spaces for each level.
+// Indented JSON has two spaces for each level.
 func TestIndentedJSONIsAsTheSpecPrintsIt(t *testing.T) {
 	for text, want := range map[string]string{
 		`[entity 1]`: "[\n  \"entity\",\n  1\n]",

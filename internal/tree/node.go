@@ -64,7 +64,7 @@ func Path(v *catalog.View, entity int64) ([]string, error) {
 
 // Climb calls fn with a directory and its ancestors, excluding the root, until fn
 // returns an error, which it returns. A cycle of stored parents is damage; a parent
-// that does not exist is Missing, as the objects spec requires for Path.
+// that does not exist is Missing, as Path must report.
 func Climb(v *catalog.View, directory int64, fn func(*catalog.Node) error) error {
 	// The node seen at the last power of two of steps (Brent): a cycle comes back to
 	// it.

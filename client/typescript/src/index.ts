@@ -17,7 +17,7 @@ export type Sharing = Schemas['Sharing'];
 export type Transaction = Schemas['Transaction'];
 export type Unfinished = Schemas['Unfinished'];
 
-// The operations of the objects spec, with their members and results.
+// The operations of docs/objects.md, with their members and results.
 type ObjectsPath = Extract<keyof paths, `/v1/objects/${string}`>;
 export type Operation = ObjectsPath extends `/v1/objects/${infer Name}` ? Name : never;
 type Post<Name extends Operation> = paths[`/v1/objects/${Name}`]['post'];
@@ -29,7 +29,7 @@ export type OperationResult<Name extends Operation> = Post<Name>['responses'] ex
 export class Problem extends Error {
   /** The HTTP status; 0 when no answer came. */
   readonly http: number;
-  /** The status of the objects spec, such as not_found. */
+  /** The status of docs/objects.md, such as not_found. */
   readonly status: string;
   /** What the status means here, such as name_taken. */
   readonly code: string;
@@ -197,7 +197,7 @@ export class Stardust {
     }
   }
 
-  /** One of the operations of the objects spec, by entity. */
+  /** One of the operations of docs/objects.md, by entity. */
   async call<Name extends Operation>(name: Name, request: OperationRequest<Name>, at?: number): Promise<OperationResult<Name>> {
     const answer = await this.request(`v1/objects/${name}${search({ at })}`, {
       method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(request),

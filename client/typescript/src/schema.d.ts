@@ -1090,7 +1090,7 @@ export interface components {
             /** @description What happened, to which thing, and what to do. */
             message: string;
             /**
-             * @description The status of the objects spec.
+             * @description The status of docs/objects.md.
              * @example not_found
              */
             status: string;
