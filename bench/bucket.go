@@ -73,30 +73,37 @@ func bytesIn(ctx context.Context, store objectstore.Store) (bytes int64, err err
 	return bytes, nil
 }
 
-func (b *bench) openLive(store objectstore.Store, name string) (*bucketdb.DB, error) {
-	return bucketdb.Open(b.ctx, store, filepath.Join(b.dir, name), &bucketdb.LiveOptions{
+func (b *bench) openLive(store objectstore.Store, path string) (*bucketdb.DB, error) {
+	return bucketdb.Open(b.ctx, store, path, &bucketdb.LiveOptions{
 		Database: &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}},
 	})
+}
+
+// commitCPU is the model's time for the work on one commit.
+const commitCPU = 22 * time.Microsecond
+
+// modelRate returns the commits a second that the protocol allows: one batch is in flight
+// at a time, with a commit of each caller, and takes a request and the work on its commits.
+func modelRate(callers int) float64 {
+	return float64(callers) / (away + time.Duration(callers)*commitCPU).Seconds()
 }
 
 // bucketCommits measures the rate of commits to a bucket that is 50 ms away, against
 // what the model of the protocol says, and what they cost there.
 func bucketCommits(b *bench) error {
-	for _, c := range []struct {
-		callers int
-		model   float64
-	}{{1, 18}, {32, 403}, {512, 5970}} {
-		if err := b.bucketRate(c.callers, c.model); err != nil {
+	for _, callers := range []int{1, 32, 512} {
+		if err := b.bucketRate(callers); err != nil {
 			return err
 		}
 	}
 	return b.bucketWriters(4)
 }
 
-func (b *bench) bucketRate(callers int, model float64) error {
+func (b *bench) bucketRate(callers int) error {
+	model := modelRate(callers)
 	inner := memstore.New(nil)
 	store := newFar(inner)
-	db, err := b.openLive(store, fmt.Sprintf("live-%d", callers))
+	db, err := b.openLive(store, filepath.Join(b.dir, fmt.Sprintf("live-%d", callers)))
 	if err != nil {
 		return err
 	}
@@ -129,9 +136,9 @@ func (b *bench) bucketRate(callers int, model float64) error {
 		return err
 	}
 	b.add(row{
-		what:  fmt.Sprintf("bucket: commits a second by %d callers, of the model", callers),
+		what:  fmt.Sprintf("commits to a bucket %v away, %d at a time, rate of the model", away, callers),
 		ratio: median(rates) / model, bar: 0.8,
-		details: fmt.Sprintf("%.0f and %.0f; a commit: %.3f writes, %.3f reads, %.0f bytes, %.0f µs of CPU", median(rates), model,
+		details: fmt.Sprintf("%.0f and %.0f a second; a commit: %.3f writes, %.3f reads, %.0f bytes, %.0f µs of CPU", median(rates), model,
 			float64(writes)/commits, float64(reads)/commits, float64(after-before)/commits, float64(cost.cpu.Microseconds())/commits),
 	})
 	return nil
@@ -143,7 +150,7 @@ func (b *bench) bucketWriters(writers int) error {
 	dbs := make([]*bucketdb.DB, writers)
 	var err error
 	for i := range dbs {
-		if dbs[i], err = b.openLive(store, fmt.Sprintf("writer-%d", i)); err != nil {
+		if dbs[i], err = b.openLive(store, filepath.Join(b.dir, fmt.Sprintf("writer-%d", i))); err != nil {
 			return err
 		}
 		defer dbs[i].Close()
@@ -171,7 +178,7 @@ func (b *bench) bucketWriters(writers int) error {
 		total += rate
 	}
 	b.add(row{
-		what: fmt.Sprintf("bucket: slowest of %d writers at once, of their mean", writers), ratio: slices.Min(rates) * float64(writers) / total,
+		what: fmt.Sprintf("slowest of %d writers at once, of their mean", writers), ratio: slices.Min(rates) * float64(writers) / total,
 		details: fmt.Sprintf("%.0f commits a second together in %.0f s", total, time.Since(start).Seconds()),
 	})
 	return nil
@@ -182,7 +189,7 @@ func (b *bench) bucketWriters(writers int) error {
 func bucketReads(b *bench) error {
 	const files = 500
 	store := memstore.New(nil)
-	live, err := b.openLive(store, "reads")
+	live, err := b.openLive(store, filepath.Join(b.dir, "reads"))
 	if err != nil {
 		return err
 	}
@@ -196,7 +203,7 @@ func bucketReads(b *bench) error {
 	}
 	var ratios, ours, plain []float64
 	for range 2*b.rounds + 1 {
-		if live, err = b.openLive(store, "reads"); err != nil {
+		if live, err = b.openLive(store, filepath.Join(b.dir, "reads")); err != nil {
 			return err
 		}
 		one, err := readAll(live.DB, files)
@@ -215,7 +222,7 @@ func bucketReads(b *bench) error {
 		ours, plain = append(ours, one), append(plain, other)
 	}
 	b.add(row{
-		what: "bucket: reads of small files from a live database, of the file's", ratio: median(ratios), bar: 0.95,
+		what: "reads of small files from a live database, of the file's", ratio: median(ratios), bar: 0.95,
 		details: fmt.Sprintf("%.1f and %.1f µs of CPU", median(ours), median(plain)),
 	})
 	return nil

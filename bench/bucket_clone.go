@@ -2,29 +2,28 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/objectstore"
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// bucketClone clones a database of small files from a bucket that is 50 ms away, against
-// restic, which restores them from a repository on the disk, and a plain download of one
-// object for each file. Then it pushes the unchanged tree.
+// bucketClone gets small files from a bucket that is 50 ms away into a directory, by a
+// clone and an export. It compares that with restic, which restores them from a repository on
+// the disk, and with a download of one object for each file. Then it pushes the unchanged tree.
 func bucketClone(b *bench) error {
-	files := b.objects
-	source := filepath.Join(b.dir, "small")
-	if err := makeSmallFiles(source, files); err != nil {
+	source, target := filepath.Join(b.dir, "source"), filepath.Join(b.dir, "target")
+	if err := makeSmallFiles(source, b.files); err != nil {
 		return err
 	}
-	path := filepath.Join(b.dir, "small.stardust")
-	db, err := openDB(path)
+	db, err := stardust.Open(filepath.Join(b.dir, "source.stardust"), encryptedOptions())
 	if err != nil {
 		return err
 	}
@@ -36,34 +35,63 @@ func bucketClone(b *bench) error {
 	if _, err := bucketdb.Push(b.ctx, db, store, nil); err != nil {
 		return err
 	}
-	store.taken()
+	objects, err := b.oneObjectEach(source)
+	if err != nil {
+		return err
+	}
 	clone := filepath.Join(b.dir, "clone.stardust")
-	cloned, err := timed(func() error { _, err := bucketdb.Clone(b.ctx, store, clone, nil); return err })
+	clean := func() error { return errors.Join(dropFile(clone), os.RemoveAll(target)) }
+	var cloned []float64
+	steps := []step{
+		{after: clean, work: func() error {
+			took, err := timed(func() error { return b.clone(store, clone) })
+			if cloned = append(cloned, took.wall.Seconds()); err != nil {
+				return err
+			}
+			return b.export(clone, target)
+		}},
+		{after: clean, work: func() error { return b.download(objects, target) }},
+	}
+	if b.installed(restic) {
+		r, err := b.store(restic, source)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, step{after: clean, work: func() error {
+			return r.run([]string{"-q", "-r", r.path, "restore", "latest", "--target", target})
+		}})
+	}
+	store.taken()
+	took, err := turns(b.ctx, b.rounds, steps...)
 	if err != nil {
 		return err
 	}
 	writes, reads := store.taken()
-	exported, err := timed(func() error { return export(b, clone) })
-	if err != nil {
-		return err
-	}
-	details := fmt.Sprintf("%d files; %.1f s (%.1f of CPU, %d requests); an export to a directory takes another %.1f s (%.1f)",
-		files, cloned.wall.Seconds(), cloned.cpu.Seconds(), writes+reads, exported.wall.Seconds(), exported.cpu.Seconds())
-	if err := b.againstRestic(source, cloned, details); err != nil {
-		return err
-	}
-	if err := b.againstDownload(source, files, cloned); err != nil {
-		return err
-	}
-	store.taken()
-	pushed, err := timed(func() error { _, err := bucketdb.Push(b.ctx, db, store, nil); return err })
-	if err != nil {
-		return err
-	}
-	writes, reads = store.taken()
+	what, ours := fmt.Sprintf("clone and export of %d small files from a bucket %v away", b.files, away), took[0]
 	b.add(row{
-		what: "bucket: push of the unchanged tree, seconds", ratio: pushed.wall.Seconds(), bar: 2, atMost: true,
-		details: fmt.Sprintf("%d files; %d requests, %.0f ms of CPU", files, writes+reads, float64(pushed.cpu.Microseconds())/1000),
+		what:  what + ", encrypted, time of downloading them as plain objects, 64 at a time",
+		ratio: median(ratios(ours.wall, took[1].wall)), bar: 1, atMost: true,
+		details: fmt.Sprintf("%.1f and %.1f s; the clone alone %.1f s and %d requests", median(ours.wall), median(took[1].wall), median(cloned), (writes+reads)/b.rounds),
+	})
+	for _, theirs := range took[2:] {
+		b.add(row{
+			what:  what + ", " + restic.terms() + ", CPU of restic restore from the disk",
+			ratio: median(ratios(ours.cpu, theirs.cpu)), bar: 1, atMost: true,
+			details: fmt.Sprintf("%.1f and %.1f s of CPU; %.1f and %.1f s in all", median(ours.cpu), median(theirs.cpu), median(ours.wall), median(theirs.wall)),
+		})
+	}
+	return b.pushUnchanged(db, store)
+}
+
+func (b *bench) pushUnchanged(db *stardust.DB, store *far) error {
+	took, err := turns(b.ctx, b.rounds, step{work: func() error { _, err := bucketdb.Push(b.ctx, db, store, nil); return err }})
+	if err != nil {
+		return err
+	}
+	writes, reads := store.taken()
+	b.add(row{
+		what: "push of the unchanged tree, seconds", ratio: median(took[0].wall), bar: 2, atMost: true,
+		details: fmt.Sprintf("%d files; %d requests, %.0f ms of CPU", b.files, (writes+reads)/b.rounds, median(took[0].cpu)*1e3),
 	})
 	return nil
 }
@@ -84,78 +112,67 @@ func makeSmallFiles(root string, files int) error {
 	return nil
 }
 
-func export(b *bench, path string) error {
-	db, err := openDB(path)
-	if err != nil {
-		return err
+// encryptedOptions open a database that is encrypted with a passphrase, as restic's repository is.
+func encryptedOptions() *stardust.Options {
+	return &stardust.Options{
+		Plugins:    stardust.Plugins{Objects: &stardust.ObjectsPlugin{}},
+		Encryption: &stardust.Encryption{Passphrase: passphrase},
 	}
-	defer db.Close()
-	to := filepath.Join(b.dir, "exported")
-	defer os.RemoveAll(to)
-	_, err = db.Tree().Export(b.ctx, 0, to, nil)
+}
+
+func (b *bench) clone(store objectstore.Store, path string) error {
+	store, err := bucketdb.Encrypt(b.ctx, store, encryptedOptions().Encryption)
+	if err == nil {
+		_, err = bucketdb.Clone(b.ctx, store, path, nil)
+	}
 	return err
 }
 
-func (b *bench) againstRestic(source string, cloned cost, details string) error {
-	s, err := restic.store(b, source)
-	if err != nil || s == nil {
-		return err
-	}
-	defer s.remove()
-	to := filepath.Join(b.dir, "restored")
-	defer os.RemoveAll(to)
-	took, err := timedCommand(s.command(b, []string{"-q", "-r", s.repository, "restore", "latest", "--target", to}))
+func (b *bench) export(path, target string) error {
+	db, err := stardust.Open(path, encryptedOptions())
 	if err != nil {
 		return err
 	}
-	b.add(row{
-		what: "bucket: clone of small files, CPU of restic restore", ratio: cloned.cpu.Seconds() / took.cpu.Seconds(), bar: 1, atMost: true,
-		details: fmt.Sprintf("%s; restic %.1f s (%.1f of CPU) from the disk", details, took.wall.Seconds(), took.cpu.Seconds()),
-	})
-	return nil
+	report, err := db.Tree().Export(b.ctx, 0, target, nil)
+	if err == nil && report.Files != int64(b.files) {
+		err = fmt.Errorf("exported %d of %d files", report.Files, b.files)
+	}
+	return errors.Join(err, db.Close())
 }
 
-// againstDownload fetches one object for each file, 64 at a time. That is bound by the
-// latency, so a part of the files tells the time of each.
-func (b *bench) againstDownload(source string, all int, cloned cost) error {
-	files := min(all, 20_000)
-	inner := memstore.New(nil)
-	name := func(i int) objectstore.Path { return objectstore.Path(fmt.Sprintf("%d/%d", i/1000, i)) }
-	for i := range files {
-		data, err := os.ReadFile(filepath.Join(source, filepath.FromSlash(string(name(i)))))
+func smallFileName(i int) string { return fmt.Sprintf("%d/%d", i/1000, i) }
+
+// oneObjectEach returns a far bucket with an object for each small file.
+func (b *bench) oneObjectEach(source string) (objectstore.Store, error) {
+	store := memstore.New(nil)
+	for i := range b.files {
+		data, err := os.ReadFile(filepath.Join(source, smallFileName(i)))
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if _, err := inner.Put(b.ctx, name(i), objectstore.Bytes(data), nil); err != nil {
-			return err
+		if _, err := store.Put(b.ctx, objectstore.Path(smallFileName(i)), objectstore.Bytes(data), nil); err != nil {
+			return nil, err
 		}
 	}
-	store := newFar(inner)
-	to := filepath.Join(b.dir, "downloaded")
-	defer os.RemoveAll(to)
-	start := time.Now()
+	return newFar(store), nil
+}
+
+// download writes the small files' objects into a directory, 64 at a time.
+func (b *bench) download(store objectstore.Store, target string) error {
 	var group errgroup.Group
 	group.SetLimit(64)
-	for i := range files {
+	for i := range b.files {
 		group.Go(func() error {
-			data, _, err := objectstore.ReadAll(b.ctx, store, name(i))
+			data, _, err := objectstore.ReadAll(b.ctx, store, objectstore.Path(smallFileName(i)))
 			if err != nil {
 				return err
 			}
-			path := filepath.Join(to, filepath.FromSlash(string(name(i))))
+			path := filepath.Join(target, smallFileName(i))
 			if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 				return err
 			}
 			return os.WriteFile(path, data, 0o600)
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	ours, theirs := cloned.wall.Seconds()/float64(all), time.Since(start).Seconds()/float64(files)
-	b.add(row{
-		what: "bucket: clone of small files, time a file of a download of 64 objects at a time", ratio: ours / theirs, bar: 1, atMost: true,
-		details: fmt.Sprintf("%.0f and %.0f µs; the download is of %d files", ours*1e6, theirs*1e6, files),
-	})
-	return nil
+	return group.Wait()
 }

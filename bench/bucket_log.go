@@ -33,35 +33,39 @@ func (b *bench) bucketLog(callers int) error {
 		return err
 	}
 	if len(snapshots) == 0 {
-		return fmt.Errorf("%d commits make no snapshot: raise -objects", b.objects)
+		b.add(row{what: "clone of a long log", absent: "not measured", details: fmt.Sprintf("%d commits make no snapshot: raise -objects", b.objects)})
+		return nil
 	}
-	store := newFar(inner)
-	clone := func(name string) (cost, error) {
-		defer os.Remove(filepath.Join(b.dir, name))
-		return timed(func() error { _, err := bucketdb.Clone(b.ctx, store, filepath.Join(b.dir, name), nil); return err })
-	}
-	with, err := clone("by-snapshot")
-	if err != nil {
+	bare := memstore.New(nil) // the same without snapshots
+	if err := copyDatabase(b.ctx, inner, "", bare, ""); err != nil {
 		return err
 	}
-	single := store.batches.Load()
-	writes, reads := store.taken()
 	for _, snapshot := range snapshots {
-		if err := inner.Delete(b.ctx, snapshot); err != nil {
+		if err := bare.Delete(b.ctx, snapshot); err != nil {
 			return err
 		}
 	}
-	without, err := clone("by-log")
+	store, file := newFar(inner), filepath.Join(b.dir, "clone")
+	cloning := func(from objectstore.Store) step {
+		return step{
+			work:  func() error { _, err := bucketdb.Clone(b.ctx, from, file, nil); return err },
+			after: func() error { return dropFile(file) },
+		}
+	}
+	took, err := turns(b.ctx, b.rounds, cloning(store), cloning(newFar(bare)))
 	if err != nil {
 		return err
 	}
+	with, without := took[0].wall, took[1].wall
+	single := store.batches.Load() / int64(b.rounds)
+	writes, reads := store.taken()
 	b.add(row{
-		what: "bucket: clone of a long log, time of replaying all of it", ratio: with.wall.Seconds() / without.wall.Seconds(), bar: 1, atMost: true,
-		details: fmt.Sprintf("%d commits in %d batches; %.1f and %.1f s; %d requests", b.objects, len(batches), with.wall.Seconds(), without.wall.Seconds(), writes+reads),
+		what: "clone of a long log, time of replaying all of it", ratio: median(ratios(with, without)), bar: 1, atMost: true,
+		details: fmt.Sprintf("%d commits in %d batches; %.1f and %.1f s; %d requests", b.objects, len(batches), median(with), median(without), (writes+reads)/b.rounds),
 	})
 	last, err := strconv.Atoi(path.Base(snapshots[len(snapshots)-1].String()))
 	b.add(row{
-		what: "bucket: batches that such a clone reads one by one", ratio: float64(single), bar: 1024, atMost: true,
+		what: "batches that such a clone reads one by one", ratio: float64(single), bar: 1024, atMost: true,
 		details: fmt.Sprintf("%d follow the snapshot; bundles have the rest", len(batches)-last),
 	})
 	return err
@@ -72,7 +76,14 @@ func (b *bench) writeLog(store objectstore.Store, callers int) error {
 	if callers > 1 {
 		store = newFar(store) // the latency makes them share batches
 	}
-	db, err := b.openLive(store, fmt.Sprint("long-log-", callers))
+	// The writer is not measured, so where it can, it spares the disk a flush for each commit.
+	dir, err := os.MkdirTemp("/dev/shm", "stardust-bench-")
+	if err != nil {
+		dir = b.dir
+	} else {
+		defer os.RemoveAll(dir)
+	}
+	db, err := b.openLive(store, filepath.Join(dir, "writer"))
 	if err != nil {
 		return err
 	}

@@ -8,18 +8,20 @@ import (
 	"path/filepath"
 )
 
-// directory times the command line in one large directory. The bars are for a million entries.
+// directory times the command line in one large directory. It has ten times -objects entries; the
+// goals are for a million.
 func directory(b *bench) error {
-	program, path := filepath.Join(b.dir, "stardust"), filepath.Join(b.dir, "directory.stardust")
-	if _, err := timedCommand(b.command("go", "build", "-o", program, "./cmd/stardust")); err != nil {
+	program, err := b.ourProgram()
+	if err != nil {
 		return err
 	}
+	path := filepath.Join(b.dir, "directory.stardust")
 	db, err := openDB(path)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(path)
-	_, err = makeFiles(db, b.objects)
+	_, err = makeFiles(db, 10*b.objects)
 	if err := errors.Join(err, db.Close()); err != nil {
 		return err
 	}
@@ -34,7 +36,7 @@ func directory(b *bench) error {
 	if err != nil {
 		return err
 	}
-	details := fmt.Sprintf("%d entries", b.objects)
+	details := fmt.Sprintf("%d entries", 10*b.objects)
 	b.add(row{what: "completion in a large directory, seconds", ratio: median(took[0].wall), bar: 0.2, atMost: true, details: details})
 	b.add(row{what: "ls of a large directory, seconds", ratio: median(took[1].wall), bar: 5, atMost: true, details: details})
 	return nil

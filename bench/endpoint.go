@@ -43,7 +43,7 @@ func endpoint(b *bench) error {
 		{"a mirror", 0, false, func() (objectstore.Store, func() error, error) {
 			return b.endpointMirror(filepath.Join("endpoint", "plain"), store, false)
 		}},
-		{"a mirror, verified", 0.85, false, func() (objectstore.Store, func() error, error) {
+		{"a mirror, verified", 0, false, func() (objectstore.Store, func() error, error) {
 			return b.endpointMirror(filepath.Join("endpoint", "verified"), store, true)
 		}},
 	}
@@ -65,7 +65,7 @@ func endpoint(b *bench) error {
 			return err
 		}
 	}
-	return nil
+	return b.verifiedGet(store, filepath.Join(root, benchBucket, endpointPath.String()))
 }
 
 // endpointMirror opens a mirror that has the object.
@@ -77,24 +77,30 @@ func (b *bench) endpointMirror(dir string, store objectstore.Store, verify bool)
 	return m, m.Close, m.Handle().Fetch(endpointPath).Wait(b.ctx)
 }
 
-func (b *bench) endpointRows(fileServer string, store objectstore.Store, name string, bar float64, signed bool) error {
+// endpointTarget is the path of the object's URL.
+const endpointTarget = "/" + benchBucket + "/" + string(endpointPath)
+
+func (b *bench) serveEndpoint(store objectstore.Store, signed bool) (url string, stop func(), err error) {
 	handler, err := gateway.NewHandler(store, gateway.Options{
 		Bucket: benchBucket, Region: benchRegion, Credentials: map[string]string{benchAccess: benchSecret}, Anonymous: !signed,
 	})
 	if err != nil {
-		return err
+		return "", nil, err
 	}
-	url, stop, err := b.serve(gateway.NewServer(handler, gateway.ServerOptions{}).Serve)
+	return b.serve(gateway.NewServer(handler, gateway.ServerOptions{}).Serve)
+}
+
+func (b *bench) endpointRows(fileServer string, store objectstore.Store, name string, bar float64, signed bool) error {
+	url, stop, err := b.serveEndpoint(store, signed)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	target := "/" + benchBucket + "/" + endpointPath.String()
-	plain, err := newReadClient(b.ctx, fileServer+target, false)
+	plain, err := newReadClient(b.ctx, fileServer+endpointTarget, false)
 	if err != nil {
 		return err
 	}
-	ours, err := newReadClient(b.ctx, url+target, signed)
+	ours, err := newReadClient(b.ctx, url+endpointTarget, signed)
 	if err != nil {
 		return err
 	}
@@ -104,9 +110,9 @@ func (b *bench) endpointRows(fileServer string, store objectstore.Store, name st
 		length   int64
 		rounds   int
 	}{
-		{"ranged GET of 4 KiB", 1000, 4 << 10, 10 * b.rounds},
-		{"ranged GET of 64 KiB", 1000, 64 << 10, 10 * b.rounds},
-		{"GET of " + bytesText(b.size), 1, b.size, 10 * b.rounds},
+		{"ranged GET of 4 KiB", 1000, 4 << 10, 5 * b.rounds},
+		{"ranged GET of 64 KiB", 1000, 64 << 10, 5 * b.rounds},
+		{"GET of " + bytesText(b.size), 1, b.size, 5 * b.rounds},
 	} {
 		took, err := turns(b.ctx, load.rounds,
 			step{work: func() error { return plain.reads(load.requests, load.length, b.size) }},

@@ -15,7 +15,7 @@ import (
 
 // compression compares a file that compresses its chunks with one that does not.
 func compression(b *bench) error {
-	source, err := b.goSource()
+	source, err := b.sourceTree()
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (b *bench) compressedSize(source string) error {
 		return err
 	}
 	b.add(row{
-		what: "Go's source tree compressed, of its size", ratio: float64(info.Size()) / float64(report.Bytes), bar: 0.4, atMost: true,
+		what: b.treeName() + " compressed, of its size", ratio: float64(info.Size()) / float64(report.Bytes), bar: 0.4, atMost: true,
 		details: bytesText(info.Size()) + " and " + bytesText(report.Bytes),
 	})
 	return nil

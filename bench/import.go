@@ -1,11 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -13,68 +12,47 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// importTree compares an import of Go's own source tree with peers that store
-// the same tree.
+// importTree compares an import of a source tree with peers that store the same tree.
 func importTree(b *bench) error {
-	source, err := b.goSource()
+	source, err := b.sourceTree()
 	if err != nil {
 		return err
 	}
-	var ours []cost
-	var report string
-	for range b.rounds {
-		took, files, err := b.importOnce(source)
-		if err != nil {
-			return err
-		}
-		ours = append(ours, took)
-		report = fmt.Sprintf("%d files", files)
-	}
-	var wall, cpu []float64
-	for _, c := range ours {
-		wall = append(wall, c.wall.Seconds())
-		cpu = append(cpu, c.cpu.Seconds())
+	size, err := treeSize(source)
+	if err != nil {
+		return err
 	}
 	for _, p := range []peer{restic, borg} {
-		s, err := p.store(b, source)
+		if !b.installed(p) {
+			continue
+		}
+		ours, theirs, err := b.storeInTurns(p, source)
 		if err != nil {
 			return err
 		}
-		if s == nil {
-			continue
-		}
-		s.remove()
-		took := s.took
+		what := fmt.Sprintf("import of %s, %s", b.treeName(), p.terms())
 		b.add(row{
-			what: "import of Go's source tree, time of " + p.name, ratio: median(wall) / took.wall.Seconds(), bar: 1, atMost: true,
-			details: fmt.Sprintf("%s; %.2f s and %.2f s", report, median(wall), took.wall.Seconds()),
+			what: what + ", time of " + p.name, ratio: median(ratios(ours.wall, theirs.wall)), bar: 1, atMost: true,
+			details: fmt.Sprintf("%.2f s and %.2f s for %s", median(ours.wall), median(theirs.wall), bytesText(int64(size))),
 		})
 		b.add(row{
-			what: "import of Go's source tree, CPU of " + p.name, ratio: median(cpu) / took.cpu.Seconds(), bar: 1, atMost: true,
-			details: fmt.Sprintf("%.2f s and %.2f s", median(cpu), took.cpu.Seconds()),
+			what: what + ", CPU of " + p.name, ratio: median(ratios(ours.cpu, theirs.cpu)), bar: 1, atMost: true,
+			details: fmt.Sprintf("%.2f s and %.2f s", median(ours.cpu), median(theirs.cpu)),
 		})
 	}
 	return nil
 }
 
-// goSource returns the directory of Go's own source.
-func (b *bench) goSource() (string, error) {
-	root, err := exec.CommandContext(b.ctx, "go", "env", "GOROOT").Output()
+// sourceTree returns the directory of the source tree.
+func (b *bench) sourceTree() (string, error) {
+	if b.tree != "" {
+		return filepath.Abs(b.tree)
+	}
+	root, err := b.command("go", "env", "GOROOT").Output()
 	return filepath.Join(strings.TrimSpace(string(root)), "src"), err
 }
 
-func (b *bench) importOnce(source string) (took cost, files int64, err error) {
-	path := filepath.Join(b.dir, "import.stardust")
-	defer os.Remove(path)
-	took, err = timed(func() error {
-		report, err := b.importInto(path, os.DirFS(source), nil)
-		if err == nil {
-			files = report.Files
-		}
-		return err
-	})
-	return took, files, err
-}
+func (b *bench) treeName() string { return cmp.Or(b.tree, "Go's source tree") }
 
 // importInto opens a database, imports into it and closes it. No file may fail.
 func (b *bench) importInto(path string, source fs.FS, options *stardust.ImportOptions) (*stardust.TransferReport, error) {

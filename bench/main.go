@@ -2,26 +2,28 @@
 // its peers, in one run, and prints ratios: absolute figures depend on the
 // machine and its mood.
 //
-//	go run ./bench                  the database
-//	go run ./bench -only upload     one case
-//	go run ./bench -only mirror     all that have the word in their name
-//	go run ./bench -size 256MiB     less data, for a quick look
+//	go run ./bench                            every case
+//	go run ./bench -only mirror               those with the word in their name
+//	go run ./bench -page docs/benchmarks.md   also write the table into the page
 //
-// restic, borg, versitygw (make deps) and SlateDB (make deps, Node.js) take part
-// when they are installed. Run it in the root of the source tree.
+// Run it in the root of the source tree, after "make deps", which installs the peers.
+// docs/benchmarks.md describes the method.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 )
 
@@ -42,52 +44,51 @@ func main() {
 // bench is one run: its settings, and the rows of the table so far.
 type bench struct {
 	ctx    context.Context //nolint:containedctx // the run itself
-	dir    string
+	top    string          // the run's directory
+	dir    string          // that of the current case, removed after it
+	name   string          // of the current case
 	size   int64
 	rounds int
 	// objects is how many objects, files or commits the cases of many have.
 	objects int
+	files   int    // of a clone
+	tree    string // the source tree; empty means Go's
 	rows    []row
 }
 
-// row is a line of the table.
-type row struct {
-	what    string
-	ratio   float64
-	bar     float64
-	atMost  bool // the bar is an upper one
-	details string
-}
-
-func (r row) met() string {
-	switch {
-	case r.bar == 0:
-		return ""
-	case r.atMost == (r.ratio <= r.bar):
-		return "met"
-	}
-	return "MISSED"
-}
-
 func run() error {
+	b := new(bench)
 	size := flag.String("size", "1GiB", "bytes of payload in the large cases")
 	only := flag.String("only", "", "run the cases whose name contains this")
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
-	rounds := flag.Int("rounds", 3, "rounds of each case; the median ratio counts")
-	objects := flag.Int("objects", 100_000, "objects of mirror-build, files of bucket-clone, unchanged, small-files and directory, commits of bucket-log")
+	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each case; the median ratio counts")
+	flag.IntVar(&b.objects, "objects", 100_000, "objects, files or commits in the cases of many")
+	flag.IntVar(&b.files, "files", 20_000, "files of bucket-clone")
+	flag.StringVar(&b.tree, "tree", "", "the source tree to import and mount (default: Go's own)")
+	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
+	page := flag.String("page", "", "write the results into this Markdown file, between its markers")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	b := &bench{ctx: ctx, rounds: *rounds, objects: *objects}
+	if min(b.rounds, b.objects, b.files) < 1 {
+		return errors.New("-rounds, -objects and -files must be at least 1")
+	}
+	chosen := slices.DeleteFunc(cases(), func(c benchCase) bool { return !strings.Contains(c.name, *only) })
+	if len(chosen) == 0 {
+		return errors.New("no case has that name")
+	}
 	var err error
 	if b.size, err = parseSize(*size); err != nil {
 		return err
 	}
-	if b.dir, err = os.MkdirTemp(*dir, "stardust-bench-"); err != nil {
+	if *page != "" {
+		if _, _, err := splitPage(*page); err != nil {
+			return err
+		}
+	}
+	if b.top, err = os.MkdirTemp(*dir, "stardust-bench-"); err != nil {
 		return err
 	}
-	defer os.RemoveAll(b.dir)
+	defer os.RemoveAll(b.top)
 	if *profile != "" {
 		f, err := os.Create(*profile)
 		if err != nil {
@@ -99,46 +100,69 @@ func run() error {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	for _, c := range cases() {
-		if !strings.Contains(c.name, *only) {
-			continue
-		}
-		start := time.Now()
-		if err := c.run(b); err != nil {
-			return fmt.Errorf("%s: %w", c.name, err)
-		}
-		fmt.Fprintf(os.Stderr, "%s: %.1f s\n", c.name, time.Since(start).Seconds())
-		if err := ctx.Err(); err != nil {
+	return b.report(chosen, *timeout, *page)
+}
+
+// report runs cases and prints the results. Unless it is interrupted, it also writes them
+// to the page, if there is one.
+func (b *bench) report(cases []benchCase, timeout time.Duration, page string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	limited, cancel := context.WithTimeoutCause(ctx, cmp.Or(timeout, math.MaxInt64), errors.New("the run's -timeout has passed"))
+	defer cancel()
+	start := time.Now()
+	b.ctx = limited
+	failed := b.runCases(cases)
+	b.ctx = context.WithoutCancel(ctx)
+	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + table(b.rows)
+	fmt.Print(results)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if page != "" {
+		if err := writePage(page, results); err != nil {
 			return err
 		}
 	}
-	if len(b.rows) == 0 {
-		return errors.New("no case has that name")
+	if len(failed) > 0 {
+		return fmt.Errorf("failed: %s", strings.Join(failed, ", "))
 	}
-	return b.print()
+	return nil
 }
 
-// add adds a row to the table, and shows it at once: a long run may be interrupted.
-func (b *bench) add(r row) {
-	b.rows = append(b.rows, r)
-	fmt.Fprintf(os.Stderr, "  %s: %.2f  %s\n", r.what, r.ratio, r.details)
-}
-
-func (b *bench) print() error {
-	fmt.Printf("%s/%s, %d cores, %s of data, %d rounds\n\n", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), bytesText(b.size), b.rounds)
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "what\tratio\tbar\t\tfigures")
-	for _, r := range b.rows {
-		bar := ""
-		if r.bar != 0 {
-			bar = fmt.Sprintf("≥ %.3g", r.bar)
-			if r.atMost {
-				bar = fmt.Sprintf("≤ %.4g", r.bar)
-			}
+// runCases runs every case, and returns the names of those that failed.
+func (b *bench) runCases(cases []benchCase) (failed []string) {
+	for _, c := range cases {
+		start := time.Now()
+		if err := b.runCase(c); err != nil {
+			failed = append(failed, c.name)
+			b.add(row{what: "the rest of this case", absent: "FAILED", details: cmp.Or(context.Cause(b.ctx), err).Error()})
 		}
-		fmt.Fprintf(w, "%s\t%.2f\t%s\t%s\t%s\n", r.what, r.ratio, bar, r.met(), r.details)
+		fmt.Fprintf(os.Stderr, "%s: %.1f s\n", c.name, time.Since(start).Seconds())
 	}
-	return w.Flush()
+	return failed
+}
+
+func (b *bench) runCase(c benchCase) error {
+	b.name, b.dir = c.name, filepath.Join(b.top, c.name)
+	if err := cmp.Or(b.ctx.Err(), os.Mkdir(b.dir, 0o700)); err != nil {
+		return err
+	}
+	defer os.RemoveAll(b.dir)
+	runtime.GC() // what the case before left is not this one's
+	return c.run(b)
+}
+
+// add adds a row to the table, and shows it at once: a run is long.
+func (b *bench) add(r row) {
+	r.of = b.name
+	b.rows = append(b.rows, r)
+	fmt.Fprintln(os.Stderr, " ", strings.Join(r.cells()[1:], "  "))
+}
+
+// lacks says in the table that a peer is missing.
+func (b *bench) lacks(peer string) {
+	b.add(row{what: "the rows that need " + peer, absent: "not measured", details: peer + " is not installed: run make deps"})
 }
 
 // benchCase is one group of rows.

@@ -17,19 +17,22 @@ type cost struct {
 	wall, cpu time.Duration
 }
 
-// timed runs fn and returns its cost; CPU time is the whole process's.
+// timed runs fn and returns its cost; CPU time is that of the whole process and of the
+// programs that it waited for meanwhile.
 func timed(fn func() error) (cost, error) {
 	before, start := processCPU(), time.Now()
 	err := fn()
 	return cost{time.Since(start), processCPU() - before}, err
 }
 
-func processCPU() time.Duration {
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		return 0
+func processCPU() (total time.Duration) {
+	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
+		var usage syscall.Rusage
+		if syscall.Getrusage(who, &usage) == nil {
+			total += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+		}
 	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+	return total
 }
 
 func (b *bench) command(name string, args ...string) *exec.Cmd {
@@ -50,10 +53,8 @@ func timedCommand(cmd *exec.Cmd) (cost, error) {
 // median leaves the values in their order, so that they still pair with another series.
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-// rate in MB/s.
-func rate(size int64, d time.Duration) float64 {
-	return float64(size) / 1e6 / d.Seconds()
-}
+// rate returns a step's median rate in MB/s.
+func (s series) rate(size int64) float64 { return float64(size) / 1e6 / median(s.wall) }
 
 func parseSize(s string) (int64, error) {
 	for suffix, unit := range map[string]int64{"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30} {

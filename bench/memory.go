@@ -28,15 +28,15 @@ const childFlag = "-child"
 // database. A child starts at idle, says so, works, and says its peak.
 func memory(b *bench) error {
 	for _, c := range []struct{ name, what string }{
-		{"upload", "memory over idle, MiB: upload of 10 times the size"},
-		{"list", "memory over idle, MiB: listing a directory of one million"},
-		{"import", "memory over idle, MiB: import of 100,000 files"},
+		{"upload", "upload of " + bytesText(10*b.size)},
+		{"list", fmt.Sprintf("listing a directory of %d", 10*b.objects)},
+		{"import", fmt.Sprintf("import of %d files", syntheticTree(b.objects).total())},
 	} {
 		dir := filepath.Join(b.dir, "memory")
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return err
 		}
-		if err := (memoryChild{dir: dir, size: 10 * b.size}).prepare(c.name); err != nil {
+		if err := (memoryChild{dir: dir, size: 10 * b.size, objects: b.objects}).prepare(c.name); err != nil {
 			return err
 		}
 		start := time.Now()
@@ -48,7 +48,7 @@ func memory(b *bench) error {
 			return err
 		}
 		b.add(row{
-			what: c.what, ratio: float64(peak-idle) / (1 << 20), bar: 64, atMost: true,
+			what: "memory over idle, MiB: " + c.what, ratio: float64(peak-idle) / (1 << 20), bar: 64, atMost: true,
 			details: fmt.Sprintf("idle %s, peak %s, %.1f s", bytesText(idle), bytesText(peak), time.Since(start).Seconds()),
 		})
 	}
@@ -57,7 +57,7 @@ func memory(b *bench) error {
 
 // inChild runs a case in a process of its own, and returns its resident bytes.
 func (b *bench) inChild(name, dir string) (idle, peak int64, err error) {
-	out, err := exec.CommandContext(b.ctx, os.Args[0], childFlag, name, dir, strconv.FormatInt(10*b.size, 10)).Output()
+	out, err := exec.CommandContext(b.ctx, os.Args[0], childFlag, name, dir, strconv.FormatInt(10*b.size, 10), strconv.Itoa(b.objects)).Output()
 	if err == nil {
 		_, err = fmt.Sscan(string(out), &idle, &peak)
 	}
@@ -68,19 +68,24 @@ func (b *bench) inChild(name, dir string) (idle, peak int64, err error) {
 }
 
 type memoryChild struct {
-	dir  string
-	size int64
+	dir     string
+	size    int64
+	objects int
 }
 
 func runChild(args []string) error {
-	if len(args) != 3 {
-		return errors.New("a child needs a case, a directory and a size")
+	if len(args) != 4 {
+		return errors.New("a child needs a case, a directory, a size and a number of objects")
 	}
 	size, err := strconv.ParseInt(args[2], 10, 64)
 	if err != nil {
 		return err
 	}
-	child := memoryChild{args[1], size}
+	objects, err := strconv.Atoi(args[3])
+	if err != nil {
+		return err
+	}
+	child := memoryChild{args[1], size, objects}
 	db, err := openDB(child.path())
 	if err != nil {
 		return err
@@ -114,7 +119,7 @@ func (c memoryChild) prepare(name string) error {
 		return err
 	}
 	if name == "list" {
-		_, err = makeFiles(db, 1_000_000)
+		_, err = makeFiles(db, 10*c.objects)
 	}
 	if closed := db.Close(); err == nil {
 		err = closed
@@ -143,7 +148,7 @@ func (c memoryChild) work(name string, db *stardust.DB) error {
 			}
 			count++
 		}
-		if count != 1_000_000 {
+		if count != 10*c.objects {
 			return fmt.Errorf("listed %d", count)
 		}
 		return nil
@@ -154,8 +159,9 @@ func (c memoryChild) work(name string, db *stardust.DB) error {
 		}
 		return m.Close()
 	case "import":
-		report, err := db.Tree().Import(context.Background(), syntheticFS{100, 1000}, 0, nil)
-		if err == nil && (report.Files != 100_000 || report.Failed > 0) {
+		source := syntheticTree(c.objects)
+		report, err := db.Tree().Import(context.Background(), source, 0, nil)
+		if err == nil && (report.Files != int64(source.total()) || report.Failed > 0) {
 			err = fmt.Errorf("imported %+v", report)
 		}
 		return err
@@ -182,6 +188,11 @@ func resident(label string) (int64, error) {
 // syntheticFS is a tree of small files that takes no space: so many directories
 // with so many files each.
 type syntheticFS struct{ directories, files int }
+
+// syntheticTree returns a tree of at least so many files.
+func syntheticTree(files int) syntheticFS { return syntheticFS{(files + 999) / 1000, 1000} }
+
+func (s syntheticFS) total() int { return s.directories * s.files }
 
 type syntheticFile struct {
 	*strings.Reader

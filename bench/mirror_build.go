@@ -56,7 +56,7 @@ func mirrorBuild(b *bench) error {
 	}
 	b.add(row{
 		what: "peak memory of a Build with an index, bytes an object", ratio: float64(peak-idle) / float64(b.objects), bar: 300, atMost: true,
-		details: fmt.Sprintf("idle %s, peak %s", bytesText(idle), bytesText(peak)),
+		details: fmt.Sprintf("%d objects; idle %s, peak %s", b.objects, bytesText(idle), bytesText(peak)),
 	})
 	return nil
 }

@@ -26,8 +26,9 @@ func mountCases() []benchCase {
 	}
 }
 
-// mountRead compares cat of a large file on the mount with the library's verified read of it.
-// Each step opens the database again, so that every chunk is hashed.
+// mountRead compares cat of a large file on the mount with cat on a FUSE file system that does
+// nothing else, and shows the library's verified read beside them. Each step opens the database
+// again, so that every chunk is hashed.
 func mountRead(b *bench) error {
 	path, plain := filepath.Join(b.dir, "mount-read.stardust"), filepath.Join(b.dir, "mount-read.plain")
 	data := noise.Bytes(5, int(b.size))
@@ -58,22 +59,23 @@ func mountRead(b *bench) error {
 		}
 	}
 	cat := func(file string) error { return b.command("cat", file).Run() }
+	direct := func(file string) error { return b.command("dd", "if="+file, "iflag=direct", "bs=4M").Run() }
 	took, err := turns(b.ctx, b.rounds,
-		mounted(func() error { return drain(db, record.Digest) }),
-		mounted(func() error { return cat(filepath.Join(dir, "big")) }),
-		step{work: func() error { return cat(plain) }},
-		mounted(func() error { return b.command("dd", "if="+filepath.Join(dir, "big"), "iflag=direct", "bs=4M").Run() }),
-		b.inMemory(data, cat))
+		mounted(func() error { return drain(db, record.Digest) }), step{work: func() error { return cat(plain) }},
+		mounted(func() error { return cat(filepath.Join(dir, "big")) }), b.inMemory(data, cat),
+		mounted(func() error { return direct(filepath.Join(dir, "big")) }), b.inMemory(data, direct))
 	if err != nil {
 		return err
 	}
-	rate := func(s series) float64 { return float64(b.size) / 1e6 / median(s.wall) }
-	b.add(row{
-		what: "sequential read of the mount, rate of the library's verified read", ratio: median(ratios(took[0].wall, took[1].wall)), bar: 0.7,
-		details: fmt.Sprintf("%.0f and %.0f MB/s; a cached file %.0f", rate(took[1]), rate(took[0]), rate(took[2])),
-	})
-	b.add(row{what: "the same with O_DIRECT, 4 MiB a read", ratio: median(ratios(took[0].wall, took[3].wall)), details: fmt.Sprintf("%.0f MB/s", rate(took[3]))})
-	b.add(row{what: "FUSE alone: cat of a file that its server has in memory", ratio: median(ratios(took[0].wall, took[4].wall)), details: fmt.Sprintf("%.0f MB/s", rate(took[4]))})
+	library, cached := took[0], took[1]
+	for i, how := range []string{"cat", "dd with O_DIRECT and reads of 4 MiB"} {
+		ours, alone := took[2+2*i], took[3+2*i]
+		b.add(row{
+			what: how + " on the mount, verified, rate of FUSE alone serving the file from memory", ratio: median(ratios(alone.wall, ours.wall)),
+			details: fmt.Sprintf("%.0f and %.0f MB/s; the library's verified read %.0f, cat of a cached file %.0f",
+				ours.rate(b.size), alone.rate(b.size), library.rate(b.size), cached.rate(b.size)),
+		})
+	}
 	return nil
 }
 

@@ -24,7 +24,7 @@ func mountMirror(b *bench) error {
 		return err
 	}
 	for _, c := range []struct{ what, script string }{
-		{"tar of 200 files of 16 KiB in 10 directories", "tar cf - tree | cat >/dev/null"},
+		{"tar of 50 files of 16 KiB in 5 directories", "tar cf - tree | cat >/dev/null"},
 		{"cat of 64 MiB", "cat large >/dev/null"},
 		{"find", "find . -type f -size +1 | wc -l"},
 	} {
@@ -66,10 +66,10 @@ func mountPolicies() []mountPolicy {
 
 // distantBucket returns a store with a tree of small files and a large one.
 func (b *bench) distantBucket() (objectstore.Store, error) {
-	const files, size, large = 200, 16 << 10, 64 << 20
+	const files, size, large = 50, 16 << 10, 64 << 20
 	inner := memstore.New(nil)
 	for i := range files {
-		path := objectstore.Path(fmt.Sprintf("tree/%02d/file-%03d", i%10, i))
+		path := objectstore.Path(fmt.Sprintf("tree/%02d/file-%03d", i%5, i))
 		if _, err := inner.Put(b.ctx, path, objectstore.Bytes(noise.Bytes(uint64(i), size)), nil); err != nil {
 			return nil, err
 		}

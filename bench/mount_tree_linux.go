@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/mount"
 )
 
@@ -18,7 +20,7 @@ type mounter struct {
 	mount func(repository, dir string) []string
 	// below is where the tree is beneath the mount.
 	below  func(source string) string
-	stored *stored // once it is
+	stored *repository // once there is one
 }
 
 func mounters() []mounter {
@@ -42,35 +44,31 @@ const (
 	tarTree  = "tar cf - . | cat >/dev/null"
 )
 
-// mountTree compares find and tar of Go's own source tree on the mount with those
-// on the mounts of peers. Each step remounts, so that no kernel's cache helps, and
-// only the work counts.
+// mountTree compares find and tar of a source tree on the mount with those
+// on the mounts of peers. Each step opens and mounts anew, so that no cache helps, and
+// only the work counts. Our database is encrypted, as restic's repository is.
 func mountTree(b *bench) error {
-	source, err := b.goSource()
+	source, err := b.sourceTree()
 	if err != nil {
 		return err
 	}
-	db, err := openDB(filepath.Join(b.dir, "mount-tree.stardust"))
+	ours, err := b.store(restic.ourSide(), source)
 	if err != nil {
-		return err
-	}
-	defer db.Close()
-	if _, err := db.Tree().Import(b.ctx, os.DirFS(source), 0, nil); err != nil {
 		return err
 	}
 	var peers []mounter
 	for _, m := range mounters() {
-		if m.stored, err = m.store(b, source); err != nil {
+		if !b.installed(m.peer) {
+			continue
+		}
+		if m.stored, err = b.store(m.peer, source); err != nil {
 			return err
 		}
-		if m.stored != nil {
-			defer m.stored.remove()
-			peers = append(peers, m)
-		}
+		peers = append(peers, m)
 	}
 	for _, script := range []string{findTree, tarTree} {
 		what, _, _ := strings.Cut(script, " ")
-		steps := []step{b.ourTree(func() (string, func(), error) { return b.mount(db, &mount.Options{ReadOnly: true}) }, script)}
+		steps := []step{b.ourTree(ours.path, script)}
 		for _, p := range peers {
 			steps = append(steps, b.theirTree(&p, source, script))
 		}
@@ -80,9 +78,13 @@ func mountTree(b *bench) error {
 			return err
 		}
 		for i, p := range peers {
-			theirs := took[i+1].wall
+			theirs, terms := took[i+1].wall, p.terms()
+			if !p.encrypted {
+				terms = "only ours encrypted"
+			}
 			b.add(row{
-				what: what + " of Go's source tree on the mount, time on that of " + p.name, ratio: median(ratios(took[0].wall, theirs)), bar: 1, atMost: true,
+				what:  fmt.Sprintf("%s of %s on the mount, %s, time on %s's", what, b.treeName(), terms, p.name),
+				ratio: median(ratios(took[0].wall, theirs)), bar: 1, atMost: true,
 				details: fmt.Sprintf("%.2f s and %.2f s; on disk %.2f s", median(took[0].wall), median(theirs), median(took[len(took)-1].wall)),
 			})
 		}
@@ -90,13 +92,19 @@ func mountTree(b *bench) error {
 	return nil
 }
 
-func (b *bench) ourTree(mount func() (string, func(), error), script string) step {
+func (b *bench) ourTree(path, script string) step {
+	var db *stardust.DB
 	var dir string
 	var unmount func()
 	return step{
-		before: func() (err error) { dir, unmount, err = mount(); return err },
-		work:   func() error { _, err := b.script(dir, script); return err },
-		after:  func() error { unmount(); return nil },
+		before: func() (err error) {
+			if db, err = stardust.Open(path, encryptedOptions()); err == nil {
+				dir, unmount, err = b.mount(db, &mount.Options{ReadOnly: true})
+			}
+			return err
+		},
+		work:  func() error { _, err := b.script(dir, script); return err },
+		after: func() error { unmount(); return db.Close() },
 	}
 }
 
@@ -109,15 +117,20 @@ func (b *bench) theirTree(m *mounter, source, script string) step {
 			if dir, err = os.MkdirTemp(b.dir, "mnt-"); err != nil {
 				return err
 			}
-			cmd = m.stored.command(b, m.mount(m.stored.repository, dir))
+			cmd = m.stored.command(m.mount(m.stored.path, dir))
 			if err := cmd.Start(); err != nil {
 				return err
 			}
-			return b.waitFor(filepath.Join(dir, m.below(source)))
+			if err = b.waitFor(filepath.Join(dir, m.below(source))); err != nil {
+				_ = cmd.Process.Kill() // it may have ended
+				_ = cmd.Wait()
+				return fmt.Errorf("%s mount: %w", m.name, err)
+			}
+			return nil
 		},
 		work: func() error { _, err := b.script(filepath.Join(dir, m.below(source)), script); return err },
 		after: func() error {
-			out, err := b.command("fusermount3", "-u", dir).CombinedOutput()
+			out, err := exec.CommandContext(context.WithoutCancel(b.ctx), "fusermount3", "-u", dir).CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("fusermount3: %w: %s", err, out)
 			}
@@ -129,7 +142,7 @@ func (b *bench) theirTree(m *mounter, source, script string) step {
 
 // waitFor waits until there is a directory.
 func (b *bench) waitFor(dir string) error {
-	for range 600 {
+	for range 300 {
 		if _, err := os.Stat(dir); err == nil {
 			return nil
 		}

@@ -22,13 +22,13 @@ const nodeLimit = 2 * time.Minute
 const slateSources = 4
 
 // nodeInstalled reports whether SlateDB can take part, and says so when not.
-func nodeInstalled() bool {
+func (b *bench) nodeInstalled() bool {
 	_, err := exec.LookPath("node")
 	if err == nil {
 		_, err = os.Stat(filepath.Join(nodeFolder, "node_modules", "@slatedb", "uniffi", "package.json"))
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "SlateDB is not installed (make deps, Node.js) and takes no part:", err)
+		b.lacks("SlateDB for Node.js")
 	}
 	return err == nil
 }

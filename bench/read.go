@@ -10,6 +10,7 @@ import (
 	"runtime"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -26,36 +27,36 @@ func read(b *bench) error {
 	if err != nil {
 		return err
 	}
-	if err := b.readSequential(db, digest, data); err != nil {
+	if err := b.readSequential(data); err != nil {
 		return err
 	}
 	return b.readRandom(db, digest, path)
 }
 
-func (b *bench) readSequential(db *stardust.DB, digest stardust.Digest, data []byte) error {
-	var one, ahead, shas []float64
-	for range b.rounds {
-		sha, err := timed(func() error { sha256.Sum256(data); return nil })
-		if err != nil {
-			return err
-		}
-		cores := runtime.GOMAXPROCS(1)
-		single, err := timed(func() error { return drain(db, digest) })
-		runtime.GOMAXPROCS(cores)
-		if err != nil {
-			return err
-		}
-		both, err := timed(func() error { return drain(db, digest) })
-		if err != nil {
-			return err
-		}
-		one = append(one, sha.wall.Seconds()/single.wall.Seconds())
-		ahead = append(ahead, sha.wall.Seconds()/both.wall.Seconds())
-		shas = append(shas, rate(b.size, sha.wall))
+func (b *bench) readSequential(data []byte) error {
+	all := b.reading(new(stardust.Options), data)
+	one := all
+	one.work = func() error {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+		return all.work()
 	}
-	details := fmt.Sprintf("SHA-256 of one core: %.0f MB/s", median(shas))
-	b.add(row{what: "sequential verified read on one core, of SHA-256", ratio: median(one), bar: 0.95, details: details})
-	b.add(row{what: "the same with read-ahead on all cores", ratio: median(ahead), bar: 1.5, details: details})
+	took, err := turns(b.ctx, b.rounds, one, all,
+		step{work: func() error { sha256.Sum256(data); return nil }},
+		step{work: func() error { digest.OfBoth(data[:len(data)/2], data[len(data)/2:]); return nil }})
+	if err != nil {
+		return err
+	}
+	for i, c := range []struct {
+		cores string
+		bar   float64
+	}{{"one core", 0.95}, {"all cores", 1.5}} {
+		b.add(row{
+			what:  "sequential verified read on " + c.cores + ", rate of crypto/sha256 on one",
+			ratio: median(ratios(took[2].wall, took[i].wall)), bar: c.bar,
+			details: fmt.Sprintf("%.0f and %.0f MB/s; two hashes at once on one core, as reads hash, %.0f",
+				took[i].rate(b.size), took[2].rate(b.size), took[3].rate(b.size)),
+		})
+	}
 	return nil
 }
 

@@ -25,6 +25,11 @@ const (
 // slateLatency is how far away the upstream is.
 const slateLatency = 20 * time.Millisecond
 
+// slateConditions begins a row: what the sidecar gains depends on both.
+func slateConditions() string {
+	return fmt.Sprintf("SlateDB with its cache off, bucket %v away: ", slateLatency)
+}
+
 // slateUpstream is one store in memory, served as two buckets.
 type slateUpstream struct {
 	store objectstore.Store

@@ -27,7 +27,7 @@ const (
 // local files, and from net/http's file server, which shows what the way over
 // HTTP costs alone.
 func slateReads(b *bench) error {
-	if !nodeInstalled() {
+	if !b.nodeInstalled() {
 		return nil
 	}
 	upstream, err := b.openUpstream()
@@ -101,9 +101,9 @@ func (b *bench) addSlateRows(what string, ms [slateReaders][]float64, bar float6
 	faster, files := median(ratios(ms[0], ms[1])), median(ratios(ms[1], ms[2]))
 	bare := median(ratios(ms[1], ms[3]))
 	details := fmt.Sprintf("p50 of %.2f ms direct, %.2f sidecar, %.2f files, %.2f net/http", median(ms[0]), median(ms[1]), median(ms[2]), median(ms[3]))
-	b.add(row{what: "SlateDB, " + what + ": sidecar times as fast as direct", ratio: faster, bar: bar, details: details})
-	b.add(row{what: "SlateDB, " + what + ": sidecar, time of files", ratio: files, bar: 1.5, atMost: true, details: details})
-	b.add(row{what: "SlateDB, " + what + ": sidecar, time of net/http", ratio: bare, details: details})
+	b.add(row{what: slateConditions() + what + ": sidecar times as fast as direct", ratio: faster, bar: bar, details: details})
+	b.add(row{what: slateConditions() + what + ": sidecar, time of files", ratio: files, bar: 1.5, atMost: true, details: details})
+	b.add(row{what: slateConditions() + what + ": sidecar, time of net/http", ratio: bare, details: details})
 }
 
 // slateRounds has the readers take turns and returns the median

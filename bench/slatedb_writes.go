@@ -12,7 +12,7 @@ import (
 // slateWrites compares how long a real SlateDB takes to put rows, flush them and
 // compact them: direct to the upstream far away, and through a sidecar.
 func slateWrites(b *bench) error {
-	if !nodeInstalled() {
+	if !b.nodeInstalled() {
 		return nil
 	}
 	upstream, err := b.openUpstream()
@@ -28,7 +28,7 @@ func slateWrites(b *bench) error {
 	}
 	ratio := median(ratios(took[1].wall, took[0].wall))
 	b.add(row{
-		what: "SlateDB, put, flush and compact through the sidecar, time of direct", ratio: ratio, bar: 1.1, atMost: true,
+		what: slateConditions() + "put, flush and compact through the sidecar, time of direct", ratio: ratio, bar: 1.1, atMost: true,
 		details: fmt.Sprintf("%.2f and %.2f s", median(took[1].wall), median(took[0].wall)),
 	})
 	return nil

@@ -27,14 +27,24 @@ func smallFiles(b *bench) error {
 		what: "small files, bytes each", ratio: ours / float64(b.objects), bar: 300, atMost: true,
 		details: fmt.Sprintf("%.1f MB for %d files of %s", ours/1e6, b.objects, bytesText(report.Bytes)),
 	})
-	s, err := restic.store(b, source)
-	if err != nil || s == nil {
-		return err
+	if !b.installed(restic) {
+		return nil
 	}
-	defer s.remove()
-	theirs, err := treeSize(s.repository)
-	b.add(row{what: "small files, space of restic", ratio: ours / theirs, details: fmt.Sprintf("%.1f and %.1f MB", ours/1e6, theirs/1e6)})
-	return err
+	var sizes [2]float64
+	for i, p := range []peer{restic.ourSide(), restic} {
+		r, err := b.store(p, source)
+		if err != nil {
+			return err
+		}
+		if sizes[i], err = treeSize(r.path); err != nil {
+			return err
+		}
+	}
+	b.add(row{
+		what: "small files, " + restic.terms() + ", space of restic", ratio: sizes[0] / sizes[1],
+		details: fmt.Sprintf("%.1f and %.1f MB", sizes[0]/1e6, sizes[1]/1e6),
+	})
+	return nil
 }
 
 // treeSize adds up the sizes of the files at and under a path.

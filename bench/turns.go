@@ -28,8 +28,7 @@ func (s step) run() (took cost, err error) {
 	return took, err
 }
 
-// series is what a step took in each round, in seconds; CPU time is the whole
-// process's.
+// series is what a step took in each round, in seconds; see timed.
 type series struct {
 	wall, cpu []float64
 }
@@ -69,7 +68,18 @@ func ratios(of, by []float64) []float64 {
 	return out
 }
 
-// program is a step that runs a program and discards its output. Only its wall time counts.
+// fastest returns the least wall time of several steps, round by round.
+func fastest(first series, others ...series) series {
+	least := slices.Clone(first.wall)
+	for _, s := range others {
+		for i := range least {
+			least[i] = min(least[i], s.wall[i])
+		}
+	}
+	return series{wall: least}
+}
+
+// program is a step that runs a program and discards its output.
 func (b *bench) program(name string, args ...string) step {
 	return step{work: func() error {
 		cmd := b.command(name, args...)

@@ -40,7 +40,7 @@ func (b *bench) startVersitygw() (*versitygw, error) {
 	}
 	program, err := exec.LookPath(program)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "versitygw is not built (make deps) and takes no part")
+		b.lacks("versitygw")
 		return nil, nil
 	}
 	dir, err := os.MkdirTemp(b.dir, "versitygw-")
