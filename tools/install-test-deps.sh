@@ -8,6 +8,7 @@
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3; and mypy, where apt-get works
+#   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - conda-forge's litestream, SeaweedFS, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #
@@ -73,6 +74,8 @@ packages() {
 	[ -x /usr/sbin/mount.davfs ] || missing="$missing davfs2"
 	[ -x /usr/sbin/nginx ] || missing="$missing nginx"
 	[ -x /usr/bin/restic ] || missing="$missing restic"
+	[ -x /usr/bin/borg ] || missing="$missing borgbackup"
+	/usr/bin/python3 -c "import pyfuse3" 2>/dev/null || missing="$missing python3-pyfuse3"
 	[ -x /usr/bin/fusermount3 ] || missing="$missing fuse3"
 	[ -x /usr/bin/sqlite3 ] || missing="$missing sqlite3"
 	[ -x /usr/bin/git ] || missing="$missing git"
