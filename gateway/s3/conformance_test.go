@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	conformance = flag.Bool("conformance", false, "run every test of versitygw's suite and print the table of docs/s3.md")
+	conformance = flag.Bool("conformance", false, "run every test of versitygw's suite and print the results by operation")
 	only        = flag.String("conformance-only", "", "with -conformance, run the tests that match this regular expression and print their output")
 )
 
@@ -205,7 +205,7 @@ func notApplicable(name string) string {
 	return ""
 }
 
-// report prints the table of docs/s3.md and the tests that failed.
+// report prints the results by operation and the tests that failed.
 func report(t *testing.T, all []string, passed map[string]bool) {
 	type row struct{ passed, failed, not int }
 	rows := make(map[string]*row)
