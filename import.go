@@ -77,6 +77,9 @@ type ImportOptions struct {
 	// JoinedArchives makes [Tree.ImportTar] read to the end of its input, and import
 	// the archives that follow the first. Otherwise it stops at the first end marker.
 	JoinedArchives bool
+	// EndsRun says that the import is the last thing that a [DB.Run] does, which saves that
+	// a commit of its own. Outside of one, an import is a run by itself.
+	EndsRun bool
 }
 
 // Import copies a file system's files and directories into a directory of the tree. It
@@ -114,7 +117,10 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	target := v.db.engine.NewImportTarget(into, o.DryRun)
+	inner, target, err := v.importTarget(inner, "import", into, &o)
+	if err != nil {
+		return new(TransferReport), withOp(opImport, end(err))
+	}
 	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	report, err := transfer.Import(inner, target, from, into, transfer.ImportOptions{
@@ -130,7 +136,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 // directory of the tree, in archive order, many per commit. Hard links become files of
 // the same content, marked as linked; other kinds of entries are skipped and reported,
 // and so are names that the tree can't hold or that lead out of the archive. Only the
-// Progress, Problem, Change, Preserve and JoinedArchives options apply; without options,
+// Progress, Problem, Change, Preserve, JoinedArchives and EndsRun options apply; without options,
 // all metadata in the archive is kept.
 //
 // It returns the errors of [Tree.Import], and StatusIO if the reader fails, the
@@ -149,7 +155,11 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	target := v.db.engine.NewImportTarget(into, false)
+	o.DryRun = false
+	inner, target, err := v.importTarget(inner, "untar", into, &o)
+	if err != nil {
+		return new(TransferReport), withOp(opImport, end(err))
+	}
 	common := transferOptions(1, 1, o.Progress, o.Problem)
 	common.Change = callback(o.Change, newTransferChange)
 	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{

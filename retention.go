@@ -9,8 +9,10 @@ import (
 )
 
 // ForgetOptions select the revisions that [DB.Forget] keeps: those matched by any
-// option, tagged revisions, and the latest. Each count keeps that many revisions, or
-// all if it is negative. Revisions that only set or removed a tag are not counted.
+// option, tagged revisions, and the latest. The rules count finished runs (see [DB.Run]) and
+// commits that stand alone, in all and for each destination; of a run they keep the last
+// revision. Each count keeps that many, or all if it is negative, and the oldest while it has
+// room. Revisions that only set or removed a tag are not counted.
 type ForgetOptions struct {
 	KeepLast int // the newest revisions
 	// These keep the newest revision in each of the most recent hours, days, weeks
@@ -27,6 +29,12 @@ type ForgetOptions struct {
 	// no name yet is freed, too: naming it then fails with CodeUnpublished. Without
 	// any of the rules above, every revision is kept.
 	Unnamed bool
+	// Revision, if not zero, is forgotten whatever the rules say, with the other commits of
+	// its run. It must be neither tagged nor the latest. Without rules, all others stay.
+	Revision int64
+	// Grace also keeps each revision until another has followed it for this long, so that
+	// reads under way in a running program can finish. It is no rule by itself.
+	Grace time.Duration
 	// DryRun only reports what would be forgotten. It works on a read-only database,
 	// too.
 	DryRun bool
@@ -60,7 +68,7 @@ type RetainedRevision struct {
 	ID   int64
 	Time time.Time
 	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly, yearly,
-	// within, latest, tag and a name, unchanged if it has the tree of the kept revision
+	// within, oldest, recent, latest, tag and a name, unchanged if it has the tree of the kept revision
 	// before it, or all if no rule was given. It is empty if the revision is forgotten.
 	Reasons []string
 }
@@ -86,26 +94,36 @@ type RetainedRevision struct {
 // in that case); StatusConflict while the database holds writes; StatusUnavailable on a
 // read-only database; StatusCanceled and StatusClosed.
 func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport, error) {
-	const op = "forget"
-	o := orZero(options)
-	policy := o.policy()
-	if policy.Empty() && !o.Unnamed || o.KeepWithin < 0 {
-		return nil, withOp(op, invalid("the options keep nothing; set KeepLast to 1 to keep only the latest revision"))
-	}
-	var report *engine.ForgetReport
-	err := db.run(ctx, op, func(ctx context.Context) (err error) {
-		if !o.DryRun {
-			err = db.writable()
-		}
-		if err == nil {
-			report, err = db.engine.Forget(ctx, engine.ForgetOptions{Policy: policy, Unnamed: o.Unnamed, DryRun: o.DryRun})
-		}
-		return err
-	})
+	report, err := db.forget(ctx, "forget", orZero(options), engine.ForgetOptions{})
 	if err != nil {
 		return nil, err
 	}
 	return newForgetReport(report), nil
+}
+
+// forget adds a caller's options to the engine's, and runs it.
+func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (report *engine.ForgetReport, err error) {
+	with.Policy, with.Unnamed, with.Grace, with.DryRun = o.policy(), o.Unnamed, o.Grace, o.DryRun
+	if o.Revision != 0 {
+		with.Revisions = []int64{o.Revision}
+	}
+	if with.Policy.Empty() && !o.Unnamed && o.Revision == 0 && with.Purge == nil || o.KeepWithin < 0 {
+		return nil, withOp(op, errKeepsNothing())
+	}
+	err = db.run(ctx, op, func(ctx context.Context) (err error) {
+		if !o.DryRun {
+			err = db.writable()
+		}
+		if err == nil {
+			report, err = db.engine.Forget(ctx, with)
+		}
+		return err
+	})
+	return report, err
+}
+
+func errKeepsNothing() error {
+	return invalid("the options keep nothing; set KeepLast to 1 to keep only the latest revision")
 }
 
 func newForgetReport(from *engine.ForgetReport) *ForgetReport {
@@ -131,6 +149,9 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 type CompactOptions struct {
 	// Progress, when not nil, is called now and then, one call at a time.
 	Progress func(CompactProgress)
+	// Quick gives space back, but does not erase the bytes of forgotten content and names that
+	// share a page with others, which takes rewriting the tables.
+	Quick bool
 }
 
 // CompactProgress says how many bytes of free space were examined. TotalBytes grows when
@@ -152,7 +173,7 @@ type CompactReport struct {
 	// Tables says that the tables were rewritten without their free pages.
 	Tables bool
 	// Waiting reports that work may be left for the next compaction: a reader was
-	// holding the log, so the tables' free space was not reclaimed.
+	// holding the log, or reading forgotten content.
 	Waiting bool
 }
 
@@ -161,7 +182,8 @@ type CompactReport struct {
 // those versions then reject as newer_format), rewrites tables with many free pages,
 // cuts free space off the end of the file, and turns the rest into holes. Chunks stay
 // where they are. Space that Forget freed in this session is given back, too, unless a
-// reader is holding the log.
+// reader is holding the log. Unless the report says Waiting, no byte of forgotten content or
+// names is left in the file afterwards.
 //
 // Other writes wait while tables are rewritten, about a second for 100 MB, and only
 // briefly otherwise. It can be stopped and restarted at any time.
@@ -174,7 +196,7 @@ func (db *DB) Compact(ctx context.Context, options *CompactOptions) (*CompactRep
 	var report engine.CompactReport
 	err := db.run(ctx, "compact", func(ctx context.Context) (err error) {
 		if err = db.writable(); err == nil {
-			report, err = db.engine.Compact(ctx, progress)
+			report, err = db.engine.Compact(ctx, orZero(options).Quick, progress)
 		}
 		return err
 	})

@@ -50,14 +50,14 @@ func Restore(ctx context.Context, db *stardust.DB, revision int64, from, to stri
 
 // Copy copies a file or directory of a tree of the database, such as a snapshot's, to a path
 // in its present tree, with all attributes. No content is read or stored. New nodes are made
-// [stardust.MaxNodes] to a commit. Without Merge, a copy that fails part way is removed;
+// [stardust.MaxNodes] to a commit, and several commits are one run. Without Merge, a copy that fails part way is removed;
 // with it, the same call continues.
 //
 // It returns StatusNotFound when from or the directory of to is missing, StatusConflict with
 // CodeNameTaken when to exists and Merge is not set, StatusInvalidArgument for a file in
 // place of the root, and the errors of a commit. It is safe for concurrent use.
 func Copy(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string, options *CopyOptions) (*CopyReport, error) {
-	c := copier{db: db, source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), to: absolute(to), report: new(CopyReport)}
+	c := copier{source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), to: absolute(to), report: new(CopyReport)}
 	if options != nil {
 		c.options = *options
 	}
@@ -70,21 +70,33 @@ func Copy(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to s
 		return c.report, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
 	}
 	c.updates.SetLimit(parallelUpdates)
-	err = cmp.Or(c.walk(ctx, top), c.updates.Wait(), ctx.Err())
+	err = db.Run(ctx, &stardust.RunOptions{Command: "copy"}, func(inRun context.Context) error {
+		c.alone, c.tree, c.patch = c.tree, db.Tree().WithContext(inRun), func(entity int64, attributes *stardust.Document) error {
+			_, err := db.PatchContext(inRun, entity, attributes, 0)
+			return err
+		}
+		if top.Kind == stardust.KindFile {
+			c.tree = c.alone
+		}
+		return cmp.Or(c.walk(ctx, top), c.updates.Wait(), ctx.Err())
+	})
 	if err != nil && !c.options.Merge && c.report.Top.Entity != 0 {
 		// Part of a copy is of no use, even when the caller has gone.
-		err = errors.Join(err, c.tree.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.report.Top.Entity))
+		err = errors.Join(err, c.alone.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.report.Top.Entity))
 	}
 	return c.report, err
 }
 
 // copier is a copy under way.
 type copier struct {
-	db           *stardust.DB
-	source, tree stardust.Tree
-	to           string // absolute
-	inPlace      bool   // the copy goes where the source was, and so keeps its hard links
-	options      CopyOptions
+	source stardust.Tree
+	// tree and patch write as part of the copy's run; alone writes a copy that is one commit.
+	tree, alone stardust.Tree
+	patch       func(entity int64, attributes *stardust.Document) error
+	several     bool   // something else than the last batch may be written
+	to          string // absolute
+	inPlace     bool   // the copy goes where the source was, and so keeps its hard links
+	options     CopyOptions
 
 	batch   []stardust.NewNode
 	parents []*directory // of the walk's current node, from the one above the top
@@ -104,7 +116,7 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 	above, name := path.Split(c.to)
 	parent, err := c.tree.Resolve(above)
 	if err != nil && c.options.Parents {
-		parent, _, err = c.tree.MakeDirectories(above)
+		parent, _, err = c.alone.MakeDirectories(above)
 	}
 	if err != nil {
 		return err
@@ -126,10 +138,15 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 		}
 		c.parents = append(c.parents[:depth+1], made)
 		if len(c.batch) == stardust.MaxNodes {
+			c.several = true
 			if err := c.flush(); err != nil {
 				return err
 			}
 		}
+	}
+	if !c.several {
+		_ = c.updates.Wait() // they wrote nothing, and the caller asks again
+		c.tree = c.alone
 	}
 	return c.flush()
 }
@@ -173,6 +190,7 @@ func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *s
 		})
 		return nil
 	}
+	c.several = c.several || source.Record != now
 	c.updates.Go(func() (err error) {
 		after := now
 		switch {
@@ -180,7 +198,7 @@ func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *s
 		case now.Kind == stardust.KindFile:
 			after, err = c.tree.PutPublished(at, source.Record.Digest, &stardust.PutOptions{Attributes: attributes})
 		default:
-			_, err = c.db.Patch(now.Entity, attributes, 0)
+			err = c.patch(now.Entity, attributes)
 		}
 		if err == nil && now.Kind == stardust.KindFile {
 			c.count(source.Path == "", now, after)

@@ -120,11 +120,17 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 		return im.plan(ctx, e, file, from, root, into)
 	}
 	err = e.Write(ctx, file, true, func(s *open.Session) error {
-		entity, err := makeTarget(s, into, root)
+		source, err := filepath.Abs(from)
 		if err != nil {
 			return err
 		}
-		return im.transfer(ctx, e, s, from, root, entity, into)
+		return inRun(ctx, s, &stardust.RunOptions{Command: "import", Sources: []string{source}, Destinations: []string{into}}, func(ctx context.Context, s *open.Session) error {
+			entity, err := makeTarget(s, into, root)
+			if err != nil {
+				return err
+			}
+			return im.transfer(ctx, e, s, from, root, entity, into)
+		})
 	})
 	return ui.Stopped(ctx, err, "run the same command again to continue")
 }
@@ -182,7 +188,7 @@ func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, from
 	options := &stardust.ImportOptions{
 		Workers: im.workers, Progress: im.progress(b), Problem: im.problem(b),
 		Delete: im.delete, DeleteExcluded: im.excluded, Exclude: im.exclude, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
-		ReadAll: im.readAll, DryRun: im.dryRun, Message: im.message,
+		ReadAll: im.readAll, DryRun: im.dryRun, Message: im.message, EndsRun: true,
 		Change:   im.change(e, func(path string) string { return absolute(join(into, path)) }, im.dryRun),
 		Preserve: stardust.Preserve(im.preserve),
 	}

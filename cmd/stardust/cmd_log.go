@@ -22,11 +22,12 @@ const logChanges = 8
 
 // logFlags holds the flags of log.
 type logFlags struct {
-	from   revision
-	last   int
-	all    bool
-	entity bool
-	json   bool
+	from    revision
+	last    int
+	all     bool
+	entity  bool
+	commits bool
+	json    bool
 	sizes
 	tags map[int64][]string // names of revisions
 }
@@ -37,8 +38,8 @@ func newLogCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log FILE [PATH]",
 		Short: "Show the history of the database, or of one file or directory",
-		Long: `Show the database's transactions, oldest first, and what each did: + created, -
-removed, > moved, ~ changed content, = patched.
+		Long: `Show the database's runs and other commits, oldest first, and what each did: + created,
+- removed, > moved, ~ changed content, = patched.
 
 With PATH, show every version that the path had, also if programs saved it by renaming,
 or it was removed. --entity follows the one file or directory that has the path (at the
@@ -72,6 +73,7 @@ revision of --at) through all of its names instead.`,
 	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the most recent entries (0: all)")
 	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes in each transaction, not just the first few")
 	cmd.Flags().BoolVar(&h.entity, "entity", false, "with PATH, follow that file or directory through its renames, not the path")
+	cmd.Flags().BoolVar(&h.commits, "commits", false, "show each commit of a run on its own, as --json does")
 	jsonFlag(cmd, &h.json)
 	h.addFlags(cmd)
 	return cmd
@@ -87,62 +89,40 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at
 	for _, tag := range tags {
 		h.tags[tag.Revision] = append(h.tags[tag.Revision], tag.Name)
 	}
-	var kept []stardust.Transaction // each waits for the time of the next, or to be among the last
-	var after time.Time             // of the transaction that follows them
-	flush := func() error {
-		for i := range kept {
-			next := after
-			if i+1 < len(kept) {
-				next = kept[i+1].Time
-			}
-			if err := h.transaction(ctx, e, s, &kept[i], next); err != nil {
-				return err
-			}
-		}
-		kept = kept[:0]
-		return nil
-	}
-	for t, err := range s.DB.Transactions(h.from.number) {
-		after = t.Time
-		if h.last == 0 {
-			err = cmp.Or(flush(), err)
-		}
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if at.set && t.ID > at.number {
-			break
-		}
-		if h.last > 0 && len(kept) == h.last {
-			kept = append(kept[:0], kept[1:]...)
-		}
-		kept, after = append(kept, t), time.Time{}
-	}
-	return flush()
-}
-
-// transaction prints a transaction; next is the time of the following one, if there is any.
-func (h *logFlags) transaction(ctx context.Context, e *env, s *open.Session, t *stardust.Transaction, next time.Time) error {
-	var options history.ChangesOptions
+	options := history.LogOptions{From: h.from.number, Until: at.number, Last: h.last, Commits: h.commits || h.json}
 	if !h.all && !h.json {
 		options.Limit = logChanges
 	}
-	changes, err := history.ChangesOf(ctx, s.DB, t, &options)
-	if err != nil {
-		return err
+	if at.set && at.number == 0 {
+		return nil
 	}
+	for entry, err := range history.Log(ctx, s.DB, &options) {
+		if err == nil {
+			err = h.entry(e, &entry)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// entry prints a run or a commit.
+func (h *logFlags) entry(e *env, entry *history.Entry) error {
+	t, changes := &entry.Transaction, &entry.Changes
 	show := newChanges(changes.List)
 	if h.json {
 		return e.PrintJSON(struct {
-			Revision int64     `json:"revision"`
-			Time     time.Time `json:"time"`
-			Message  string    `json:"message,omitempty"`
-			Tags     []string  `json:"tags,omitempty"`
-			Changes  []change  `json:"changes"`
-			Gone     bool      `json:"forgotten,omitempty"`
-		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten})
+			Revision int64         `json:"revision"`
+			Time     time.Time     `json:"time"`
+			Message  string        `json:"message,omitempty"`
+			Tags     []string      `json:"tags,omitempty"`
+			Changes  []change      `json:"changes"`
+			Gone     bool          `json:"forgotten,omitempty"`
+			Run      *stardust.Run `json:"run,omitempty"`
+		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten, entry.Run})
 	}
-	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), next), h.headline(t, changes.Counts))
+	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), entry.Next), h.headline(e, entry))
 	for line := range strings.Lines(t.Message()) {
 		e.Println("    " + e.Name(strings.TrimSuffix(line, "\n")))
 	}
@@ -160,15 +140,18 @@ func (h *logFlags) transaction(ctx context.Context, e *env, s *open.Session, t *
 }
 
 // headline says in one line what a transaction did, and which tags name it.
-func (h *logFlags) headline(t *stardust.Transaction, counts map[history.Action]int) string {
-	parts := []string{}
-	if text := summarize(counts); text != "" {
+func (h *logFlags) headline(e *env, entry *history.Entry) string {
+	t, parts := &entry.Transaction, []string{}
+	if text := summarize(entry.Changes.Counts); text != "" {
 		parts = append(parts, text)
 	}
 	for _, name := range t.TagNames() {
 		parts = append(parts, "tag "+name)
 	}
 	text := strings.Join(parts, ", ")
+	if entry.Run != nil {
+		text = strings.TrimSpace(text + "  " + h.describeRun(e, entry.Run, t.Forgotten))
+	}
 	if t.Forgotten {
 		text += "  (forgotten)"
 	}
@@ -176,6 +159,22 @@ func (h *logFlags) headline(t *stardust.Transaction, counts map[history.Action]i
 		text += "  [" + strings.Join(names, ", ") + "]"
 	}
 	return text
+}
+
+// describeRun says what a run was, what it added, and how it ended.
+func (h *logFlags) describeRun(e *env, run *stardust.Run, forgotten bool) string {
+	text := e.Name(cmp.Or(run.Command, "run"))
+	if len(run.Sources) > 0 {
+		text += " of " + e.Name(strings.Join(run.Sources, ", "))
+	}
+	text += ", " + h.phrase(run.Bytes) + " added"
+	if run.Failed > 0 {
+		text += fmt.Sprintf(", %d failed", run.Failed)
+	}
+	if !run.Finished && !forgotten {
+		text += ", unfinished"
+	}
+	return "(" + text + ")"
 }
 
 // summarize counts changes by what they did.

@@ -53,16 +53,18 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")
 	}
 	err = e.Write(ctx, file, true, func(s *open.Session) error {
-		entity, err := makeDirectories(s, into)
-		if err != nil {
-			return err
-		}
-		b := e.NewBar("untar", 0)
-		report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
-			Progress: t.progress(b), Problem: t.problem(b), Preserve: stardust.Preserve(keep), JoinedArchives: true,
+		return inRun(ctx, s, &stardust.RunOptions{Command: "untar", Destinations: []string{into}}, func(ctx context.Context, s *open.Session) error {
+			entity, err := makeDirectories(s, into)
+			if err != nil {
+				return err
+			}
+			b := e.NewBar("untar", 0)
+			report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
+				Progress: t.progress(b), Problem: t.problem(b), Preserve: stardust.Preserve(keep), JoinedArchives: true, EndsRun: true,
+			})
+			b.Done(report.Bytes)
+			return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)
 		})
-		b.Done(report.Bytes)
-		return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)
 	})
 	return ui.Stopped(ctx, err, "what arrived so far is kept; run the same command again")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 
 	"github.com/stardustdb/stardust"
@@ -15,4 +16,11 @@ func makeDirectories(s *open.Session, p string) (int64, error) {
 		err = open.ErrNotDirectory // more can be said where a directory and a file swap
 	}
 	return r.Entity, ui.About(absolute(p), err)
+}
+
+// inRun calls fn with a session whose commits are one run.
+func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
+	return s.DB.Run(ctx, options, func(ctx context.Context) error {
+		return fn(ctx, &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx)})
+	})
 }

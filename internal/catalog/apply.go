@@ -202,7 +202,7 @@ func (t *Tx) endAttribute(id int64, f *Fact) error {
 		return err
 	}
 	var old AttributeRow
-	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? AND until IN (0, ?)`,
+	err = t.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name = ? AND until IN (0, ?) ORDER BY revision DESC`,
 		func(s *sqlite3.Stmt) (_ bool, err error) {
 			old, err = scanAttribute(s, f.Entity)
 			return false, err

@@ -156,3 +156,13 @@ func appendLong(b, column []byte) []byte {
 	b = time.Unix(0, nanoseconds).UTC().AppendFormat(b, time.RFC3339Nano)
 	return append(b, afterTime...)
 }
+
+// AttributeRows calls fn with the past and present rows of an entity's attributes whose names
+// have a prefix of ASCII, by name and then by revision, until fn returns false.
+func (v *View) AttributeRows(entity int64, prefix string, fn func(*AttributeRow) bool) error {
+	return v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = ? AND name >= ? AND name < ? ORDER BY name, revision`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			a, err := scanAttribute(s, entity)
+			return err == nil && fn(&a), err
+		}, entity, []byte(prefix), []byte(prefix+"\xff"))
+}

@@ -109,6 +109,7 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		return err
 	}
 	t.hasRow(kindChunk, c.ID)
+	t.added += c.Kept()
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())
 }

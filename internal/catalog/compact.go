@@ -35,10 +35,10 @@ func (t *Tx) shorten() error {
 	return t.raise(shortVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+schemaSince3+setShortVersion)
 }
 
-// Vacuum rewrites the tables without their free pages, when these are many, and
-// reports whether it did. Nothing else is written meanwhile; reads go on. It
+// Vacuum rewrites the tables without their free pages, when these are many or, with erase,
+// when they may have bytes of forgotten rows, and reports whether it did. Nothing else is written meanwhile; reads go on. It
 // needs temporary disk space of the tables' size.
-func (c *Catalog) Vacuum(ctx context.Context) (done bool, err error) {
+func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error) {
 	got, err := c.borrow(ctx, c.writer, false)
 	if err != nil {
 		return false, err
@@ -49,7 +49,11 @@ func (c *Catalog) Vacuum(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	all, err := got.number(`PRAGMA page_count`)
-	if err != nil || free*vacuumPart < all {
+	if err != nil {
+		return false, err
+	}
+	forgot, err := (&View{got, Live}).Setting(settingForgot)
+	if err != nil || free*vacuumPart < all && (forgot == "" || !erase) {
 		return false, err
 	}
 	before := got.sq.SetInterrupt(ctx)
@@ -63,6 +67,9 @@ func (c *Catalog) Vacuum(ctx context.Context) (done bool, err error) {
 		// SQLite does not say which of the two files it could not write.
 		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them both beside the file and in %s (TMPDIR): %w",
 			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
+	}
+	if err == nil && forgot != "" {
+		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, "") })
 	}
 	return err == nil, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }

@@ -18,10 +18,24 @@ type Forgetting struct {
 	Chunks       []Chunk
 	ChunkBytes   int64
 	Transactions int64 // removed entirely
+	Shared       int64 // payloads of purged files that other files keep
 
 	keep     []int64 // ascending
 	gaps     Gaps    // as they will be
 	affected map[int64]bool
+	purged   map[int64]bool // entities that go from every revision
+	ofPurged map[int64]bool // their payloads
+	// changes has the attribute facts of the entities with many rows, by transaction.
+	changes map[int64]map[int64][]Fact
+}
+
+// AttributePurge is written to the root directory by the commit of a purge, which changes the
+// tree without a fact about it.
+const AttributePurge = "stardust/purge"
+
+// stays reports whether an entity's row for the range [from, until) is kept.
+func (f *Forgetting) stays(entity, from, until int64) bool {
+	return !f.purged[entity] && f.keeps(from, until)
 }
 
 // keeps reports whether a kept revision is in the range [from, until).
@@ -32,17 +46,30 @@ func (f *Forgetting) keeps(from, until int64) bool {
 
 // Forgetting computes what would be removed if only these revisions were kept:
 // ascending, each a transaction's and readable, the last one among them. With unnamed,
-// the payloads that no file ever referenced are removed, too. It fails while rows that
+// the payloads that no file ever referenced are removed, too. Purged entities go from all
+// revisions, the latest included; no other node may ever have been in one. It fails while rows that
 // say what is in use are damaged.
-func (v *View) Forgetting(keep []int64, unnamed bool) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, affected: make(map[int64]bool)}
+func (v *View) Forgetting(keep []int64, unnamed bool, purged map[int64]bool) (*Forgetting, error) {
+	f := &Forgetting{keep: keep, affected: make(map[int64]bool), purged: purged, ofPurged: make(map[int64]bool), changes: make(map[int64]map[int64][]Fact)}
 	if err := v.findGaps(f); err != nil {
 		return f, err
 	}
 	candidates := make(map[int64]bool) // payloads
-	if f.gaps != nil {
+	if f.gaps != nil || len(purged) > 0 {
 		if err := v.findVersions(f, candidates); err != nil {
 			return nil, err
+		}
+	}
+	for entity := range purged {
+		n, live, err := v.Node(entity)
+		if err != nil {
+			return nil, err
+		}
+		if f.affected[entity] = true; live {
+			f.Versions++
+		}
+		if n.File {
+			candidates[n.Payload], f.ofPurged[n.Payload] = true, true
 		}
 	}
 	if unnamed {
@@ -57,6 +84,9 @@ func (v *View) Forgetting(keep []int64, unnamed bool) (*Forgetting, error) {
 		}
 		if named {
 			delete(candidates, id)
+		}
+		if named && f.ofPurged[id] {
+			f.Shared++
 		}
 	}
 	return f, v.findPayloads(f, candidates)
@@ -106,13 +136,16 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			if err := scanVersion(s, &old); err != nil {
 				return false, err
 			}
-			if f.keeps(old.Revision, old.Until) {
+			if f.stays(old.Entity, old.Revision, old.Until) {
 				return true, nil
 			}
 			f.Versions++
 			f.affected[old.Entity] = true
 			if old.File {
 				payloads[old.Payload] = true
+			}
+			if old.File && f.purged[old.Entity] {
+				f.ofPurged[old.Payload] = true
 			}
 			return true, nil
 		})
@@ -142,13 +175,15 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 
 // namedStill reports whether a node or a kept version references a payload.
 func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
-	err = v.conn.query(`SELECT 1 FROM node WHERE payload = ? LIMIT 1`,
-		func(*sqlite3.Stmt) (bool, error) { named = true; return false, nil }, payload)
+	err = v.conn.query(`SELECT entity FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
+		named = !f.purged[s.ColumnInt64(0)]
+		return !named, nil
+	}, payload)
 	if err != nil || named {
 		return named, err
 	}
-	err = v.conn.query(`SELECT revision, until FROM version WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = f.keeps(s.ColumnInt64(0), s.ColumnInt64(1))
+	err = v.conn.query(`SELECT entity, revision, until FROM version WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
+		named = f.stays(s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnInt64(2))
 		return !named, nil
 	}, payload)
 	return named, err

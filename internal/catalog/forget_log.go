@@ -45,7 +45,7 @@ func (t *Tx) rewrite(f *Forgetting, tr *Transaction) error {
 		}
 		if entity := rest[0].Entity; f.affected[entity] {
 			touched = true
-			left, err := t.factsOf(entity, tr.ID)
+			left, err := t.factsOf(f, entity, tr.ID)
 			if err != nil {
 				return err
 			}
@@ -75,23 +75,37 @@ func (t *Tx) rewrite(f *Forgetting, tr *Transaction) error {
 }
 
 // factsOf returns what a transaction did to an entity, according to the remaining rows.
-func (t *Tx) factsOf(entity, transaction int64) ([]Fact, error) {
+func (t *Tx) factsOf(f *Forgetting, entity, transaction int64) ([]Fact, error) {
 	facts, name, err := t.nodeFacts(entity, transaction)
 	if err != nil || name == "" && entity != Root {
 		return nil, err
 	}
-	all, err := t.attributes(entity)
-	for i, a := range all {
-		if a.Revision == transaction {
-			facts = append(facts, Raw(entity, a.Name, a.Value))
-		}
-		again := i+1 < len(all) && all[i+1].Name == a.Name && all[i+1].Revision == transaction
-		if a.Until == transaction && !again {
-			facts = append(facts, Retract(entity, a.Name))
-		}
-	}
+	changes, err := t.attributeFacts(f, entity)
+	facts = append(facts, changes[transaction]...)
 	if len(facts) == 0 && entity != Root { // unchanged except for its revision
 		facts = append(facts, String(entity, AttributeName, name))
+	}
+	return facts, err
+}
+
+// fewRows is how many attribute rows are cheaper to read again than to keep.
+const fewRows = 8
+
+// attributeFacts returns what each transaction did to an entity's attributes.
+func (t *Tx) attributeFacts(f *Forgetting, entity int64) (map[int64][]Fact, error) {
+	if known, ok := f.changes[entity]; ok {
+		return known, nil
+	}
+	all, err := t.attributes(entity)
+	facts := make(map[int64][]Fact, len(all))
+	for i, a := range all {
+		facts[a.Revision] = append(facts[a.Revision], Raw(entity, a.Name, a.Value))
+		if again := i+1 < len(all) && all[i+1].Name == a.Name && all[i+1].Revision == a.Until; !again && a.Until != forever {
+			facts[a.Until] = append(facts[a.Until], Retract(entity, a.Name))
+		}
+	}
+	if len(all) > fewRows {
+		f.changes[entity] = facts
 	}
 	return facts, err
 }

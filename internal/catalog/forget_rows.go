@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -12,19 +13,25 @@ import (
 // a version extends to the next kept one, and a transaction's record has the facts that
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if f.gaps == nil { // every revision stays
-		if len(f.Payloads) > 0 {
-			if err := t.removeRow(kindUnnamed, 1); err != nil {
-				return err
-			}
+	if len(f.purged) > 0 || f.gaps == nil && len(f.Payloads) > 0 { // no gap tells of these
+		if err := t.removeRow(kindUnnamed, 1); err != nil {
+			return err
 		}
+	}
+	if f.gaps == nil && len(f.purged) == 0 {
 		return t.dropRows(f)
+	}
+	if err := t.SetSetting(settingForgot, "yes"); err != nil {
+		return err
 	}
 	for _, entity := range slices.Sorted(maps.Keys(f.affected)) {
 		var err error
-		if entity == Root {
+		switch {
+		case entity == Root:
 			err = t.forgetNotes(f)
-		} else {
+		case f.purged[entity]:
+			err = t.purge(entity)
+		default:
 			err = t.forgetVersions(f, entity)
 		}
 		if err != nil {
@@ -34,10 +41,18 @@ func (t *Tx) Forget(f *Forgetting) error {
 	if err := t.rewriteLog(f); err != nil {
 		return err
 	}
-	if err := t.dropRows(f); err != nil {
+	if err := t.dropRows(f); err != nil || f.gaps == nil {
 		return err
 	}
 	return t.SetGaps(f.gaps)
+}
+
+// purge removes every row of an entity.
+func (t *Tx) purge(entity int64) error {
+	return cmp.Or(
+		t.conn.exec(`DELETE FROM node WHERE entity = ?`, entity),
+		t.conn.exec(`DELETE FROM version WHERE entity = ?`, entity),
+		t.conn.exec(`DELETE FROM attribute WHERE entity = ?`, entity))
 }
 
 // SetGaps records which revisions were forgotten, and raises the tables to

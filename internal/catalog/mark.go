@@ -87,5 +87,5 @@ func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
 // ofNodes reports whether a transaction is about a node, not only about the
 // database.
 func (t *Transaction) ofNodes() bool {
-	return slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root })
+	return slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root || f.Attribute == AttributePurge })
 }

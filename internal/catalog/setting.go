@@ -10,6 +10,9 @@ import (
 // file is written, not what it holds.
 const SettingCompression = "compression"
 
+// settingForgot is not empty while unused parts of pages may have bytes of forgotten rows.
+const settingForgot = "forgot"
+
 func settingSum(name, value []byte) *rowsum { return newRowsum('s').bytes(name).bytes(value) }
 
 // Setting returns a setting of the file, empty when it was never set.

@@ -17,6 +17,8 @@ type Tx struct {
 	last int64
 	// rows are the largest ids that rows of each kind ever had, zero while not looked up.
 	rows [kindUnnamed + 1]int64
+	// added counts the stored bytes of the chunks that this Tx inserted.
+	added int64
 	// published holds some of the payloads inserted by this Tx.
 	published map[digest.Digest]Payload
 }
@@ -31,6 +33,9 @@ func (t *Tx) version() (version int64, err error) {
 	}
 	return t.tables, err
 }
+
+// AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
+func (t *Tx) AddedBytes() int64 { return t.added }
 
 // raise brings tables of an older version to a version.
 func (t *Tx) raise(to int64, set string) error {

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -101,6 +102,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 		for _, r := range group {
 			r.revision, r.err = 0, nil
 			p := &Plan{tx: tx, next: next}
+			bytes := tx.AddedBytes()
 			if err := r.Plan(p); err != nil {
 				if !tree.Refused(err) {
 					return err
@@ -112,11 +114,18 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.revision, next = p.replayed, p.next
 				continue
 			}
+			at := now
+			if r.run != nil {
+				if err := r.run.sign(r, p, tx.AddedBytes()-bytes); err != nil {
+					return err
+				}
+				at = cmp.Or(r.run.time, now)
+			}
 			if len(p.facts) == 0 {
 				judged = judged || !r.Local
 				continue
 			}
-			t := p.transaction(now)
+			t := p.transaction(at)
 			if err := tx.Apply(t); err != nil {
 				return err
 			}

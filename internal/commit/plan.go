@@ -23,6 +23,8 @@ type Plan struct {
 	replayed int64
 	// left are the nodes that earlier previews took from the place where the tables have them.
 	left map[int64]bool
+	// finishes says that the write ends its run; marked, that it says so even without other facts.
+	finishes, marked bool
 }
 
 // Tx returns the tables, to read them and to write data outside the tree: rows of

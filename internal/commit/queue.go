@@ -63,6 +63,9 @@ type request struct {
 	always bool
 	// alone runs in place of the plan, outside of any transaction.
 	alone func() error
+	// run is the one that the write is part of, or nil; finishes says that it is its last.
+	run      *Run
+	finishes bool
 
 	revision int64
 	err      error
@@ -95,7 +98,11 @@ func (q *Queue) Close() {
 // before the write's turn comes, it returns ctx's error and nothing is written;
 // after that it waits, so that the caller knows.
 func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
-	return q.commit(&request{Write: w, ctx: ctx})
+	r := &request{Write: w, ctx: ctx, run: q.RunOf(ctx)}
+	if r.run != nil {
+		defer r.run.settle(r)
+	}
+	return q.commit(r)
 }
 
 func (q *Queue) commit(r *request) (int64, error) {

@@ -1,6 +1,8 @@
 package container
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -17,6 +19,39 @@ func (c *Container) Punch(off, n int64) (bool, error) {
 		return true, nil
 	}
 	return c.disk.punch(begin, end-begin)
+}
+
+// Erase is Punch, and also writes zeros over what is left of the range.
+func (c *Container) Erase(off, n int64) (punched bool, err error) {
+	if punched, err = c.Punch(off, n); err != nil {
+		return false, err
+	}
+	begin, end := align(off, PageSize), (off+n)/PageSize*PageSize
+	if !punched || begin >= end {
+		return punched, c.zero(off, off+n)
+	}
+	return true, cmp.Or(c.zero(off, begin), c.zero(end, off+n))
+}
+
+// zero writes only where there are other bytes, so that no hole takes room again.
+func (c *Container) zero(from, until int64) error {
+	const window = 256 << 10
+	buffer := make([]byte, min(window, until-from))
+	for ; from < until; from += window {
+		n, err := c.disk.readAt(buffer[:min(window, until-from)], from)
+		if err != nil && !isEOF(err) {
+			return err
+		}
+		dirty := bytes.TrimLeft(buffer[:n], "\x00")
+		at := from + int64(n-len(dirty))
+		if dirty = bytes.TrimRight(dirty, "\x00"); len(dirty) > 0 {
+			clear(dirty)
+			if err := c.disk.write(at, dirty); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // Sizes returns the file's size, and how many bytes of the file system it takes.

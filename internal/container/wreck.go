@@ -195,5 +195,8 @@ func (w *Wreck) Close() error {
 // Punch implements heap.File. It fails.
 func (w *Wreck) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
 
+// Erase implements heap.File. It fails.
+func (w *Wreck) Erase(int64, int64) (bool, error) { return false, ErrReadOnly }
+
 // Dense reports whether the file's records may be dense.
 func (w *Wreck) Dense() bool { return !w.whole || w.c.Dense() }

@@ -25,9 +25,10 @@ type CompactReport struct {
 }
 
 // Compact gives the file's free space back to the file system, between commits.
-// Progress may be nil.
-func (e *Engine) Compact(ctx context.Context, progress func(CompactProgress)) (CompactReport, error) {
-	c := compaction{engine: e, progress: progress, punched: make(map[container.Extent]bool)}
+// Unless it is quick, it also erases what is left of forgotten content and rows. Progress
+// may be nil.
+func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
+	c := compaction{engine: e, erase: !quick, progress: progress, punched: make(map[container.Extent]bool)}
 	err := c.run(ctx)
 	return c.report, err
 }
@@ -35,6 +36,7 @@ func (e *Engine) Compact(ctx context.Context, progress func(CompactProgress)) (C
 // compaction is one compaction under way.
 type compaction struct {
 	engine   *Engine
+	erase    bool
 	progress func(CompactProgress)
 	report   CompactReport
 	punched  map[container.Extent]bool
@@ -58,14 +60,14 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
 		return err
 	}
-	if c.report.Tables, err = c.engine.Catalog.Vacuum(ctx); err != nil {
+	if c.report.Tables, err = c.engine.Catalog.Vacuum(ctx, c.erase); err != nil {
 		return err
 	}
 	settled, err := c.engine.Catalog.Settle(ctx, c.settle)
 	if err != nil {
 		return err
 	}
-	c.report.Waiting = !settled
+	c.report.Waiting = !settled || c.engine.Payloads.Departing()
 	if err := c.lowerTrailer(ctx); err != nil {
 		return err
 	}
@@ -127,11 +129,11 @@ func (c *compaction) giveBack(ctx context.Context) error {
 	}
 	holes := slices.DeleteFunc(c.engine.Heap.Holes(), func(h container.Extent) bool { return c.punched[h] })
 	all := c.examined + total(holes)
-	for len(holes) > 0 && c.report.Holes {
+	for len(holes) > 0 && (c.report.Holes || c.erase) {
 		n := min(compactStep, len(holes))
 		err := c.step(ctx, func() error {
 			for _, h := range holes[:n] {
-				can, err := c.engine.Heap.Punch(h)
+				can, err := c.engine.Heap.Punch(h, c.erase)
 				if err != nil {
 					return err
 				}

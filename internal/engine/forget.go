@@ -2,7 +2,7 @@ package engine
 
 import (
 	"context"
-	"slices"
+	"strconv"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -18,6 +18,12 @@ type ForgetOptions struct {
 	Policy  retain.Policy // an empty one keeps all revisions
 	Unnamed bool          // payloads that no file ever named go, too
 	DryRun  bool
+	// Revisions go whatever the policy says.
+	Revisions []int64
+	// Purge, if not nil, selects the paths that go from every revision.
+	Purge func(path string, directory bool) bool
+	// Grace keeps the revisions that were the latest within this time.
+	Grace time.Duration
 }
 
 // ForgetReport says what a forget did, or would do.
@@ -26,6 +32,8 @@ type ForgetReport struct {
 	Revisions []RetainedRevision
 	// Gone is the data removed along with the forgotten revisions.
 	Gone *catalog.Forgetting
+	// Purge is nil unless paths were purged.
+	Purge *tree.Purge
 	// LeftChunks and LeftBytes count the chunks still stored.
 	LeftChunks, LeftBytes int64
 }
@@ -72,6 +80,9 @@ func (f *forgetting) run(ctx context.Context) error {
 		if err := f.engine.Payloads.Depart(&tx.View, f.report.Gone.Payloads); err != nil {
 			return err
 		}
+		if purge := f.report.Purge; purge != nil {
+			p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
+		}
 		return tx.Forget(f.report.Gone)
 	}})
 	if err != nil {
@@ -88,75 +99,29 @@ func (f *forgetting) run(ctx context.Context) error {
 }
 
 // look determines what to remove, and reports it.
-func (f *forgetting) look(v *catalog.View) error {
+func (f *forgetting) look(v *catalog.View) (err error) {
 	f.report = ForgetReport{}
-	keep, err := f.choose(v)
-	if err != nil {
+	r := &f.report
+	if r.Revisions, err = choose(v, &f.options, f.engine.options.Now()); err != nil {
 		return err
 	}
-	r := &f.report
-	if r.Gone, err = v.Forgetting(keep, f.options.Unnamed); err != nil {
+	var keep []int64
+	for _, revision := range r.Revisions {
+		if revision.Reasons != nil {
+			keep = append(keep, revision.ID)
+		}
+	}
+	var purged map[int64]bool
+	if f.options.Purge != nil {
+		if r.Purge, err = tree.FindPurge(v, f.options.Purge); err != nil {
+			return err
+		}
+		purged = r.Purge.Entities
+	}
+	if r.Gone, err = v.Forgetting(keep, f.options.Unnamed, purged); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
 	r.LeftChunks, r.LeftBytes = totals.Chunks-int64(len(r.Gone.Chunks)), totals.Stored-r.Gone.ChunkBytes
 	return err
-}
-
-// choose returns the revisions to keep, ascending.
-func (f *forgetting) choose(v *catalog.View) (keep []int64, err error) {
-	all, err := v.Revisions() // the last one first
-	if err != nil || len(all) == 0 {
-		return nil, err
-	}
-	reasons := f.reasons(all)
-	err = tree.Tags(v, func(t tree.Tag) bool {
-		i := slices.IndexFunc(all, func(r catalog.Revision) bool { return r.ID <= t.Revision })
-		if i >= 0 {
-			reasons[i] = append(reasons[i], "tag "+t.Name)
-		}
-		return true
-	})
-	if err != nil {
-		return nil, err
-	}
-	for i, r := range slices.Backward(all) {
-		// It costs no content, and without it a kept state could not be found by any time
-		// between this revision and the next.
-		if r.Same && reasons[i] == nil && reasons[i+1] != nil {
-			reasons[i] = []string{"unchanged"}
-		}
-		f.report.Revisions = append(f.report.Revisions, RetainedRevision{r.ID, r.Time, reasons[i]})
-		if reasons[i] != nil {
-			keep = append(keep, r.ID)
-		}
-	}
-	return keep, nil
-}
-
-// reasons returns which rules keep each revision. A revision with the same tree as its
-// predecessor is not counted: setting a tag must not push a state out.
-func (f *forgetting) reasons(all []catalog.Revision) [][]string {
-	if f.options.Policy.Empty() {
-		return slices.Repeat([][]string{{"all"}}, len(all))
-	}
-	var counted []int
-	var times, allTimes []time.Time
-	for i := range all {
-		allTimes = append(allTimes, all[i].Time)
-		if !all[i].Same {
-			counted, times = append(counted, i), append(times, all[i].Time)
-		}
-	}
-	f.options.Policy.Now = f.engine.options.Now()
-	// A duration counts nothing, so it keeps those revisions too.
-	recent := retain.Policy{Within: f.options.Policy.Within, Now: f.options.Policy.Now}
-	reasons := recent.Reasons(allTimes)
-	for j, why := range f.options.Policy.Reasons(times) {
-		reasons[counted[j]] = why
-	}
-	if reasons[0] == nil {
-		reasons[0] = []string{"latest"}
-	}
-	return reasons
 }

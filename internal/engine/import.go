@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -28,14 +29,39 @@ type ImportTarget struct {
 	started     bool
 	began, made int64
 	previews    commit.Previews // of a dry run
+
+	run     *commit.Run // nil in a dry run
+	endsRun bool        // nothing of the run follows the import
+	ending  bool        // the next commit is its last
+	failed  int64       // as far as the run was told
 }
 
 var _ transfer.Target = (*ImportTarget)(nil)
 
-// NewImportTarget returns the target of one import into a directory. A dry one changes
-// nothing.
-func (e *Engine) NewImportTarget(into int64, dry bool) *ImportTarget {
-	return &ImportTarget{engine: e, into: into, dry: dry, own: e.ownFiles()}
+// NewImportTarget returns the target of one import into a directory, as part of a run or as
+// its end. Without a run it is a dry one, which changes nothing.
+func (e *Engine) NewImportTarget(into int64, run *commit.Run, endsRun bool) *ImportTarget {
+	return &ImportTarget{engine: e, into: into, dry: run == nil, own: e.ownFiles(), run: run, endsRun: endsRun && run != nil}
+}
+
+// Ending lets the next commit finish the run.
+func (t *ImportTarget) Ending(failed int64) {
+	if !t.dry {
+		t.run.Fail(failed - t.failed)
+	}
+	t.ending, t.failed = t.endsRun, failed
+}
+
+// Finish marks the run as finished, if the import ends it.
+func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
+	if t.Ending(failed); !t.endsRun {
+		return nil
+	}
+	revision, err := t.run.Finish(ctx)
+	if revision != 0 {
+		t.made++
+	}
+	return err
 }
 
 // CheckName refuses a name that the tree cannot hold.
@@ -178,8 +204,13 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone 
 				}
 			}
 		}
-		return p.Import(brought, moves, removals)
+		err := p.Import(brought, moves, removals)
+		if t.ending && !slices.ContainsFunc(brought, func(item commit.Item) bool { return item.Err != nil }) {
+			p.FinishRun()
+		}
+		return err
 	}})
+	t.ending = false
 	for _, item := range items {
 		if c, ok := item.Content.(*storedContent); ok && !c.settled {
 			c.settled = true
@@ -239,7 +270,9 @@ func (t *ImportTarget) Say(ctx context.Context, message string) error {
 		return err
 	}
 	_, err = t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		p.Note(tree.AttributeMessage, value)
+		if p.Note(tree.AttributeMessage, value); t.ending {
+			p.FinishRun()
+		}
 		return nil
 	}})
 	return err

@@ -31,6 +31,8 @@ type File interface {
 	// Punch gives the whole pages of a range back to the file system, and reports
 	// whether that can be done.
 	Punch(off, n int64) (bool, error)
+	// Erase is Punch, and writes zeros over what is left of the range.
+	Erase(off, n int64) (bool, error)
 	// Reserved returns the ranges in use by others.
 	Reserved() []container.Extent
 	// WriteAt writes the pieces one after the other.

@@ -96,12 +96,16 @@ func (h *Heap) holes() []container.Extent {
 }
 
 // Punch gives the still-free part of a range back to the file system, but keeps it for
-// new records. It reports false where that cannot be done.
-func (h *Heap) Punch(hole container.Extent) (bool, error) {
+// new records. It reports false where that cannot be done. With erase, what stays of the
+// range is overwritten.
+func (h *Heap) Punch(hole container.Extent, erase bool) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.free.size[hole.Offset] != hole.Size {
 		return true, nil // now in use
+	}
+	if erase {
+		return h.file.Erase(hole.Offset, hole.Size)
 	}
 	return h.file.Punch(hole.Offset, hole.Size)
 }

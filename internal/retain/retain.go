@@ -3,6 +3,7 @@ package retain
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -37,7 +38,7 @@ type rule struct {
 }
 
 // Reasons returns why each revision is kept, given their times, the newest revision
-// first; nil for those that are not. Clocks can go backward: what counts is the order,
+// first; nil for those that are not. The oldest stays while a rule has room. Clocks can go backward: what counts is the order,
 // and a period that recurs after another counts again.
 func (p *Policy) Reasons(times []time.Time) [][]string {
 	rules := []*rule{
@@ -73,6 +74,10 @@ func (p *Policy) Reasons(times []time.Time) [][]string {
 		if p.Within > 0 && newest.Sub(at) <= p.Within {
 			reasons[i] = append(reasons[i], "within")
 		}
+	}
+	// Or a young policy would drop the first backup as soon as its month has a second.
+	if last := len(times) - 1; last >= 0 && reasons[last] == nil && slices.ContainsFunc(rules, func(r *rule) bool { return r.left != 0 }) {
+		reasons[last] = []string{"oldest"}
 	}
 	return reasons
 }

@@ -36,7 +36,7 @@ func TestEachRuleKeepsTheNewestOfItsPeriods(t *testing.T) {
 		{retain.Policy{Daily: 3, Zone: east}, "daily . . . daily daily ."}, // 23:00 is the next day there
 		{retain.Policy{Weekly: 2}, "weekly . . weekly . . ."},
 		{retain.Policy{Monthly: 5}, "monthly . . . monthly . monthly"},
-		{retain.Policy{Yearly: -1}, "yearly . . . . . ."},
+		{retain.Policy{Yearly: -1}, "yearly . . . . . oldest"},
 		{retain.Policy{Daily: -1}, "daily . . daily daily daily daily"},
 		{retain.Policy{Within: 36 * time.Hour}, "within within within within . . ."},
 		{retain.Policy{Last: 1, Monthly: 2, Within: time.Hour}, "last,monthly,within within . . monthly . ."},

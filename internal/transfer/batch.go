@@ -45,6 +45,11 @@ func (im *importer) batch(ctx, caller context.Context) error {
 // commitLast commits a batch. If it is the last one and the import has few removals,
 // they join the same commit.
 func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
+	// Saying that the import has finished costs no commit of its own if nothing else follows.
+	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && im.o.Message == ""
+	if ends && !im.o.Delete {
+		im.to.Ending(im.failures())
+	}
 	if !last || !im.o.Delete || len(im.late) > 0 || len(im.gone) > batchItems {
 		return im.commit(ctx, items, nil)
 	}
@@ -55,8 +60,16 @@ func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) er
 	if len(r.batch) > batchItems {
 		return im.commit(ctx, items, nil)
 	}
-	im.gone = nil
+	if im.gone = nil; ends {
+		im.to.Ending(im.failures())
+	}
 	return im.commit(ctx, items, &r)
+}
+
+// failures returns how many things have failed so far.
+func (im *importer) failures() (n int64) {
+	im.update(func(r *Report) { n = r.Failed })
+	return n
 }
 
 // commit writes a batch and reports the outcome. With a remover it also applies the

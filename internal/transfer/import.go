@@ -128,7 +128,11 @@ func (im *importer) run(caller context.Context) error {
 		err = im.remove(caller)
 	}
 	if err == nil && im.o.Message != "" {
+		im.to.Ending(im.failures())
 		err = im.to.Say(caller, im.o.Message)
+	}
+	if err == nil {
+		err = im.to.Finish(caller, im.failures())
 	}
 	return err
 }

@@ -44,6 +44,11 @@ type Target interface {
 	// Remove removes nodes, children before their directory, all in one commit, and
 	// sets the result fields of each Gone.
 	Remove(ctx context.Context, nodes []Gone) error
+	// Ending says that the next commit is the import's last, unless an item of it is refused.
+	// So many things have failed until then.
+	Ending(failed int64)
+	// Finish is called when the import has done all that it could.
+	Finish(ctx context.Context, failed int64) error
 	// Say writes a message about the import, in a commit of its own.
 	Say(ctx context.Context, message string) error
 	// Owns reports whether a file is the database itself, or one of the side files that

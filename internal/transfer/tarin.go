@@ -49,6 +49,9 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 	if err != nil { // earlier entries are kept
 		err = errors.Join(err, t.flush(context.WithoutCancel(ctx)))
 	}
+	if err == nil {
+		err = to.Finish(ctx, t.failures())
+	}
 	if state, failed := to.State(-1); failed == nil {
 		t.report.Revision = state.Last
 	}
@@ -73,6 +76,9 @@ func (t *tarImport) run(ctx context.Context, r *archive, joined bool) error {
 	for {
 		header, err := r.Next()
 		if err == io.EOF {
+			if !joined {
+				t.to.Ending(t.failures())
+			}
 			if err := t.flush(ctx); err != nil || !joined {
 				return err
 			}

@@ -18,6 +18,8 @@ const (
 	TagPrefix = "stardust/tag/"
 	// AttributeMessage describes the commit that writes it.
 	AttributeMessage = "stardust/message"
+	// AttributePolicy is the retention policy.
+	AttributePolicy = "stardust/retention"
 )
 
 // MaxTagLength is the maximum length of a tag's name, in bytes.

@@ -1,0 +1,102 @@
+package tree
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
+
+// Purge is what removing some paths from all history takes with it.
+type Purge struct {
+	// Entities are the nodes that ever had such a path, and those that were ever in them.
+	Entities map[int64]bool
+	// Paths are all that those nodes had, sorted; Others are the ones that do not match.
+	Paths, Others []string
+}
+
+// occupant is a node that had a path.
+type occupant struct {
+	path          string
+	parent        int64
+	matches, live bool
+}
+
+// FindPurge finds the nodes whose path ever matched. Paths have no slash in front, and what is
+// beneath a match matches too. It refuses to take nothing or everything, and a node that
+// lives on under a path that does not match.
+func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*Purge, error) {
+	all, err := occupants(v, match)
+	if err != nil {
+		return nil, err
+	}
+	p := &Purge{Entities: make(map[int64]bool)}
+	children := make(map[int64][]int64)
+	var waiting []int64
+	for entity, places := range all {
+		for _, o := range places {
+			children[o.parent] = append(children[o.parent], entity)
+			if o.matches {
+				waiting = append(waiting, entity)
+			}
+		}
+	}
+	paths := make(map[string]bool) // whether each matches
+	for ; len(waiting) > 0; waiting = waiting[1:] {
+		entity := waiting[0]
+		if p.Entities[entity] {
+			continue
+		}
+		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
+		for _, o := range all[entity] {
+			if o.live && !o.matches {
+				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote("/"+o.path))
+			}
+			paths["/"+o.path] = paths["/"+o.path] || o.matches
+		}
+	}
+	switch len(p.Entities) {
+	case 0:
+		return nil, Refuse(Missing, "no revision has a path that matches")
+	case len(all):
+		return nil, Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
+	}
+	p.Paths = slices.Sorted(maps.Keys(paths))
+	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
+	return p, nil
+}
+
+// occupants returns every path that each node had in a readable revision.
+func occupants(v *catalog.View, match func(path string, directory bool) bool) (map[int64][]occupant, error) {
+	type directory struct {
+		history PathHistory
+		prefix  string
+		matches bool
+	}
+	all := make(map[int64][]occupant)
+	for waiting := []directory{{history: Top(catalog.Root)}}; len(waiting) > 0; {
+		d := waiting[len(waiting)-1]
+		waiting = waiting[:len(waiting)-1]
+		for next, more := "", true; more; more = next != "" {
+			page, after, err := d.history.Children(v, next)
+			if err != nil {
+				return nil, err
+			}
+			for _, history := range page {
+				path := d.prefix + history[0].Name
+				asFile, asDirectory := d.matches || match(path, false), d.matches || match(path, true)
+				for _, one := range history {
+					o := occupant{path, one.Parent, one.File && asFile || !one.File && asDirectory, one.Until == catalog.Live}
+					if known := all[one.Entity]; len(known) == 0 || known[len(known)-1] != o {
+						all[one.Entity] = append(known, o)
+					}
+				}
+				if len(history.directories()) > 0 {
+					waiting = append(waiting, directory{history, path + "/", asDirectory})
+				}
+			}
+			next = after
+		}
+	}
+	return all, nil
+}

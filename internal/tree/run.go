@@ -1,0 +1,81 @@
+package tree
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
+
+// Each commit of a run writes the run's mark, as one attribute of the root directory for each
+// destination. So a kept revision always tells how the last run into a destination ended.
+const runPrefix = "stardust/run/"
+
+// RunMark is what a commit says about the run that it is part of. Its JSON form is the value
+// of its attributes.
+type RunMark struct {
+	ID           string   `json:"id"`
+	Finished     bool     `json:"finished,omitempty"`
+	Command      string   `json:"command,omitempty"`
+	Host         string   `json:"host,omitempty"`
+	Sources      []string `json:"sources,omitempty"`
+	Destinations []string `json:"destinations,omitempty"`
+	RunCounts
+}
+
+// RunCounts are a run's totals up to and including a commit.
+type RunCounts struct {
+	Commits int64 `json:"commits"`
+	Nodes   int64 `json:"nodes,omitempty"`  // files and directories made, changed or removed
+	Bytes   int64 `json:"bytes,omitempty"`  // of new chunks, as stored
+	Failed  int64 `json:"failed,omitempty"` // things that it could not bring
+}
+
+// Attributes returns the names under which the mark is written.
+func (m *RunMark) Attributes() []string {
+	if len(m.Destinations) == 0 {
+		return []string{runPrefix}
+	}
+	names := make([]string, len(m.Destinations))
+	for i, path := range m.Destinations {
+		names[i] = fmt.Sprintf("%s%.8x", runPrefix, sha256.Sum256([]byte(path)))
+	}
+	return names
+}
+
+// IsRunAttribute reports whether an attribute of the root directory holds a RunMark.
+func IsRunAttribute(name string) bool { return strings.HasPrefix(name, runPrefix) }
+
+// ParseRunMark reads the value of such an attribute.
+func ParseRunMark(text []byte) (m RunMark, err error) {
+	if err := json.Unmarshal(text, &m); err != nil {
+		return m, corrupt("the mark of a run: %v", err)
+	}
+	return m, nil
+}
+
+// RunRow is a mark with the revision that wrote it.
+type RunRow struct {
+	// Destination tells destinations apart; it is empty for runs that have none.
+	Destination string
+	Revision    int64
+	Finished    bool
+	ID          string
+}
+
+// RunRows returns the marks that the history has, by destination and then by revision.
+func RunRows(v *catalog.View) (rows []RunRow, err error) {
+	var bad error
+	err = v.AttributeRows(catalog.Root, runPrefix, func(a *catalog.AttributeRow) bool {
+		var m RunMark
+		m, bad = ParseRunMark(a.Value)
+		rows = append(rows, RunRow{strings.TrimPrefix(a.Name, runPrefix), a.Revision, m.Finished, m.ID})
+		return bad == nil
+	})
+	if err == nil {
+		err = bad
+	}
+	return rows, err
+}

@@ -1,0 +1,133 @@
+package stardust
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// RunOptions describe a run. A nil pointer means the zero value.
+type RunOptions struct {
+	// Command says what the run is, such as "import".
+	Command string
+	// Sources say where its files come from, for people.
+	Sources []string
+	// Destinations are the paths in the tree that it brings up to date. Retention counts the
+	// runs into each on their own. A run without any counts as a single commit does.
+	Destinations []string
+	// Time, if not zero, is the time of its commits, as for a backup that was made earlier.
+	Time time.Time
+}
+
+// Run is what a commit says about the run that it is part of.
+type Run struct {
+	// ID is the same in all commits of a run.
+	ID string `json:"id"`
+	// Finished says that this commit completed the run.
+	Finished     bool     `json:"finished"`
+	Command      string   `json:"command,omitempty"`
+	Host         string   `json:"host,omitempty"`
+	Sources      []string `json:"sources,omitempty"`
+	Destinations []string `json:"destinations,omitempty"`
+	// The totals up to and including this commit: Nodes counts the files and directories that
+	// were made, changed or removed, Bytes the new content as stored, and Failed the things
+	// that an import could not bring.
+	Commits int64 `json:"commits"`
+	Nodes   int64 `json:"nodes"`
+	Bytes   int64 `json:"bytes"`
+	Failed  int64 `json:"failed,omitempty"`
+}
+
+// maxRunPaths bounds a run's sources and its destinations: each of its commits repeats them.
+const maxRunPaths = 64
+
+// Run calls fn, and makes one run of the commits that it makes with the context that it is
+// given, as through [Tree.WithContext]. If fn returns nil, the run is marked as finished,
+// by a commit of its own unless an import's last one said so. [DB.Forget] counts finished
+// runs, and keeps only their last revisions. Imports make a run by themselves. Within another
+// run, Run only calls fn.
+//
+// It returns fn's error; StatusInvalidArgument for more than 64 sources or destinations; and
+// the errors of a commit. It is safe for concurrent use.
+func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Context) error) error {
+	const op = "run"
+	ctx, run, isNew, err := db.joinRun(ctx, orZero(options))
+	if err != nil {
+		return withOp(op, err)
+	}
+	if err := fn(ctx); err != nil || !isNew {
+		return err
+	}
+	return db.run(ctx, op, func(ctx context.Context) error {
+		_, err := run.Finish(ctx)
+		return err
+	})
+}
+
+// joinRun returns the run that a context carries, or begins one.
+func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run *commit.Run, isNew bool, err error) {
+	if err := db.writable(); err != nil {
+		return ctx, nil, false, err
+	}
+	if run := db.engine.Queue.RunOf(ctx); run != nil {
+		return ctx, run, false, nil
+	}
+	if n := max(len(o.Sources), len(o.Destinations)); n > maxRunPaths {
+		return ctx, nil, false, invalid("a run has at most %d sources and destinations, not %d", maxRunPaths, n)
+	}
+	mark := tree.RunMark{Command: o.Command, Sources: o.Sources}
+	mark.Host, _ = os.Hostname() // it is only for people
+	for _, path := range o.Destinations {
+		names, err := tree.SplitPath(path)
+		if err != nil {
+			return ctx, nil, false, tree.Within("Destinations", err)
+		}
+		mark.Destinations = append(mark.Destinations, "/"+strings.Join(names, "/"))
+	}
+	mark.Destinations = slices.Compact(slices.Sorted(slices.Values(mark.Destinations)))
+	ctx, run = db.engine.Queue.NewRun(ctx, mark, o.Time)
+	return ctx, run, true, nil
+}
+
+// importTarget returns the target of an import into a directory, and the context of its run.
+func (v Tree) importTarget(ctx context.Context, command string, into int64, o *ImportOptions) (_ context.Context, _ *engine.ImportTarget, err error) {
+	if o.DryRun {
+		return ctx, v.db.engine.NewImportTarget(into, nil, false), nil
+	}
+	var names []string
+	if into != 0 {
+		if names, err = v.WithContext(ctx).Path(into); err != nil {
+			return ctx, nil, err
+		}
+	}
+	options := RunOptions{Command: command, Destinations: []string{strings.Join(names, "/")}}
+	if o.Source != "" {
+		options.Sources = []string{o.Source}
+	}
+	ctx, run, isNew, err := v.db.joinRun(ctx, options)
+	return ctx, v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun), err
+}
+
+// Run returns what the commit says about its run, or nil for a commit that stands alone.
+func (t *Transaction) Run() *Run {
+	for _, f := range slices.Backward(t.Facts) {
+		d, ok := f.Value.(*Document)
+		if !ok || f.Entity != catalog.Root || !tree.IsRunAttribute(f.Attribute) {
+			continue
+		}
+		text, err := d.JSON()
+		m, bad := tree.ParseRunMark(text)
+		if cmp.Or(err, bad) == nil {
+			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed}
+		}
+	}
+	return nil
+}
