@@ -33,6 +33,9 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 	}()
 	err = m.remote.Delete(ctx, path)
 	localErr := <-removed
+	if isGone(err) {
+		m.keeper.deleted(path)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -116,6 +119,8 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 		delete(left, path)
 		if err != nil {
 			errs[path] = err
+		} else {
+			m.keeper.deleted(path)
 		}
 	}
 	for path := range left {

@@ -29,6 +29,11 @@ type downloader struct {
 	buffers  sync.Pool     // of *[]byte
 	// admit is the policy's; nil admits all.
 	admit func(path objectstore.Path, size int64) bool
+	// noSpace tells the policy that an object did not fit; it ignores other errors.
+	noSpace  func(err error, size int64)
+	keeper   *keeper
+	priority priority
+	detach   bool // Options.DetachDownloads
 
 	wg      sync.WaitGroup
 	mu      sync.Mutex
@@ -37,6 +42,11 @@ type downloader struct {
 	busy    int // slots in use
 	running map[*flight]context.CancelFunc
 	closed  bool
+	// Downloads without a slot: those that back off, those of them that wait for one again,
+	// and those that a read follows.
+	resting   int
+	resuming  []chan struct{}
+	immediate int
 }
 
 // demand says how a download is wanted.
@@ -44,6 +54,8 @@ type demand struct {
 	force      bool
 	stale      *local.Entry // a local copy that won't do; may be nil
 	background bool
+	prefetch   bool   // nobody learns of a failure
+	detached   bool   // as all are with Options.DetachDownloads
 	watcher    *Fetch // notified on completion; may be nil
 }
 
@@ -61,9 +73,14 @@ func (d *downloader) launch(path objectstore.Path, how demand) *flight {
 	if d.ordering.settled(path, func() bool { return how.satisfied(d.local.Index.Get(path)) }) {
 		return nil
 	}
+	d.keeper.note(path)
 	f := &flight{
-		path: path, done: make(chan struct{}), interest: 1,
-		force: how.force, stale: how.stale, background: how.background, prefetched: how.background,
+		path: path, done: make(chan struct{}), yielded: make(chan struct{}),
+		interest: 1, detached: how.detached || d.detach,
+		force: how.force, stale: how.stale, background: how.background, prefetched: how.prefetch,
+	}
+	if f.detached && f.background {
+		f.interest = 0
 	}
 	if how.watcher != nil {
 		f.watchers = []*Fetch{how.watcher}
@@ -110,18 +127,30 @@ func (d *downloader) promote(f *flight) {
 
 // hire starts a worker when there is work and a free slot. d.mu is held.
 func (d *downloader) hire() {
-	if d.busy < d.limit && len(d.urgent)+len(d.later) > 0 {
+	if d.busy < d.limit && d.waiting() > 0 {
 		d.busy++
 		d.wg.Go(d.work)
 	}
 }
 
-// work runs flights until there are none.
+// waiting returns how many wait for a slot. d.mu is held.
+func (d *downloader) waiting() int { return len(d.urgent) + len(d.later) + len(d.resuming) }
+
+// work runs flights until there are none, or it hands its slot to one that has rested.
 func (d *downloader) work() {
 	for {
 		d.mu.Lock()
 		var f *flight
 		switch {
+		case d.busy > d.limit: // see resume
+			d.busy--
+			d.mu.Unlock()
+			return
+		case len(d.resuming) > 0:
+			close(d.resuming[0])
+			d.resuming = d.resuming[1:]
+			d.mu.Unlock()
+			return
 		case len(d.urgent) > 0:
 			f, d.urgent = pop(d.urgent)
 		case len(d.later) > 0:
@@ -132,7 +161,7 @@ func (d *downloader) work() {
 			return
 		}
 		d.mu.Unlock()
-		d.run(f)
+		d.run(f, true)
 	}
 }
 
@@ -150,7 +179,7 @@ func pop(queue []*flight) (*flight, []*flight) {
 func (d *downloader) lend() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.closed || d.busy >= d.limit || len(d.urgent)+len(d.later) > 0 {
+	if d.closed || d.busy >= d.limit || d.waiting() > 0 {
 		return false
 	}
 	d.busy++
@@ -161,7 +190,7 @@ func (d *downloader) lend() bool {
 func (d *downloader) wanted() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.urgent)+len(d.later) > 0
+	return d.waiting() > 0
 }
 
 // giveBack ends a lend.
@@ -173,10 +202,11 @@ func (d *downloader) giveBack() {
 }
 
 // run runs a flight whose turn has come, unless it was canceled.
-func (d *downloader) run(f *flight) {
+func (d *downloader) run(f *flight, slotted bool) {
 	if !d.ordering.begin(f.turn) {
 		return
 	}
+	f.slotted = slotted
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	release := func() { d.ordering.finish(f.turn) }
@@ -185,6 +215,7 @@ func (d *downloader) run(f *flight) {
 		return
 	}
 	if err := d.local.Room.Check(f.path); err != nil && !f.replaces() {
+		d.keeper.failed(f.path, err)
 		f.end(nil, d.fail("fetch", f.path, err), release)
 		return
 	}
@@ -209,6 +240,7 @@ func (d *downloader) run(f *flight) {
 		err = context.Canceled
 	case isNotLocal(err):
 		err = d.fail("fetch", f.path, err) // the policy's wish, not a failure
+		d.keeper.drop(f.path)
 	default:
 		err = d.failed(f, err)
 	}
@@ -218,10 +250,14 @@ func (d *downloader) run(f *flight) {
 // failed counts a failed download and returns its error in the form that callers get.
 // Nobody receives a prefetch's error, so it is logged.
 func (d *downloader) failed(f *flight, err error) error {
-	bump(&d.stats.DownloadFailures, 1)
+	d.keeper.failed(f.path, err)
 	f.mu.Lock()
-	prefetched := f.prefetched
+	prefetched, awaited := f.prefetched, !f.background
 	f.mu.Unlock()
+	// A read of a path that has no object is no failure of the mirror's.
+	if awaited || prefetched || !errors.Is(err, objectstore.ErrNotFound) {
+		bump(&d.stats.DownloadFailures, 1)
+	}
 	if prefetched {
 		bump(&d.stats.PrefetchFailures, 1)
 		d.logger.Warn("prefetch failed", "path", f.path, "error", err)
@@ -258,14 +294,12 @@ func byPath(a, b *flight) int { return strings.Compare(string(a.path), string(b.
 // many wait for a slot.
 func (d *downloader) progress() (running []DownloadProgress, waiting int) {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	for f := range d.running {
-		running = append(running, DownloadProgress{
-			Path: f.path, Size: f.size.Load(), Done: f.received.Load(), Retries: int(f.retries.Load()),
-		})
+	flights, waiting := slices.SortedFunc(maps.Keys(d.running), byPath), len(d.urgent)+len(d.later)
+	d.mu.Unlock() // join locks it while it holds a flight's
+	for _, f := range flights {
+		running = append(running, f.progress())
 	}
-	slices.SortFunc(running, func(a, b DownloadProgress) int { return strings.Compare(string(a.Path), string(b.Path)) })
-	return running, len(d.urgent) + len(d.later)
+	return running, waiting
 }
 
 // isChanged reports whether a ranged GET under If-Match says that the object is

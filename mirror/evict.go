@@ -62,3 +62,10 @@ func (m *Mirror) sweep() {
 	}
 	wg.Wait()
 }
+
+// noSpace lets the policy make space if err says that a copy of size bytes did not fit.
+func (m *Mirror) noSpace(err error, size int64) {
+	if maker, ok := m.policy.(SpaceMaker); ok && isLocalFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
+		maker.MakeSpace(max(size, 0), Handle{m})
+	}
+}

@@ -129,6 +129,6 @@ func (m *Mirror) prefetch(paths []objectstore.Path) {
 		return
 	}
 	for _, path := range paths {
-		m.downloads.launch(path, demand{background: true})
+		m.downloads.launch(path, demand{background: true, prefetch: true})
 	}
 }

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -34,6 +35,13 @@ type flight struct {
 	cancel     context.CancelFunc // while running
 	impatient  func(error)        // see whenFailing; may be nil
 
+	// detached: it goes on without interest, until another operation waits for its path.
+	detached bool
+	yielded  chan struct{} // closed when one does
+	failure  error         // what the last retry was for
+
+	slotted                 bool // it runs in one of the downloader's slots; set before it begins
+	growing                 growing
 	size, received, retries atomic.Int64
 }
 
@@ -63,6 +71,7 @@ func (f *flight) join(other *flight, promote func(*flight)) bool {
 		f.stale = other.stale
 	}
 	f.interest += other.interest
+	f.detached = f.detached || other.detached
 	f.prefetched = f.prefetched || other.prefetched
 	f.watchers = append(f.watchers, other.watchers...)
 	if f.background && !other.background {
@@ -134,10 +143,30 @@ func (f *flight) retrying(n int, err error) {
 	f.retries.Add(1)
 	f.mu.Lock()
 	tell := f.impatient
+	f.failure = err
 	f.mu.Unlock()
 	if tell != nil && n > scanRetries {
 		tell(err)
 	}
+}
+
+// hold adds a caller's interest, which leave ends. It returns false when the flight is over or
+// abandoned.
+func (f *flight) hold() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != flightWaiting && f.state != flightRunning {
+		return false
+	}
+	f.interest++
+	return true
+}
+
+// awaited reports whether more than its being detached keeps the flight going.
+func (f *flight) awaited() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.interest > 0 || !f.detached
 }
 
 // leave ends one caller's interest. cancelTurn takes the flight's turn out of
@@ -151,7 +180,25 @@ func (f *flight) leave(watcher *Fetch, cancelTurn func(*turn) bool) {
 		}
 	}
 	f.interest--
-	if f.interest > 0 || f.state == flightEnded || f.state == flightLeft {
+	f.stopIfUnwanted(cancelTurn)
+}
+
+// yield is called when another operation waits for the path: a flight for which nobody
+// waits must not hold that up.
+func (f *flight) yield(cancelTurn func(*turn) bool) {
+	f.mu.Lock()
+	f.detached = false
+	select {
+	case <-f.yielded:
+	default:
+		close(f.yielded)
+	}
+	f.stopIfUnwanted(cancelTurn)
+}
+
+// stopIfUnwanted stops a flight in which nobody is interested. It unlocks f.mu.
+func (f *flight) stopIfUnwanted(cancelTurn func(*turn) bool) {
+	if f.interest > 0 || f.detached || f.state == flightEnded || f.state == flightLeft {
 		f.mu.Unlock()
 		return
 	}
@@ -174,9 +221,27 @@ func (f *flight) end(e *local.Entry, err error, release func()) {
 	watchers := f.watchers
 	f.watchers = nil
 	f.mu.Unlock()
+	f.growing.end(err)
 	release()
 	close(f.done)
 	for _, w := range watchers {
 		w.landed(err)
 	}
+}
+
+// notFound returns the error of a flight that has ended because there is no object, and else nil.
+func (f *flight) notFound() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state == flightEnded && errors.Is(f.err, objectstore.ErrNotFound) {
+		return f.err
+	}
+	return nil
+}
+
+// progress describes a flight that runs.
+func (f *flight) progress() DownloadProgress {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return DownloadProgress{Path: f.path, Size: f.size.Load(), Done: f.received.Load(), Retries: int(f.retries.Load()), Err: f.failure}
 }

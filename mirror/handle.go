@@ -51,3 +51,6 @@ func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions
 
 // Stats returns what the mirror has done and is doing.
 func (h Handle) Stats() Stats { return h.m.stats() }
+
+// Warmth says which of the objects of Options.Retention are not local. It is cheap.
+func (h Handle) Warmth() Warmth { return h.m.keeper.warmth() }

@@ -11,7 +11,8 @@ import (
 // LRU is a Policy that keeps the objects read or written last, up to a number
 // of bytes: a whole-file cache. Reads download what isn't local. What is being
 // downloaded or read counts only once it is installed, so the disk needs room
-// beyond the limit for the downloads in flight. Make one with [NewLRU]; one LRU
+// beyond the limit for the downloads in flight; when it fills
+// earlier, the LRU keeps less. Make one with [NewLRU]; one LRU
 // serves one Mirror.
 type LRU struct {
 	BasePolicy
@@ -21,12 +22,17 @@ type LRU struct {
 	order *list.List // of *lruItem, the last used in front
 	items map[objectstore.Path]*list.Element
 	bytes int64
+	// room is the limit, or less after the disk was full.
+	room int64
 	// large are some of the objects that are larger than the limit.
 	large map[objectstore.Path]struct{}
 }
 
 // maxLarge bounds how many large objects an LRU remembers.
 const maxLarge = 10_000
+
+// regrowth is how many bytes are installed for each that an LRU grows by after the disk was full.
+const regrowth = 8
 
 type lruItem struct {
 	path objectstore.Path
@@ -40,7 +46,7 @@ func NewLRU(limit int64) (*LRU, error) {
 	if limit <= 0 {
 		return nil, &InvalidConfig{Message: fmt.Sprintf("the limit of an LRU is %d bytes", limit)}
 	}
-	return &LRU{limit: limit, order: list.New(), items: map[objectstore.Path]*list.Element{}, large: map[objectstore.Path]struct{}{}}, nil
+	return &LRU{limit: limit, room: limit, order: list.New(), items: map[objectstore.Path]*list.Element{}, large: map[objectstore.Path]struct{}{}}, nil
 }
 
 // ReadRoute implements Policy.
@@ -105,15 +111,36 @@ func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 		l.items[path] = l.order.PushFront(&lruItem{path, size})
 	}
 	l.bytes += size
-	var surplus []objectstore.Path
-	left := l.bytes
-	for element := l.order.Back(); element != nil && left > l.limit; element = element.Prev() {
-		item := element.Value.(*lruItem)
-		left -= item.size
-		surplus = append(surplus, item.path)
+	if size <= l.limit {
+		// The disk may have space again, which only trying shows.
+		l.room = max(size, l.room+min(l.limit-l.room, size/regrowth+1))
 	}
+	surplus := l.surplus()
 	l.mu.Unlock()
 	mirror.Evict(surplus...)
+}
+
+// MakeSpace implements SpaceMaker: for now the LRU keeps so much less that such an object fits.
+// It gives up nothing for one that is larger than all its copies together.
+func (l *LRU) MakeSpace(size int64, mirror Handle) {
+	l.mu.Lock()
+	if size <= l.bytes {
+		l.room = min(l.room, max(0, l.bytes-max(size, 1)))
+	}
+	surplus := l.surplus()
+	l.mu.Unlock()
+	mirror.Evict(surplus...)
+}
+
+// surplus returns the least recently used copies that there is no room for. l.mu is held.
+func (l *LRU) surplus() (paths []objectstore.Path) {
+	left := l.bytes
+	for element := l.order.Back(); element != nil && left > l.room; element = element.Prev() {
+		item := element.Value.(*lruItem)
+		left -= item.size
+		paths = append(paths, item.path)
+	}
+	return paths
 }
 
 // Removed implements LocalWatcher.

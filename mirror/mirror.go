@@ -33,6 +33,8 @@ type Mirror struct {
 	evictions *evictor
 	retry     *retrier
 	scanner   *scanner
+	keeper    *keeper // nil without Options.Retention
+	ranges    rangeCounts
 	startup   local.StartupResult
 	uploads   uploads
 	counters  counters
@@ -123,6 +125,8 @@ func (m *Mirror) stats() Stats {
 	s.Uploads, s.UploadBytes = m.uploads.totals()
 	s.ClaimedNames = m.local.Layout.Count()
 	s.Leftovers = m.local.Leftovers.Count()
+	warmth := m.keeper.warmth()
+	s.Missing, s.Failing = warmth.Missing, warmth.Failing
 	paths, counts := m.ordering.load()
 	s.BusyPaths = paths
 	s.QueuedDownloads = max(0, counts[turnDownload]-len(s.Downloads))

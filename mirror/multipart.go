@@ -180,6 +180,11 @@ func (m *Mirror) completeParts(
 // downloadWritten downloads an object that was just written and whose bytes
 // are not here. The path's turn is held.
 func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstore.Path, result *objectstore.PutResult) error {
+	if m.options.StreamMisses { // the writer need not wait: no read would
+		m.dropStale(path)
+		m.prefetch([]objectstore.Path{path})
+		return nil
+	}
 	err := m.local.Room.Check(path)
 	if err == nil {
 		_, err = m.downloads.download(ctx, &flight{path: path})

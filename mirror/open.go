@@ -77,9 +77,21 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 		ordering: newOrdering(),
 	}
 	m.local = local.New(o.VFS, dir, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
-	if watcher, ok := policy.(LocalWatcher); ok {
-		m.local.Installed = func(path objectstore.Path, size int64) { watcher.Installed(path, size, Handle{m}) }
-		m.local.Removed = watcher.Removed
+	if o.Retention != nil {
+		m.keeper = newKeeper(m, *o.Retention)
+	}
+	watcher, watches := policy.(LocalWatcher)
+	m.local.Installed = func(path objectstore.Path, size int64) {
+		m.keeper.drop(path)
+		if watches {
+			watcher.Installed(path, size, Handle{m})
+		}
+	}
+	m.local.Removed = func(path objectstore.Path) {
+		m.keeper.note(path)
+		if watches {
+			watcher.Removed(path)
+		}
 	}
 	m.retry = &retrier{
 		clock: o.Clock, backoff: o.Backoff, random: o.Random, max: o.MaxRetries,
@@ -92,7 +104,8 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 	m.downloads = &downloader{
 		remote: remote, local: m.local, ordering: m.ordering, retry: m.retry,
 		stats: &m.counters, logger: o.Logger, fail: m.fail, limit: o.DownloadConcurrency, stall: o.StallTimeout,
-		running: map[*flight]context.CancelFunc{},
+		running: map[*flight]context.CancelFunc{}, noSpace: m.noSpace, keeper: m.keeper, detach: o.DetachDownloads,
+		priority: priority{clock: o.Clock},
 	}
 	if admitter, ok := policy.(Admitter); ok {
 		m.downloads.admit = admitter.Admit
@@ -131,6 +144,12 @@ func (m *Mirror) run(rest *local.Recovery) {
 	}
 	if !m.options.WithoutRemoteScan {
 		m.background.Go(func() { m.scanner.loop(ctx, m.options.RemoteScanInterval) })
+	}
+	if m.keeper != nil {
+		m.background.Go(func() { m.keeper.run(ctx) })
+	}
+	if m.options.RecreateDir {
+		m.background.Go(func() { m.watchDir(ctx) })
 	}
 	m.background.Go(func() { m.keepIndex(ctx) })
 	m.background.Go(func() { m.expireUploads(ctx) })

@@ -82,6 +82,26 @@ type Options struct {
 	// means 256. With the default VFS it is at most a quarter of what the
 	// process may open. [NoIdleFiles] keeps none open.
 	MaxIdleFiles int
+
+	// The options below go beyond RFC 0034. Together they keep a mirror from failing a call
+	// that the remote would answer.
+
+	// StreamMisses answers a [ReadThrough] miss without waiting for the object's download.
+	// A read of the whole object follows the download, which begins at once, beyond
+	// DownloadConcurrency, and outlives it. A range comes from the remote, and the object is
+	// downloaded once about a third of it was read, or if it has at most 1 MiB. The Body of
+	// a miss is no io.ReaderAt. While one is slow, detached downloads for which nobody waits pause.
+	StreamMisses bool
+	// DetachDownloads lets a download go on when its callers have given up, until a write,
+	// delete or eviction of its path waits for it. It holds no slot while it backs off, and
+	// fails after three retries if the remote has never answered it.
+	DetachDownloads bool
+	// Retention names the objects that the mirror keeps local by itself; see [Handle.Warmth].
+	// nil means none.
+	Retention *Retention
+	// RecreateDir makes and locks the directory again when it is removed while the mirror is open.
+	RecreateDir bool
+
 	// Logger receives messages for operators; nil discards them.
 	Logger *slog.Logger
 }
@@ -105,6 +125,8 @@ func (o *Options) check() error {
 		message = "the index interval is negative"
 	case o.MaxIdleFiles < NoIdleFiles:
 		message = "the number of idle files is negative; NoIdleFiles keeps none"
+	case o.Retention != nil && o.Retention.Keeps == nil:
+		message = "the retention has no Keeps"
 	case !o.MaxRetries.Valid():
 		message = "the number of retries is negative; use objectstore.RetryForever or objectstore.NoRetries"
 	default:

@@ -17,6 +17,8 @@ import (
 //   - A download or write cancels the evictions of its path that haven't
 //     begun, whether they wait for another operation or for a worker.
 //   - A download next to another download in the line joins it.
+//   - A detached download for which nobody waits ends when another kind of
+//     operation lines up behind it.
 //   - Local reads take no part.
 
 // turnKind is what a turn is for.
@@ -77,6 +79,11 @@ func (o *ordering) enqueue(turns ...*turn) {
 	for _, t := range turns {
 		if t.kind == turnWrite {
 			after = o.cancelEvictions(t.path, after)
+		}
+		for _, ahead := range o.lines[t.path] {
+			if f := ahead.flight; f != nil {
+				after = append(after, func() { f.yield(o.cancel) })
+			}
 		}
 		after = o.append(t, after)
 	}
@@ -226,6 +233,16 @@ func (o *ordering) idle(path objectstore.Path) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.lines[path]) == 0
+}
+
+// only returns the flight of a path that has no other operation, or nil.
+func (o *ordering) only(path objectstore.Path) *flight {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if line := o.lines[path]; len(line) == 1 {
+		return line[0].flight
+	}
+	return nil
 }
 
 // writing reports whether a write of a path is running or waiting.

@@ -147,6 +147,14 @@ type Admitter interface {
 	Admit(path objectstore.Path, size int64) bool
 }
 
+// A SpaceMaker is an optional interface of a [Policy] that can give up copies when the disk
+// is full.
+type SpaceMaker interface {
+	// MakeSpace runs after a copy of size bytes did not fit; size is 0 when not known. It
+	// may call Handle.Evict but never wait.
+	MakeSpace(size int64, mirror Handle)
+}
+
 // BasePolicy has the optional methods of [Policy] as no-ops, to be embedded.
 type BasePolicy struct{}
 

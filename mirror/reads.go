@@ -15,7 +15,7 @@ import (
 const maxReadTries = 8
 
 // Get implements objectstore.Store: the policy's route picks the source (RFC 0034,
-// Reads). The Body of a local read is an io.ReaderAt and io.ReadSeeker, and without
+// Reads). The Body of a read of a local copy is an io.ReaderAt and io.ReadSeeker, and without
 // verification an objectstore.FileBody.
 func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options == nil {
@@ -159,11 +159,18 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 			// version.
 			return m.remote.Get(ctx, path, options)
 		}
-		if err := m.local.Room.Check(path); err != nil {
+		if err := m.local.Room.Check(path); err != nil && !m.options.StreamMisses {
 			return m.getAround(ctx, path, options, err) // needs no slot for a download
 		}
 		if try == 0 {
 			bump(&m.counters.ReadThroughs, 1)
+		}
+		if m.options.StreamMisses {
+			result, err := m.getMiss(ctx, path, options)
+			if err == nil {
+				result.Body = &timedBody{ReadCloser: result.Body, priority: &m.downloads.priority}
+			}
+			return result, err
 		}
 		if err := m.await(ctx, m.downloads.launch(path, demand{})); err != nil {
 			switch {

@@ -20,18 +20,36 @@ type retrier struct {
 	retried func(err error) // called before every retry
 }
 
+// atMost returns a retrier that makes no more than n retries.
+func (r *retrier) atMost(n int) *retrier {
+	bounded := *r
+	if bounded.max.Allow(n) {
+		bounded.max = objectstore.Retries(n)
+	}
+	return &bounded
+}
+
 // wait waits before retry number *n of a call that failed with err, and counts it. It
 // returns the error to report instead when there is to be none.
 func (r *retrier) wait(ctx context.Context, n *int, err error) error {
+	delay, err := r.delay(ctx, n, err)
+	if err != nil {
+		return err
+	}
+	return r.clock.Sleep(ctx, delay)
+}
+
+// delay is wait for a caller that sleeps by itself.
+func (r *retrier) delay(ctx context.Context, n *int, err error) (time.Duration, error) {
 	if ended := ctx.Err(); ended != nil {
-		return ended
+		return 0, ended
 	}
 	tooMany := local.IsTooManyFiles(err)
 	if !tooMany && !objectstore.IsTransient(err) || objectstore.IsNonRetryable(err) {
-		return err
+		return 0, err
 	}
 	if !r.max.Allow(*n) {
-		return objectstore.NonRetryable(fmt.Errorf("gave up after %d retries: %w", *n, err))
+		return 0, objectstore.NonRetryable(fmt.Errorf("gave up after %d retries: %w", *n, err))
 	}
 	if tooMany {
 		// The remote's connections need descriptors that idle files hold.
@@ -40,7 +58,7 @@ func (r *retrier) wait(ctx context.Context, n *int, err error) error {
 	delay := max(r.backoff.Delay(*n, r.random()), objectstore.RetryAfter(err), time.Millisecond)
 	*n++
 	r.retried(err)
-	return r.clock.Sleep(ctx, delay)
+	return delay, nil
 }
 
 // fileShare is how many idle files are closed when the remote runs out of descriptors.

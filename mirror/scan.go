@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -32,12 +31,12 @@ const scanRetries = 10
 
 // loop scans at once and then every interval, until ctx ends.
 func (s *scanner) loop(ctx context.Context, interval time.Duration) {
-	retry := *s.m.retry
-	if retry.max.Allow(scanRetries) {
-		retry.max = scanRetries
-	}
+	retry := s.m.retry.atMost(scanRetries)
 	for {
-		if result, err := s.scan(ctx, &retry); err != nil && ctx.Err() == nil {
+		if s.m.keeper != nil {
+			s.m.local.ForgetVanished()
+		}
+		if result, err := s.scan(ctx, retry); err != nil && ctx.Err() == nil {
 			s.m.logger.Warn("remote scan partly failed", "failed_prefixes", result.Failed, "error", err)
 		}
 		if s.m.options.Clock.Sleep(ctx, interval) != nil {
@@ -96,6 +95,9 @@ func (s *scanner) scan(ctx context.Context, retry *retrier) (ScanResult, error) 
 			continue
 		}
 		result.Removed += s.remove(absent)
+		for _, x := range absent {
+			m.keeper.deleted(x.path)
+		}
 		for _, x := range changed {
 			errs = errors.Join(errs, s.renew(ctx, x, &result))
 			if ctx.Err() != nil {
@@ -182,7 +184,8 @@ const scanLeap = 1000
 
 // compare returns the suspects under a parent that the remote doesn't list, and
 // those that it lists as another version. It lists from the first local name to
-// the last and holds no more than a page.
+// the last and holds no more than a page. Not every store lists in byte order, so a suspect that the
+// list seems to pass over is asked for by name, as all are where listing is not allowed.
 func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect) (absent, changed []suspect, err error) {
 	prefix := ""
 	if parent != "" {
@@ -192,17 +195,20 @@ func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect
 	// A path may have files under both its plain and its hashed name, but is listed once.
 	suspects = slices.CompactFunc(suspects, func(a, b suspect) bool { return a.path == b.path })
 	judge := func(x suspect, listed *objectstore.ObjectMeta) error {
-		if listed != nil {
-			if x.differsFrom(listed) {
-				changed = append(changed, x)
+		if listed == nil {
+			object, err := s.m.head(ctx, s.retry, x.path)
+			if errors.Is(err, objectstore.ErrNotFound) {
+				absent = append(absent, x)
+				return nil
+			} else if err != nil {
+				return err
 			}
-			return nil
+			listed = &object
 		}
-		gone, err := s.isGone(ctx, x)
-		if gone {
-			absent = append(absent, x)
+		if x.differsFrom(listed) {
+			changed = append(changed, x)
 		}
-		return err
+		return nil
 	}
 	for from := 0; from < len(suspects); {
 		next, err := s.listFrom(ctx, prefix, suspects, from, judge)
@@ -218,16 +224,13 @@ func (s *scanner) compare(ctx context.Context, parent string, suspects []suspect
 // that it passes. It returns the number of the suspect to continue with.
 func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspect, next int, judge func(suspect, *objectstore.ObjectMeta) error) (int, error) {
 	options := objectstore.ListOptions{Prefix: prefix, Offset: justBefore(suspects[next].path)}
-	var last objectstore.Path
-	others := 0
+	first, others := next, 0
 	for object, err := range s.m.list(ctx, s.retry, options) {
-		if err != nil {
+		if errors.Is(err, objectstore.ErrPermissionDenied) {
+			break
+		} else if err != nil {
 			return 0, err
 		}
-		if object.Path <= last {
-			return 0, fmt.Errorf("the remote lists %q after %q, which is not in order", string(object.Path), string(last))
-		}
-		last = object.Path
 		for ; next < len(suspects) && suspects[next].path < object.Path; next++ {
 			others = 0
 			if err := judge(suspects[next], nil); err != nil {
@@ -246,7 +249,7 @@ func (s *scanner) listFrom(ctx context.Context, prefix string, suspects []suspec
 				return next, nil
 			}
 		default:
-			if others++; others >= scanLeap && justBefore(suspects[next].path) > string(object.Path) {
+			if others++; others >= scanLeap && next > first && justBefore(suspects[next].path) > string(object.Path) {
 				return next, nil
 			}
 		}
@@ -311,19 +314,6 @@ func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) erro
 	}
 	result.Removed += s.remove([]suspect{x})
 	return nil
-}
-
-// isGone reports whether an object that was not listed was deleted.
-func (s *scanner) isGone(ctx context.Context, x suspect) (bool, error) {
-	if _, err := objectstore.ParsePath(string(x.path)); err == nil {
-		return true, nil
-	}
-	// Stores differ in how they list such paths: ask for it by name.
-	_, err := s.m.head(ctx, s.retry, x.path)
-	if errors.Is(err, objectstore.ErrNotFound) {
-		return true, nil
-	}
-	return false, err
 }
 
 // remove removes local copies, each in its turn like an eviction, unless the

@@ -30,6 +30,8 @@ type DownloadProgress struct {
 	Done int64
 	// Retries counts the retries after transient errors.
 	Retries int
+	// Err is the error of the last retry, nil before the first.
+	Err error
 }
 
 // Gauges say how things are now. Their tags name them in JSON and as metrics
@@ -45,13 +47,15 @@ type Gauges struct {
 	UploadBytes      int64 `json:"uploadBytes" metric:"upload_bytes" help:"Bytes of the parts of those uploads, which are not among those of local copies."`
 	ClaimedNames     int   `json:"claimedNames" metric:"claimed_names" help:"Local file names in use, by copies or copies in the making."`
 	Leftovers        int   `json:"leftovers" metric:"leftovers" help:"Local copies whose files could not be removed yet: they take space that is not counted."`
+	Missing          int   `json:"missing" metric:"missing_objects" help:"Objects that are to be kept and are not local."`
+	Failing          int   `json:"failing" metric:"failing_objects" help:"Missing objects whose last download failed; they are tried again."`
 }
 
 // Counters only grow. Their tags name them in JSON and as metrics.
 type Counters struct {
 	Hits                int64 `json:"hits" metric:"hits_total" help:"Reads that found the local copy."`
 	NotLocal            int64 `json:"notLocal" metric:"not_local_total" help:"Local reads that missed."`
-	ReadThroughs        int64 `json:"readThroughs" metric:"read_throughs_total" help:"Reads that downloaded their object first."`
+	ReadThroughs        int64 `json:"readThroughs" metric:"read_throughs_total" help:"Reads that found no local copy and waited for the remote."`
 	Refetches           int64 `json:"refetches" metric:"refetches_total" help:"Reads routed to Refetch."`
 	RemoteReads         int64 `json:"remoteReads" metric:"remote_reads_total" help:"Reads routed to Remote or Observe."`
 	Observed            int64 `json:"observed" metric:"observed_total" help:"Objects shown to the policy."`

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"syscall"
 
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // Mirrored paths are written once (RFC 0034, Guarantees). When one is
@@ -17,8 +19,25 @@ import (
 //   - After one whose condition was refused, only a copy with the remote's
 //     current ETag: the refusal may answer a driver's second attempt, after the
 //     first was stored.
+//   - After one that was plainly refused, or never sent, the copy stays.
 //   - After any other failure none stays: the remote may have stored the
 //     object, and only the answer was lost.
+
+// isRefusal reports whether a write that ended with err is known to have changed nothing.
+func isRefusal(err error) bool {
+	if err == nil || errors.Is(err, retry.ErrAmbiguous) {
+		return false
+	}
+	for _, refusal := range [...]error{
+		objectstore.ErrPermissionDenied, objectstore.ErrUnauthenticated, objectstore.ErrUnsupported,
+		objectstore.ErrInvalidOption, objectstore.ErrNoSpace, syscall.ECONNREFUSED,
+	} {
+		if errors.Is(err, refusal) {
+			return true
+		}
+	}
+	return false
+}
 
 // validETag returns the ETag that a local copy of path must have to match the
 // remote's object, after a write of it ended with result and err. It is empty
@@ -55,7 +74,7 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 // failed, unless the copy is known to be right. The path's turn is held.
 func (m *Mirror) dropDoubtful(ctx context.Context, path objectstore.Path, err error) {
 	e := m.local.Index.Get(path)
-	if e == nil || e.IsOf(m.validETag(ctx, path, nil, err)) {
+	if e == nil || isRefusal(err) || e.IsOf(m.validETag(ctx, path, nil, err)) {
 		return
 	}
 	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
@@ -67,7 +86,7 @@ func (m *Mirror) dropDoubtful(ctx context.Context, path objectstore.Path, err er
 // begin later don't see such a copy. When ctx ends it returns at once, and the
 // removal goes on.
 func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	if m.ordering.settled(path, func() bool { return !m.local.Contains(path) }) {
+	if isRefusal(err) || m.ordering.settled(path, func() bool { return !m.local.Contains(path) }) {
 		return
 	}
 	etag := m.validETag(ctx, path, result, err)

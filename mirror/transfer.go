@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/crc"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 	// maxSameDamage is how often in a row the same wrong bytes may arrive. Then it is not
 	// the network that damages them.
 	maxSameDamage = 3
+	// detachedRetries is how often a detached download is retried before its first byte, and
+	// how often any is retried without progress before it counts as failing.
+	detachedRetries = 3
 )
 
 // startOverError says that a download must begin again from the first byte.
@@ -45,12 +49,22 @@ func (s *startOverError) Unwrap() error { return s.cause }
 // object changes meanwhile: the copy never mixes versions. A copy that does not have
 // the length or the checksum that the remote promised is never installed.
 func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, err error) {
-	defer func() { d.local.Room.Note(f.path, err) }()
+	defer func() {
+		d.local.Room.Note(f.path, err)
+		d.noSpace(err, f.size.Load())
+	}()
 	s, err := d.local.Stage(ctx, f.path)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Discard()
+	defer func() {
+		if isLocalFailure(err) {
+			d.local.Tally.Errors.Add(1)
+		} else if err != nil && ctx.Err() == nil {
+			f.growing.reset(0) // they may be what was wrong
+		}
+	}()
 	changes, retries := 0, 0
 	var damage repeatedDamage
 	for {
@@ -78,6 +92,7 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 			}
 		}
 		f.received.Store(0)
+		f.growing.reset(0)
 		if err := s.W.Truncate(0); err != nil {
 			return nil, local.Fail("empty the temporary file", f.path, err)
 		}
@@ -86,11 +101,33 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 
 // pause waits before the retry of a remote call that failed with err.
 func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err error) error {
-	if err := d.retry.wait(ctx, retries, err); err != nil {
+	f.growing.halt(err)
+	if *retries >= detachedRetries && ctx.Err() == nil {
+		if d.detach && f.size.Load() < 0 && !f.replaces() {
+			return err // nothing is lost, and nobody may be left to end it
+		}
+		d.keeper.failed(f.path, err)
+	}
+	delay, final := d.retry.delay(ctx, retries, err)
+	if final != nil {
+		return final
+	}
+	if d.detach && f.slotted {
+		defer d.rest(ctx)()
+	}
+	if err := d.retry.clock.Sleep(ctx, delay); err != nil {
 		return err
 	}
 	f.retrying(*retries, err)
 	return nil
+}
+
+// extensions are those of a download's GETs. A retry decorator below would back off with the slot held.
+func (d *downloader) extensions() (e objectstore.Extensions) {
+	if d.detach {
+		e = objectstore.WithExtension(e, retry.Once{})
+	}
+	return e
 }
 
 // attempt downloads the object from its first byte.
@@ -99,7 +136,7 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 	var src source
 	for {
 		var err error
-		if result, err = src.open(ctx, d.remote, f.path, &objectstore.GetOptions{}, d.stall); err == nil {
+		if result, err = src.open(ctx, d.remote, f.path, &objectstore.GetOptions{Extensions: d.extensions()}, d.stall); err == nil {
 			break
 		}
 		if err := d.pause(ctx, f, retries, err); err != nil {
@@ -124,6 +161,7 @@ func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ra
 		src.close()
 		return local.Metadata{}, &NotLocal{f.path}
 	}
+	f.growing.begin(s.W, result)
 	err := t.run(ctx, &src)
 	// A driver can check only an answer that has the whole object and is read to its end, and its
 	// error does not tell wrong bytes from a connection that broke just then.
@@ -174,7 +212,7 @@ func (t *transfer) run(ctx context.Context, src *source) error {
 	defer cancel()
 	var helpers sync.WaitGroup
 	err := t.work(ctx, src, t.front, func() {
-		for t.ranged && t.left() > 1 && t.d.lend() {
+		for t.ranged && t.left() > 1 && !t.f.growing.followed() && t.d.lend() {
 			t.helped = true
 			helpers.Go(func() {
 				defer t.d.giveBack()
@@ -236,9 +274,10 @@ func (t *transfer) front() (int64, bool) {
 	return t.first - 1, true
 }
 
-// back takes the last segment left, unless another flight waits for the slot.
+// back takes the last segment left, unless another flight waits for the slot or a read
+// for the front.
 func (t *transfer) back() (int64, bool) {
-	if t.d.wanted() {
+	if t.d.wanted() || t.f.growing.followed() {
 		return 0, false
 	}
 	t.mu.Lock()
@@ -280,6 +319,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 				if err := t.s.Write(p, at); err != nil {
 					return err
 				}
+				t.f.growing.wrote(at, at+int64(len(p)))
 				at += int64(len(p))
 				retries = 0
 			}
@@ -304,6 +344,7 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 				// Ranges would bring the same bytes, without a checksum.
 				return &startOverError{cause: err}
 			}
+			t.f.growing.reset(begin)
 			at, sums, sum = begin, local.BlockSummer{}, 0
 			// So they don't count as progress.
 			retries, disownments = disownments, disownments+1
@@ -323,10 +364,12 @@ func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer 
 	}
 }
 
-// receive fills the buffer from src, and returns the part that it filled before an error.
+// receive fills the buffer from src, and returns the part that it filled before an error. For
+// a read that follows, it returns what has come.
 func (t *transfer) receive(ctx context.Context, src *source, buffer []byte) (_ []byte, err error) {
 	have := 0
 	for have < len(buffer) && err == nil {
+		t.d.priority.giveWay(ctx, t.f)
 		if err = ctx.Err(); err != nil {
 			break // a Body need not look at its context
 		}
@@ -335,6 +378,9 @@ func (t *transfer) receive(ctx context.Context, src *source, buffer []byte) (_ [
 		have += n
 		t.f.received.Add(int64(n))
 		bump(&t.d.stats.DownloadedBytes, int64(n))
+		if have > 0 && t.f.growing.followed() {
+			break
+		}
 	}
 	return buffer[:have], err
 }
@@ -346,7 +392,7 @@ func (t *transfer) reach(ctx context.Context, src *source, at, end int64) error 
 	}
 	src.close()
 	result, err := src.open(ctx, t.d.remote, t.f.path, &objectstore.GetOptions{
-		Range: objectstore.Bounded(at, end), IfMatch: t.etag,
+		Range: objectstore.Bounded(at, end), IfMatch: t.etag, Extensions: t.d.extensions(),
 	}, t.d.stall)
 	if err != nil {
 		return err

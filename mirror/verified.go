@@ -146,7 +146,7 @@ func (r *verifiedReader) heal(damaged *local.OpenFile) error {
 func (r *verifiedReader) refetch(damaged *local.Entry) error {
 	// The download would come after the write, whose body may be this very read.
 	if r.m.ordering.writing(r.path) {
-		r.m.downloads.launch(r.path, demand{stale: damaged, background: true})
+		r.m.downloads.launch(r.path, demand{stale: damaged, background: true, prefetch: true})
 		return errBeingWritten
 	}
 	f := r.m.downloads.launch(r.path, demand{stale: damaged})

@@ -18,7 +18,7 @@ const warmWindow = 256
 // when all are. It skips objects that can't be downloaded and returns a [WarmError]
 // about them at the end. A failure of the local disk, an ended ctx and a list that
 // fails end it at once. An object that is deleted meanwhile is not an error. While one
-// is retried, the others go on.
+// is retried, the others go on, and downloads that a read or a Fetch waits for go first.
 func Warm(ctx context.Context, mirror Handle, prefix string) error {
 	return warm(ctx, mirror, prefix, func(objectstore.Path) bool { return true })
 }
@@ -26,7 +26,7 @@ func Warm(ctx context.Context, mirror Handle, prefix string) error {
 // Warm is like [Warm], for the objects whose reads the rules route to a local copy. It
 // lists the whole remote.
 func (r *Rules) Warm(ctx context.Context, mirror Handle) error {
-	return warm(ctx, mirror, "", func(path objectstore.Path) bool { return r.find(path).Read != ReadRemote })
+	return warm(ctx, mirror, "", r.keeps)
 }
 
 func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objectstore.Path) bool) error {
@@ -34,9 +34,10 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 	var failed WarmError
 	waiters, ctx := errgroup.WithContext(ctx)
 	waiters.SetLimit(1 + warmWindow)
-	wait := func(fetch *Fetch) error {
-		switch err := fetch.Wait(ctx); {
+	wait := func(f *flight) error {
+		switch err := mirror.m.awaitBackground(ctx, f); {
 		case isGone(err), isNotLocal(err): // the policy may not want it
+		case ctx.Err() == nil && errors.Is(err, context.Canceled): // it gave way to a write or a delete
 		case ctx.Err() != nil, isLocalFailure(err), errors.Is(err, objectstore.ErrClosed):
 			return err
 		default:
@@ -52,8 +53,8 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 				return err
 			}
 			if wanted(object.Path) && !mirror.Contains(object.Path) {
-				fetch := mirror.Fetch(object.Path)
-				waiters.Go(func() error { return wait(fetch) })
+				f := mirror.m.downloads.launch(object.Path, demand{background: true})
+				waiters.Go(func() error { return wait(f) })
 			}
 		}
 		return nil
@@ -63,4 +64,18 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 		return err
 	}
 	return errors.Join(err, &failed)
+}
+
+// awaitBackground is await for a flight that was launched in the background, in which a
+// caller has an interest to give up only if downloads are not detached.
+func (m *Mirror) awaitBackground(ctx context.Context, f *flight) error {
+	if f == nil || !m.options.DetachDownloads {
+		return m.await(ctx, f)
+	}
+	select {
+	case <-f.done:
+		return f.err
+	case <-ctx.Done():
+		return m.fail(objectstore.OpGet, f.path, ctx.Err())
+	}
 }

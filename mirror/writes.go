@@ -111,6 +111,8 @@ func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Pa
 	m.local.Room.Note(path, failed)
 	if failed != nil {
 		m.dropStale(path)
+		m.noSpace(failed, md.Size)
+		m.keeper.failed(path, failed)
 		return m.committed(op, path, &objectstore.PutResult{ETag: md.ETag, Version: md.Version}, failed)
 	}
 	bump(&m.counters.MirrorWrites, 1)

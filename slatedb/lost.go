@@ -13,7 +13,7 @@ import (
 )
 
 // lostSSTs are the SSTs that a manifest references and that could not be
-// downloaded, see PolicyOptions.TolerateLostSSTs. The zero value is empty. It may
+// downloaded, see PolicyOptions.TolerateLostSSTs and PassThrough. The zero value is empty. It may
 // be used concurrently.
 type lostSSTs struct {
 	count atomic.Int64 // of paths: routes look here first
@@ -91,6 +91,24 @@ func (l *lostSSTs) fetch(ctx context.Context, handle mirror.Handle, paths []obje
 		}
 	}
 	return failed
+}
+
+// awaitOnce downloads the paths, waits for them until each has arrived or failed or ctx ends,
+// and notes those that are not local then. Those that were noted before are left to the mirror.
+func (l *lostSSTs) awaitOnce(ctx context.Context, handle mirror.Handle, paths []objectstore.Path) {
+	paths = slices.DeleteFunc(paths, l.has)
+	if handle.Fetch(paths...).Wait(ctx) == nil {
+		return
+	}
+	// One failed, and the others go on.
+	for _, path := range paths {
+		if handle.Contains(path) || ctx.Err() == nil && handle.Fetch(path).Wait(ctx) == nil {
+			continue
+		}
+		if l.add(path); handle.Contains(path) { // Installed may have come first
+			l.remove(path)
+		}
+	}
 }
 
 // isOurs reports whether a download failed for a reason on this side.

@@ -28,6 +28,7 @@ type Policy struct {
 	options PolicyOptions
 	state   policyState
 	lost    lostSSTs
+	passed  passed
 }
 
 var _ mirror.Policy = (*Policy)(nil)
@@ -46,6 +47,12 @@ type PolicyStatus struct {
 	// Retained is the number of SSTs that must not be evicted. Not all of
 	// them need be local.
 	Retained int
+	// OtherRoots counts the calls for manifests and compactions objects of other roots that
+	// PolicyOptions.PassThrough let pass.
+	OtherRoots int64
+	// Err says why the newest manifest seen could not be processed, which PassThrough hides
+	// from callers; nil if it was. The policy does not know that manifest's SSTs.
+	Err error
 }
 
 // Status returns what the policy has seen. It takes time proportional to the
@@ -57,28 +64,41 @@ func (p *Policy) Status() PolicyStatus {
 		status.ManifestID = v.newest.ID
 	}
 	status.Checkpoints = p.state.checkpointCount()
+	status.OtherRoots, status.Err = p.passed.others.Load(), p.Err()
 	return status
+}
+
+// Retention returns the SSTs that the policy retains, for mirror.Options.
+func (p *Policy) Retention() *mirror.Retention {
+	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
+		name, ok := ParseName(path)
+		return ok && name.Kind == KindCompacted && p.retains(p.state.view(), name)
+	}}
 }
 
 // Observe implements mirror.Policy (RFC 0034, Manifest Processing). It returns
 // an error for an object of another root, for a manifest that cannot be
 // decoded, when a checkpoint's manifest cannot be read, and when a download
-// fails.
+// fails; with PolicyOptions.PassThrough, only when ctx ends.
 func (p *Policy) Observe(ctx context.Context, path objectstore.Path, data []byte, handle mirror.Handle) error {
 	if !isMetadata(path) {
 		return nil
 	}
 	if err := p.state.recordRoot(path); err != nil {
-		return err
+		return p.refuse(err)
 	}
 	name, ok := metadataName(path)
 	if !ok {
 		return nil // not a name that SlateDB gives: it says nothing about the database
 	}
+	observe := p.observeManifest
 	if name.Kind == KindCompactions {
-		return p.observeCompactions(ctx, name, data, handle)
+		observe = p.observeCompactions
 	}
-	return p.observeManifest(ctx, name, data, handle)
+	if p.options.PassThrough {
+		return p.observeOrPass(ctx, name, func(ctx context.Context) error { return observe(ctx, name, data, handle) })
+	}
+	return observe(ctx, name, data, handle)
 }
 
 // fetch downloads the SSTs of a set that are not local.
@@ -87,6 +107,10 @@ func (p *Policy) fetch(ctx context.Context, handle mirror.Handle, set sstSet) er
 		return nil
 	}
 	paths := p.state.owners.paths(set)
+	if p.options.PassThrough {
+		p.lost.awaitOnce(ctx, handle, paths)
+		return nil
+	}
 	if p.options.TolerateLostSSTs {
 		return p.lost.fetch(ctx, handle, paths, p.options.Logger)
 	}

@@ -12,6 +12,9 @@ import (
 // told otherwise.
 const DefaultCompactionsPollInterval = 5 * time.Second
 
+// DefaultManifestWait is a third of the time after which SlateDB's client gives up a request.
+const DefaultManifestWait = 10 * time.Second
+
 // PolicyOptions are the options of [NewPolicy]. The zero value of every field is
 // its default. The names that RFC 0034 has for them are given in parentheses.
 type PolicyOptions struct {
@@ -70,6 +73,21 @@ type PolicyOptions struct {
 	// a download succeeds: each later manifest tries again in the background.
 	// Failures of the local disk are errors as ever.
 	TolerateLostSSTs bool
+	// PassThrough makes the policy refuse and fail nothing that the store would do, for a
+	// SlateDB that would repeat such a call forever. [PolicyStatus] says what was let pass.
+	//
+	//   - Manifests and compactions objects of other roots, and those uploaded in parts,
+	//     go to the store unobserved. An SST may be updated.
+	//   - A manifest that cannot be decoded or processed is answered all the same.
+	//   - A manifest waits for its SSTs no longer than ManifestWait, and for none twice.
+	//     Reads of those that are not local by then read through.
+	//
+	// It is meant for a mirror with StreamMisses, DetachDownloads and [Policy.Retention],
+	// which goes on to download them.
+	PassThrough bool
+	// ManifestWait is how long a manifest waits with PassThrough. Zero or less means
+	// [DefaultManifestWait].
+	ManifestWait time.Duration
 }
 
 // normalize returns the options with their defaults filled in; o may be nil.
@@ -80,6 +98,9 @@ func (o *PolicyOptions) normalize() PolicyOptions {
 	}
 	if n.CompactionsPollInterval <= 0 {
 		n.CompactionsPollInterval = DefaultCompactionsPollInterval
+	}
+	if n.ManifestWait <= 0 {
+		n.ManifestWait = DefaultManifestWait
 	}
 	if n.Clock == nil {
 		n.Clock = mirror.SystemClock{}

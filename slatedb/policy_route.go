@@ -36,10 +36,16 @@ func metadataName(path objectstore.Path) (Name, bool) {
 // ReadRoute implements mirror.Policy (RFC 0034, Routing).
 func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOptions) (mirror.ReadRoute, error) {
 	if isMetadata(path) {
-		return mirror.ReadObserve, p.state.checkRoot(path)
+		err := p.state.checkRoot(path)
+		if err != nil && p.refuse(err) == nil {
+			return mirror.ReadRemote, nil
+		}
+		return mirror.ReadObserve, err
 	}
 	tag, tagged := TagOf(options.Extensions)
 	switch {
+	case p.lost.has(path) && p.options.PassThrough:
+		return mirror.ReadThrough, nil
 	case p.lost.has(path):
 		return mirror.ReadRemote, nil
 	case !tagged && p.options.PathTags && p.ownsRead(path):
@@ -57,7 +63,11 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 // of a mirrored SST with ErrMutableSST.
 func (p *Policy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {
 	if isMetadata(path) {
-		return mirror.WriteObserve, p.state.recordRoot(path)
+		err := p.state.recordRoot(path)
+		if err != nil && p.refuse(err) == nil {
+			return mirror.WriteRemote, nil
+		}
+		return mirror.WriteObserve, err
 	}
 	mirrored, err := p.mirrors(path, options.Mode, options.Extensions)
 	if mirrored {
@@ -71,7 +81,7 @@ func (p *Policy) PutRoute(path objectstore.Path, options *objectstore.PutOptions
 // a mirrored SST with ErrMutableSST.
 func (p *Policy) MultipartRoute(path objectstore.Path, options *objectstore.MultipartOptions) (mirror.MultipartRoute, error) {
 	if isMetadata(path) {
-		return mirror.MultipartRemote, fmt.Errorf("%w: write %q with a single PUT", ErrMultipartMetadata, string(path))
+		return mirror.MultipartRemote, p.refuse(fmt.Errorf("%w: write %q with a single PUT", ErrMultipartMetadata, string(path)))
 	}
 	mirrored, err := p.mirrors(path, options.Mode, options.Extensions)
 	if mirrored {
@@ -85,7 +95,7 @@ func (p *Policy) mirrors(path objectstore.Path, mode objectstore.PutMode, extens
 	tag, tagged := TagOf(extensions)
 	mirrored := tagged && p.selects(tag) || !tagged && p.options.PathTags && p.ownsWrite(path)
 	if mirrored && mode == objectstore.Update {
-		return false, fmt.Errorf("%w: put %q with another mode", ErrMutableSST, string(path))
+		return false, p.refuse(fmt.Errorf("%w: put %q with another mode", ErrMutableSST, string(path)))
 	}
 	return mirrored, nil
 }
@@ -123,9 +133,10 @@ func (p *Policy) ownsRead(path objectstore.Path) bool {
 		return false
 	}
 	v := p.state.view()
-	if p.owns(v, name) {
-		return true
-	}
+	return p.owns(v, name) || p.retains(v, name)
+}
+
+func (p *Policy) retains(v *policyView, name Name) bool {
 	owner, known := p.state.owners.find(name.Root)
 	return known && v.retained.has(newSSTRef(owner, name.SST))
 }

@@ -11,7 +11,9 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,8 +23,8 @@ func newMirrorCommand(e *env) *cobra.Command {
 		Short: "Keep a complete local copy of the objects that matter in a bucket",
 		Long: `Keep a complete local copy of the objects that matter in a bucket: reads are local,
 writes are durable in the bucket before they return. serve puts the mirror behind an
-S3 endpoint; the other commands work on a mirror's directory while nothing else has
-it open.`,
+S3 endpoint; status, verify, scan and evict work on a mirror's directory, also while
+it is served or mounted.`,
 		Args:    arguments(0, -1),
 		GroupID: groupBuckets,
 		RunE:    runGroup,
@@ -76,8 +78,8 @@ func (f *mirrorFlags) nested() bool {
 // maxDownloads bounds --downloads: each is a connection.
 const maxDownloads = 1024
 
-// look opens an existing mirror to work on its local copies.
-func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(*mirror.Mirror) error) error {
+// look works on the local copies of an existing mirror: it opens it, or asks the process that has.
+func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(sidecar.Maintainer) error) error {
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -90,7 +92,13 @@ func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(*mirror.Mirror) 
 		}
 		return open.AboutStore(f.dir, errors.New("is not the directory of a mirror"))
 	}
-	return f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, fn)
+	err := f.open(ctx, e, &mirror.KeepAll{WithoutWarming: true}, func(m *mirror.Mirror) error { return fn(sidecar.Maintain(m)) })
+	if errors.Is(err, vfs.ErrLocked) {
+		if running, unreachable := sidecar.DialControl(f.dir); unreachable == nil {
+			return fn(running)
+		}
+	}
+	return err
 }
 
 // open opens the mirror and calls fn with it.

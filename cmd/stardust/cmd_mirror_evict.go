@@ -1,13 +1,10 @@
 package main
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -23,25 +20,18 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 			if all == (len(args) > 0) {
 				return ui.Usagef("give paths, or --all")
 			}
-			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
-				var paths []objectstore.Path
-				if all {
-					for meta := range m.Handle().Entries() {
-						paths = append(paths, meta.Path)
-					}
+			paths := make([]objectstore.Path, len(args))
+			for i, arg := range args {
+				var err error
+				if paths[i], err = objectstore.KeyPath(arg); err != nil {
+					return ui.Usage(err)
 				}
-				for _, arg := range args {
-					path, err := objectstore.KeyPath(arg)
-					if err != nil {
-						return ui.Usage(err)
-					}
-					if !m.Handle().Contains(path) {
-						return open.AboutStore(arg, errors.New("there is no local copy"))
-					}
-					paths = append(paths, path)
+			}
+			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+				removed, err := m.Evict(cmd.Context(), paths)
+				if removed > 0 || err == nil {
+					e.Printf("%s removed.\n", objects(int64(removed)))
 				}
-				removed, err := m.Evict(cmd.Context(), paths...)
-				e.Printf("%s removed.\n", objects(int64(removed)))
 				return err
 			})
 		},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/gateway/storemount"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/slatedb"
@@ -57,31 +58,29 @@ docs/mount.md for keys that are not valid paths.`,
 	return cmd
 }
 
-// keep returns the policy. Unlike a short command, a mount warms.
-func (f *mirrorMountFlags) keep() (mirror.Policy, error) {
-	switch f.policy.name {
-	case "all":
-		return &mirror.KeepAll{Prefix: f.policy.prefix}, nil
-	case "slatedb":
-		root, err := f.policy.slateRoot()
-		if err != nil {
-			return nil, err
-		}
-		return slatedb.NewPolicy(&slatedb.PolicyOptions{Root: root, PathTags: true, TolerateLostSSTs: true}), nil
+// keep returns the policy.
+func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
+	if f.policy.name != "slatedb" {
+		return f.policy.build()
 	}
-	return f.policy.build()
+	root, err := f.policy.slateRoot()
+	return slatedb.NewPolicy(&slatedb.PolicyOptions{Root: root, PathTags: true, PassThrough: true, Logger: e.ServiceLogger()}), err
 }
 
 func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
-	policy, err := f.keep()
+	policy, err := f.keep(e)
 	if err != nil {
 		return err
 	}
 	options := mirror.Options{
 		RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0, Verify: !f.unchecked, Logger: e.ServiceLogger(),
+		StreamMisses: true, DetachDownloads: true, RecreateDir: true, Retention: retentionOf(policy),
 	}
 	return f.openWith(ctx, e, policy, options, func(m *mirror.Mirror) error {
-		shown, err := storemount.New(m, dir, &storemount.Options{Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Log: e.ServiceLogger()})
+		defer sidecar.ServeControl(ctx, m, f.dir, options.Logger)()
+		shown, err := storemount.New(m, dir, &storemount.Options{
+			Refresh: f.refresh, AllowOther: f.allowOther, Uses: append(localPaths(f.upstream), f.dir), Copies: m.Handle(), Log: options.Logger,
+		})
 		if err != nil {
 			return err
 		}

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 )
 
 func newMirrorScanCommand(e *env) *cobra.Command {
@@ -15,7 +15,7 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror scan --upstream s3://bucket --dir /var/lib/mirror`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
+			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				result, err := m.Scan(cmd.Context())
 				if err != nil {
 					return open.AboutStore(f.upstream, err)

@@ -60,7 +60,7 @@ $` + envAccessKey + `, the secret key $` + envSecretKey + `. If neither is set,
 a pair is generated and printed. Upstream credentials come from the standard AWS
 sources.
 
-The endpoint also serves /healthz, /readyz (200 once warm), /metrics (Prometheus:
+The endpoint also serves /healthz, /readyz (200 once warming has ended), /metrics (Prometheus:
 requests, the mirror, and upstream calls), /status and /status.json. --verbose logs
 every request and every upstream call. On SIGINT or SIGTERM, the server finishes
 active requests and exits.`,
@@ -106,7 +106,7 @@ active requests and exits.`,
 	return cmd
 }
 
-func serveMirror(ctx context.Context, e *env, f *serveFlags) error {
+func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	credentials, err := f.credentials(e)
 	if err != nil {
 		return err
@@ -128,28 +128,28 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) error {
 	if err := f.checkExposure(listener.Addr()); err != nil {
 		return err
 	}
-	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
-		options, err := f.options(e, store, credentials)
-		if err != nil {
-			return err
-		}
-		s, err := sidecar.New(ctx, options)
-		if err != nil {
-			return open.AboutStore(f.dir, err)
-		}
-		defer func() {
-			if closed := s.Close(context.WithoutCancel(ctx)); err == nil {
-				err = open.AboutStore(f.dir, closed)
-			}
-		}()
-		scheme := "http"
-		if serverOptions.TLS != nil {
-			scheme = "https"
-		}
-		e.Notice("serving %s at %s://%s/%s; its state is at %s://%s/status", open.Redacted(f.upstream),
-			scheme, listener.Addr(), f.bucket, scheme, listener.Addr())
-		return s3.NewServer(s, serverOptions).Serve(ctx, listener)
-	})
+	store, end, err := open.StoreWithoutRetries(ctx, f.upstream)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, open.AboutStore(f.upstream, end())) }()
+	options, err := f.options(e, store, credentials)
+	if err != nil {
+		return err
+	}
+	s, err := sidecar.New(ctx, options)
+	if err != nil {
+		return open.AboutStore(f.dir, err)
+	}
+	defer func() { err = cmp.Or(err, open.AboutStore(f.dir, s.Close(context.WithoutCancel(ctx)))) }()
+	defer sidecar.ServeControl(ctx, s.Mirror(), f.dir, options.Logger)()
+	scheme := "http"
+	if serverOptions.TLS != nil {
+		scheme = "https"
+	}
+	e.Notice("serving %s at %s://%s/%s; its state is at %s://%s/status", open.Redacted(f.upstream),
+		scheme, listener.Addr(), f.bucket, scheme, listener.Addr())
+	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
 // checkExposure refuses an address that other machines reach unless what they send is
@@ -176,7 +176,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},
-		UpstreamCalls: f.calls, UpstreamBytesPerSecond: int64(f.bandwidth),
+		UpstreamCalls: f.calls, UpstreamBytesPerSecond: int64(f.bandwidth), UpstreamRetries: open.CommandRetries,
 		MaxConcurrentRequests: f.requests, Now: e.Now, Logger: e.ServiceLogger(),
 	}
 	if f.policy.name == "slatedb" {
@@ -185,8 +185,9 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 		return options, err
 	}
 	policy, err := f.policy.build()
-	options.Policy = policy
-	options.Warm, options.WarmPrefix = f.policy.name == "all", f.policy.prefix
+	if err == nil {
+		options.Policy, options.Mirror.Retention = policy, retentionOf(policy)
+	}
 	return options, err
 }
 

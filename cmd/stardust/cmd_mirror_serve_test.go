@@ -218,10 +218,21 @@ func TestServeServesAMirror(t *testing.T) {
 	} else if response.Body.Close(); response.StatusCode != http.StatusForbidden {
 		t.Errorf("without a signature: %d", response.StatusCode)
 	}
-	// A second server can take neither the directory nor the port.
-	code, _, stderr := stardustCommand(t, dir, "mirror", "status", "--upstream", "./up", "--dir", "m")
+	for _, c := range []struct{ command, want string }{
+		{"status", "3 objects, "},
+		{"verify --repair", "3 objects whole, 0 damaged"},
+		{"scan", "3 objects looked at, 0 removed"},
+		{"evict --all", "3 objects removed"},
+	} {
+		args := append(strings.Fields("mirror "+c.command), "--upstream", "./up", "--dir", "m")
+		if code, stdout, stderr := stardustCommand(t, dir, args...); code != 0 || !strings.HasPrefix(stdout, c.want) {
+			t.Errorf("%s while it is served: %d, %q, %q", c.command, code, stdout, stderr)
+		}
+	}
+	// A second mirror can take neither the directory nor the port.
+	code, _, stderr := stardustCommand(t, dir, "mirror", "warm", "--upstream", "./up", "--dir", "m")
 	if code != 1 || !strings.Contains(stderr, "another mirror uses the directory") || strings.Count(stderr, "\n") != 1 {
-		t.Errorf("status while it is served: %d, %q", code, stderr)
+		t.Errorf("warm while it is served: %d, %q", code, stderr)
 	}
 	address := strings.TrimPrefix(s.url, "http://")
 	code, _, stderr = stardustCommand(t, dir, "mirror", "serve", "--upstream", "./up", "--dir", "other", "--listen", address)
@@ -282,7 +293,7 @@ func TestServePolicies(t *testing.T) {
 			}
 		}
 		status := s.status()
-		if status.Objects != 3 || status.Counters["readThroughs"] != 3 || status.Counters["hits"] < 3 || status.Counters["remoteReads"] != 2 {
+		if status.Objects != 3 || status.Counters["readThroughs"] != 0 || status.Counters["hits"] != 6 || status.Counters["remoteReads"] != 2 {
 			t.Errorf("%+v", status)
 		}
 	})

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 )
 
 func newMirrorStatusCommand(e *env) *cobra.Command {
@@ -18,8 +18,11 @@ status page, /status, with downloads and queues.`,
 		Example: `  stardust mirror status --upstream s3://bucket --dir /var/lib/mirror --json`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
-				stats := m.Handle().Stats()
+			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+				stats, err := m.Usage(cmd.Context())
+				if err != nil {
+					return err
+				}
 				if asJSON {
 					return e.PrintJSON(mirrorStatus{stats.Objects, stats.Bytes, stats.Startup.Invalid, stats.Startup.Temporary})
 				}

@@ -2,14 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/gateway/sidecar"
 )
 
 func newMirrorVerifyCommand(e *env) *cobra.Command {
@@ -21,7 +21,7 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror verify --upstream s3://bucket --dir /var/lib/mirror --repair`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m *mirror.Mirror) error {
+			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				return verifyMirror(cmd.Context(), e, m, repair)
 			})
 		},
@@ -31,28 +31,25 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-func verifyMirror(ctx context.Context, e *env, m *mirror.Mirror, repair bool) error {
-	var good, bad, repaired int64
-	for path, err := range m.Verify(ctx) {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err == nil {
-			good++
-			continue
-		}
-		bad++
-		e.Notice("damaged: %s", ui.Explain(open.AboutStore(path.String(), err)))
-		if !repair {
-			continue
-		}
-		if err := replaceCopy(ctx, m, path); err != nil {
-			e.Notice("not repaired: %s", ui.Explain(open.AboutStore(path.String(), err)))
-			continue
-		}
-		repaired++
+func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair bool) error {
+	found, err := m.Verify(ctx, repair)
+	if err != nil {
+		return err
 	}
-	startup := m.Handle().Stats().Startup
+	usage, err := m.Usage(ctx)
+	if err != nil {
+		return err
+	}
+	good, bad, repaired := found.Whole, int64(len(found.Damaged)), int64(0)
+	for _, damage := range found.Damaged {
+		e.Notice("damaged: %s", ui.Explain(open.AboutStore(damage.Path.String(), errors.New(damage.Reason))))
+		if damage.NotRepaired != "" {
+			e.Notice("not repaired: %s", ui.Explain(open.AboutStore(damage.Path.String(), errors.New(damage.NotRepaired))))
+		} else if repair {
+			repaired++
+		}
+	}
+	startup := usage.Startup
 	dropped := int64(startup.Invalid + startup.Unreadable)
 	e.Printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
 	switch {
@@ -64,13 +61,4 @@ func verifyMirror(ctx context.Context, e *env, m *mirror.Mirror, repair bool) er
 		return fmt.Errorf("%s damaged; --repair downloads them again", objects(bad))
 	}
 	return nil
-}
-
-// replaceCopy downloads a damaged local copy again. The eviction must be over
-// first: a fetch cancels one that still waits (RFC 0034, Ordering).
-func replaceCopy(ctx context.Context, m *mirror.Mirror, path objectstore.Path) error {
-	if _, err := m.Evict(ctx, path); err != nil {
-		return err
-	}
-	return m.Handle().Fetch(path).Wait(ctx)
 }

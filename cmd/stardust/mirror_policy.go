@@ -15,6 +15,7 @@ import (
 type policyFlags struct {
 	name   string
 	root   string
+	rooted bool // --root was given, be it empty
 	prefix string
 	rules  []string
 	limit  byteSize
@@ -23,7 +24,7 @@ type policyFlags struct {
 func (p *policyFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
-	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, for warming at startup")
+	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, / for its top; warms at startup")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
 	flags.StringArrayVar(&p.rules, "keep", nil, "rules: keep paths that match this glob, such as '**/*.sst'; may be repeated")
 	flags.Var(&p.limit, "limit", "lru: keep up to this many bytes, such as 10GiB")
@@ -37,6 +38,7 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 			return ui.Usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
 		}
 	}
+	p.rooted = cmd.Flags().Changed("root")
 	// The paths of objects have no slash in front.
 	p.prefix = fromTop(p.prefix)
 	for i, glob := range p.rules {
@@ -65,7 +67,7 @@ func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(pa
 
 // slateRoot returns the root of the SlateDB, nil when it was not given.
 func (p *policyFlags) slateRoot() (*objectstore.Path, error) {
-	if p.root == "" {
+	if p.root == "" && !p.rooted {
 		return nil, nil
 	}
 	root, err := parseRoot(p.root)
@@ -105,4 +107,12 @@ func (p *policyFlags) buildRules() (*mirror.Rules, error) {
 		return nil, ui.Usage(err)
 	}
 	return policy, nil
+}
+
+// retentionOf returns what a long-running mirror keeps local by itself under a policy; nil for none.
+func retentionOf(policy mirror.Policy) *mirror.Retention {
+	if p, ok := policy.(interface{ Retention() *mirror.Retention }); ok {
+		return p.Retention()
+	}
+	return nil
 }

@@ -187,7 +187,7 @@ func (q *request) refuseUnsupported() error {
 		"X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Customer-Algorithm",
 		"X-Amz-Server-Side-Encryption-Customer-Key", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id",
 	} {
-		if q.header(name) != "" {
+		if q.header(name) != "" && (!q.options.ForwardStorage || strings.Contains(name, "-Customer-")) {
 			return s3err.NotImplemented.New().With("Header", name)
 		}
 	}

@@ -114,6 +114,10 @@ type Options struct {
 	// such as the tags a mirror's policy routes by. The path is empty for
 	// requests that concern a bucket. It may be called concurrently.
 	Extensions func(r *http.Request, bucket string, path objectstore.Path) objectstore.Extensions
+	// ForwardStorage gives the Store the storage class and the server-side encryption that a
+	// write asks for, as an [objectstore.S3Storage]; set it only if the Store obeys that. Otherwise
+	// encryption is refused, as that with a customer's key always is.
+	ForwardStorage bool
 	// Observe is called after the end of every request. It may be called
 	// concurrently and must not block.
 	Observe func(Observation)

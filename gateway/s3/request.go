@@ -66,12 +66,21 @@ func (q *request) owner() string {
 	return q.identity.AccessKey
 }
 
-// extensions returns what the hook attaches to the Store's calls.
-func (q *request) extensions() objectstore.Extensions {
-	if q.options.Extensions == nil {
-		return objectstore.Extensions{}
+// extensions returns what is attached to the Store's calls.
+func (q *request) extensions() (e objectstore.Extensions) {
+	if q.options.Extensions != nil {
+		e = q.options.Extensions(q.r, q.bucketName, q.path)
 	}
-	return q.options.Extensions(q.r, q.bucketName, q.path)
+	if q.options.ForwardStorage && (q.r.Method == http.MethodPut || q.r.Method == http.MethodPost) {
+		e = objectstore.WithExtension(e, objectstore.S3Storage{
+			Class:             q.header("X-Amz-Storage-Class"),
+			Encryption:        q.header("X-Amz-Server-Side-Encryption"),
+			KMSKeyID:          q.header("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"),
+			EncryptionContext: q.header("X-Amz-Server-Side-Encryption-Context"),
+			BucketKeyEnabled:  q.header("X-Amz-Server-Side-Encryption-Bucket-Key-Enabled"),
+		})
+	}
+	return e
 }
 
 // subresource returns the first parameter that names one.

@@ -7,7 +7,11 @@
 //     show how it is doing. It is an http.Handler.
 //   - Its database is the SlateDB whose SSTs it keeps, when its policy is one
 //     for SlateDB.
-//   - It is ready once it is warm: when everything that its policy keeps is local.
+//   - It is warm while everything that its policy keeps is local. It is ready once it
+//     has tried to download all of that: what is not local is read through.
+//
+// A call that the upstream would answer is answered through the sidecar too. A Go program that
+// embeds SlateDB serves a Sidecar on a loopback listener, as the example does.
 //
 // The pages are /healthz, /readyz, /metrics, /status and /status.json. No bucket
 // may have one of these names.

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,13 +34,48 @@ var _ objectstore.MultipartStore = (*fallback)(nil)
 // Get implements objectstore.Store.
 func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.Mirror.Get(ctx, path, options)
-	var local *mirror.Local
-	if !errors.As(err, &local) || ctx.Err() != nil {
-		return result, err
+	if local, ok := errors.AsType[*mirror.Local](err); ok && ctx.Err() == nil {
+		c.reads.Inc()
+		c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
+		result, err = c.upstream.Get(ctx, path, options)
 	}
-	c.reads.Inc()
-	c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
-	return c.upstream.Get(ctx, path, options)
+	if err != nil {
+		return nil, err
+	}
+	switch result.Body.(type) {
+	case nil, io.ReaderAt, objectstore.FileBody:
+	default:
+		result.Body = arrivingBody{result.Body}
+	}
+	return result, nil
+}
+
+// arrivingBody is a body that comes over the network. The endpoint would wait for a full buffer
+// of it, during which a client on a slow link sees silence and gives up.
+type arrivingBody struct{ io.ReadCloser }
+
+// arrivingBuffer is the most that is read of such a body at a time.
+const arrivingBuffer = 256 << 10
+
+// WriteN writes up to n bytes to w, each as soon as it has arrived. The last ones wait for
+// the body's end, which may say that they are wrong.
+func (b arrivingBody) WriteN(w io.Writer, n int64) (written int64, err error) {
+	buffer := make([]byte, min(n, arrivingBuffer))
+	for written < n {
+		got, err := b.Read(buffer[:min(n-written, int64(len(buffer)))])
+		last := written+int64(got) == n
+		if last && err == nil {
+			_, err = b.Read(make([]byte, 1))
+		}
+		if err != nil && (err != io.EOF || !last) {
+			return written, err
+		}
+		sent, err := w.Write(buffer[:got])
+		if written += int64(sent); err != nil {
+			return written, err
+		}
+	}
+	return written, nil
 }
 
 // Put implements objectstore.Store.

@@ -21,7 +21,7 @@ type metrics struct {
 	fallbackWrites prometheus.Counter
 }
 
-func newMetrics(s *Sidecar, upstream prometheus.Collector) (*metrics, error) {
+func newMetrics(s *Sidecar) (*metrics, error) {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -44,17 +44,24 @@ func newMetrics(s *Sidecar, upstream prometheus.Collector) (*metrics, error) {
 			Name: "stardust_sidecar_writes_not_local_total", Help: "Writes that are durable upstream but whose local part failed.",
 		}),
 	}
-	ready := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "stardust_sidecar_ready", Help: "1 once everything that the policy keeps is local.",
+	ready := flag("stardust_sidecar_ready", "1 while everything that the policy keeps is local.", func() bool {
+		state := s.health().state
+		return state == warmed || state == idle
+	})
+	degraded := flag("stardust_sidecar_degraded", "1 while something that the policy keeps cannot be made local; /readyz says why.", func() bool {
+		return s.health().state == degraded
+	})
+	others := prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "stardust_sidecar_other_roots_total", Help: "Calls for the manifests of other databases, which pass unmirrored.",
 	}, func() float64 {
-		if s.warm.Load().ready() {
-			return 1
+		if s.database == nil {
+			return 0
 		}
-		return 0
+		return float64(s.database.Status().OtherRoots)
 	})
 	for _, c := range []prometheus.Collector{
-		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, ready,
-		mirrormetrics.NewCollector(s.mirror), upstream,
+		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, ready, degraded, others,
+		mirrormetrics.NewCollector(s.mirror), s.calls,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	} {
 		if err := m.registry.Register(c); err != nil {
@@ -62,6 +69,16 @@ func newMetrics(s *Sidecar, upstream prometheus.Collector) (*metrics, error) {
 		}
 	}
 	return m, nil
+}
+
+// flag returns a gauge that is 1 while a condition holds, and else 0.
+func flag(name, help string, holds func() bool) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
+		if holds() {
+			return 1
+		}
+		return 0
+	})
 }
 
 // observe counts a request.

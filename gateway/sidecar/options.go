@@ -1,10 +1,12 @@
 package sidecar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3"
@@ -35,19 +37,20 @@ type Options struct {
 	// Database mirrors a SlateDB. Policy mirrors by another policy. Exactly one of
 	// them must be set. Without a root, the sidecar takes that of the first
 	// manifest that passes through, and has nothing to warm until then. Its tags
-	// are always derived from paths, and an SST that the upstream has lost does
-	// not keep a manifest from being answered.
+	// are always derived from paths, and PassThrough is always on.
 	Database *slatedb.PolicyOptions
 	Policy   mirror.Policy
-	// WarmPrefix, with Policy, is the prefix of what must be local before the
-	// sidecar is ready. Empty with Warm means everything.
+	// WarmPrefix, with Policy, is the prefix of what must be local for the
+	// sidecar to be warm. Empty with Warm means everything. Mirror.Retention can
+	// select objects in other ways.
 	Warm       bool
 	WarmPrefix string
 
 	// WithoutVerification serves local bytes unchecked. By default every
 	// local read checks its blocks, and damage is healed within the request.
 	WithoutVerification bool
-	// Mirror are the mirror's other options; its Verify is ignored.
+	// Mirror are the mirror's other options; Verify is ignored, and KeepUploads, StreamMisses,
+	// DetachDownloads and RecreateDir are always on.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
 	// the endpoint's default.
@@ -59,12 +62,17 @@ type Options struct {
 	// UpstreamBytesPerSecond bounds the bytes read from and written to the
 	// upstream together; zero means no bound.
 	UpstreamBytesPerSecond int64
+	// UpstreamRetries is how often a client's call is repeated after a transient error of
+	// the upstream; zero means never. Unlike the retries of an Upstream that makes its own,
+	// these show in the metrics and the log.
+	UpstreamRetries objectstore.Retries
 
 	// Now is the clock of signatures; nil means time.Now.
 	Now func() time.Time
 	// Logger receives messages for operators, also from the mirror and the policy,
 	// unless they have their own; at level Debug every request and every call to the
-	// upstream. Nil discards them.
+	// upstream. Nil discards them. Above that level, a warning or error that repeats
+	// is logged a few times a minute.
 	Logger *slog.Logger
 
 	// DownloadConcurrency, unless zero, overrides that of Mirror.
@@ -102,7 +110,7 @@ func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 		return o.Policy, nil
 	}
 	database := *o.Database
-	database.PathTags, database.TolerateLostSSTs = true, true
+	database.PathTags, database.PassThrough = true, true
 	if database.Logger == nil {
 		database.Logger = o.Logger
 	}
@@ -111,10 +119,20 @@ func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 }
 
 // mirror returns the mirror's options.
-func (o *Options) mirror() *mirror.Options {
+func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	options := o.Mirror
 	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
+	options.StreamMisses, options.DetachDownloads, options.RecreateDir = true, true, true
+	switch {
+	case database != nil:
+		options.Retention = database.Retention()
+	case o.Warm:
+		options.Retention = (&mirror.KeepAll{Prefix: o.WarmPrefix}).Retention()
+	}
+	if o.UpstreamCalls > 1 && options.DownloadConcurrency >= 0 { // one call is left to the clients
+		options.DownloadConcurrency = min(cmp.Or(options.DownloadConcurrency, mirror.DefaultDownloadConcurrency), o.UpstreamCalls-1)
+	}
 	if options.Logger == nil {
 		options.Logger = o.Logger
 	}
@@ -126,6 +144,16 @@ func (o *Options) endpoint(observe func(s3.Observation)) s3.Options {
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
-		Now:                   o.Now, Logger: o.Logger, Observe: observe, Failure: o.refusal,
+		Now:                   o.Now, Logger: o.Logger, Observe: observe,
+		// Other stores would ignore the request for encryption, and store in the clear.
+		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),
 	}
+}
+
+// clock returns the clock of the background work.
+func (o *Options) clock() mirror.Clock {
+	if o.Mirror.Clock != nil {
+		return o.Mirror.Clock
+	}
+	return mirror.SystemClock{}
 }

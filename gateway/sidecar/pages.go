@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
@@ -44,16 +45,21 @@ func (s *Sidecar) newPages(m *metrics) map[string]http.Handler {
 	}
 }
 
-// serveReady answers 200 once the sidecar is warm, before that 503.
+// serveReady answers 503 while the sidecar warms, and 200 from then on: what is not local
+// is read through. The first line is the state, and further ones say what is wrong.
 func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
-	switch warm := s.warm.Load(); {
-	case warm.ready():
-		answer(w, http.StatusOK, string(s.state())+"\n")
-	case warm.err != nil:
-		answer(w, http.StatusServiceUnavailable, "warming failed and will be retried: "+warm.err.Error()+"\n")
-	default:
-		answer(w, http.StatusServiceUnavailable, string(warm.state)+"\n")
+	h := s.health()
+	status, text := http.StatusOK, string(h.state)+"\n"
+	if h.state == warming {
+		status = http.StatusServiceUnavailable
 	}
+	if h.missing > 0 {
+		text += "objects that are not local: " + strconv.Itoa(h.missing) + "\n"
+	}
+	if h.err != nil {
+		text += "failed and will be retried: " + h.err.Error() + "\n"
+	}
+	answer(w, status, text)
 }
 
 func answer(w http.ResponseWriter, status int, text string) {

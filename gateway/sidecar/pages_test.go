@@ -67,9 +67,9 @@ func TestThePageSaysWhyWarmingFails(t *testing.T) {
 	o.Database, o.Policy = nil, &mirror.KeepAll{WithoutWarming: true}
 	s, _, url := serve(t, o)
 	<-s.Ready() // nothing else writes the state from now on
-	s.warm.Store(&warmth{state: warming, err: errors.New("no <script> today")})
+	s.start.Store(&startup{err: errors.New("no <script> today")})
 	code, text := page(t, url+"/status")
-	if code != http.StatusOK || !strings.Contains(text, "Warming failed and will be retried: no &lt;script&gt; today") ||
+	if code != http.StatusOK || !strings.Contains(text, "Failed and will be retried: no &lt;script&gt; today") ||
 		!strings.Contains(text, `class="state busy" id="state">warming<`) {
 		t.Errorf("%d\n%s", code, text)
 	}

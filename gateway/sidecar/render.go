@@ -17,25 +17,27 @@ import (
 func renderStatus(s Status, nonce string) string {
 	c := &s.Counters
 	busy, unhealed, failed := "", "", ""
-	if s.State == string(warming) {
+	if s.State != string(warmed) && s.State != string(idle) {
 		busy = " busy"
 	}
 	if c.HealFailures > 0 {
 		unhealed = ` class="bad"`
 	}
 	if s.Error != "" {
-		failed = `<p class="bad" id="error">Warming failed and will be retried: ` + html.EscapeString(s.Error) + `</p>`
+		failed = `<p class="bad" id="error">Failed and will be retried: ` + html.EscapeString(s.Error) + `</p>`
 	}
 	scan := "none yet"
 	if !s.LastScan.IsZero() {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
 	}
-	now := row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
+	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
+		trouble("Of those, failing", int64(s.Failing)) +
+		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
 		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
 		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
 		row("Open files", `class="n"`, humanize.Comma(int64(s.OpenFiles))) +
 		row("Latest upstream scan", `class="n"`, scan)
-	counters := row("Reads that downloaded first", `class="n"`, humanize.Comma(c.ReadThroughs)) +
+	counters := row("Reads that read through", `class="n"`, humanize.Comma(c.ReadThroughs)) +
 		row("Reads that were not local", `class="n"`, humanize.Comma(c.NotLocal)) +
 		row("Reads from upstream, by rule", `class="n"`, humanize.Comma(c.RemoteReads)) +
 		row("Mirrored writes", `class="n"`, humanize.Comma(c.MirrorWrites)) +

@@ -24,12 +24,13 @@ type Sidecar struct {
 	options  Options
 	mirror   *mirror.Mirror
 	database *slatedb.Policy // nil with another policy
+	calls    *objectmetrics.Collectors
 	endpoint *s3.Handler
 	pages    map[string]http.Handler
 
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	warm   atomic.Pointer[warmth]
+	start  atomic.Pointer[startup]
 	ready  chan struct{}
 }
 
@@ -44,22 +45,26 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	if err := options.check(); err != nil {
 		return nil, err
 	}
+	options.Logger = limitLog(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
 	options.Upstream = options.upstream(calls)
 	policy, database := options.policy()
-	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror())
+	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror(database))
 	if err != nil {
 		return nil, err
 	}
-	s := &Sidecar{options: options, mirror: m, database: database, ready: make(chan struct{})}
-	s.warm.Store(&warmth{state: warming})
-	metrics, err := newMetrics(s, calls)
+	s := &Sidecar{options: options, mirror: m, database: database, calls: calls, ready: make(chan struct{})}
+	s.start.Store(&startup{})
+	metrics, err := newMetrics(s)
 	if err == nil {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream,
 			reads: metrics.fallbackReads, writes: metrics.fallbackWrites, logger: options.Logger,
 		}
-		s.endpoint, err = s3.NewHandler(front, options.endpoint(metrics.observe))
+		s.endpoint, err = s3.NewHandler(front, options.endpoint(func(o s3.Observation) {
+			metrics.observe(o)
+			s.logRefusal(o)
+		}))
 	}
 	if err != nil {
 		return nil, errors.Join(err, m.Close())
@@ -80,10 +85,19 @@ func (s *Sidecar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.endpoint.ServeHTTP(w, r)
 }
 
+// logRefusal logs a request that was refused for a reason that a person must remove. Clients
+// such as SlateDB repeat it silently and forever.
+func (s *Sidecar) logRefusal(o s3.Observation) {
+	if o.Status == http.StatusBadRequest || o.Status == http.StatusForbidden || o.Status == http.StatusNotImplemented {
+		s.options.Logger.Warn("refused a request", "operation", o.Operation, "key", o.Key, "status", o.Status, "code", o.Code, "error", o.Err)
+	}
+}
+
 // Mirror returns the mirror, for its statistics. The sidecar closes it.
 func (s *Sidecar) Mirror() *mirror.Mirror { return s.mirror }
 
-// Ready returns a channel that is closed once the sidecar is ready.
+// Ready returns a channel that is closed once the sidecar is ready: it has reached its
+// upstream, and tried to download all that it keeps. [Sidecar.Status] says what is missing.
 func (s *Sidecar) Ready() <-chan struct{} { return s.ready }
 
 // Close ends the background work and closes the mirror. Call it when no request is

@@ -268,10 +268,14 @@ func TestAnotherDatabaseIsNeverAnsweredFromThisOne(t *testing.T) {
 	u.load(t, "b-checkpoints/db", "other")
 	s, client, _ := serve(t, options(t, u))
 	<-s.Ready()
-	// The client must not mistake the refusal for a transient error.
-	_, err := get(t, client, "other/manifest/00000000000000000016.manifest")
-	if err == nil || !strings.Contains(err.Error(), "InvalidRequest") || !strings.Contains(err.Error(), `does not belong to the database under "db"`) {
-		t.Errorf("a manifest of another database was answered with %v", err)
+	// A clone's collector reads and writes its parent's manifests.
+	before := s.Status()
+	manifest, err := get(t, client, "other/manifest/00000000000000000016.manifest")
+	if err == nil {
+		err = put(t, client, "other/manifest/00000000000000000099.manifest", manifest)
+	}
+	if after := s.Status(); err != nil || *after.Database != *before.Database || after.Objects != before.Objects || after.State != "warm" {
+		t.Errorf("manifests of another database: %v, and %+v became %+v", err, before, after)
 	}
 	path := "other/compacted/01M8TRB79STZRHH2KEP6ZZK9G5.sst"
 	got, err := get(t, client, path)

@@ -10,8 +10,10 @@ import (
 type Status struct {
 	Upstream string `json:"upstream"`
 	Bucket   string `json:"bucket"`
-	State    string `json:"state"`
-	Error    string `json:"error,omitempty"` // of the latest attempt to warm
+	// State is "warming", "warm", "no database yet", "catching up" or "degraded".
+	State string `json:"state"`
+	// Error says why something is not local, or else why the latest call to the upstream failed.
+	Error string `json:"error,omitempty"`
 
 	mirror.Gauges
 	Downloads []Download      `json:"downloads"`
@@ -27,6 +29,7 @@ type Download struct {
 	Size    int64  `json:"size"` // -1 when not known yet
 	Done    int64  `json:"done"`
 	Retries int    `json:"retries"`
+	Error   string `json:"error,omitempty"` // of the last retry
 }
 
 // DatabaseStatus is what the sidecar knows of its SlateDB.
@@ -40,17 +43,15 @@ type DatabaseStatus struct {
 
 // Status returns how the sidecar is doing now.
 func (s *Sidecar) Status() Status {
-	stats, warm := s.mirror.Handle().Stats(), s.warm.Load()
+	stats, health := s.mirror.Handle().Stats(), s.health()
 	status := Status{
-		Upstream: s.options.Upstream.String(), Bucket: s.options.Bucket, State: string(s.state()),
+		Upstream: s.options.Upstream.String(), Bucket: s.options.Bucket, State: string(health.state),
 		Gauges: stats.Gauges, Counters: stats.Counters, LastScan: stats.LastScan.Finished,
 		Downloads: make([]Download, 0, len(stats.Downloads)),
 	}
-	if warm.err != nil {
-		status.Error = warm.err.Error()
-	}
+	status.Error = textOf(health.err)
 	for _, d := range stats.Downloads {
-		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries})
+		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, textOf(d.Err)})
 	}
 	if s.database != nil {
 		known := s.database.Status()
@@ -60,4 +61,12 @@ func (s *Sidecar) Status() Status {
 		}
 	}
 	return status
+}
+
+// textOf returns an error's message, which is empty for nil.
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore/limit"
 	"github.com/stardustdb/stardust/objectstore/logging"
 	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
 // upstream returns the upstream as the sidecar calls it: counted and timed, logged when
-// the log is that detailed, and within the bounds. Time spent waiting for those bounds
+// the log is that detailed, within the bounds, and retried above all that. Time spent waiting for those bounds
 // does not count toward a call's duration.
 func (o *Options) upstream(collectors *objectmetrics.Collectors) objectstore.Store {
 	store := objectmetrics.New(o.Upstream, collectors)
@@ -22,5 +23,9 @@ func (o *Options) upstream(collectors *objectmetrics.Collectors) objectstore.Sto
 	if o.UpstreamBytesPerSecond > 0 {
 		store = throttle.New(store, &throttle.Options{BytesPerSecond: o.UpstreamBytesPerSecond})
 	}
-	return limit.New(store, o.UpstreamCalls)
+	store = limit.New(store, o.UpstreamCalls)
+	if o.UpstreamRetries != 0 {
+		store = retry.New(store, &retry.Options{MaxRetries: o.UpstreamRetries, Logger: o.Logger})
+	}
+	return store
 }

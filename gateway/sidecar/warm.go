@@ -9,90 +9,120 @@ import (
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// warmState is the progress of the initial warming.
-type warmState string
-
-const (
-	warming warmState = "warming"
-	warmed  warmState = "warm"
-	// idle: there is nothing to warm yet, because no database is known.
-	idle warmState = "no database yet"
-)
-
-// warmth is the outcome of the latest attempt to warm.
-type warmth struct {
-	state warmState
-	err   error // of an attempt that is repeated
+// startup is how far the first warming has got.
+type startup struct {
+	ready bool
+	found bool  // the upstream had a database
+	err   error // of a step that is repeated
 }
 
-// ready reports whether clients may be sent here.
-func (w *warmth) ready() bool { return w.state != warming }
+const (
+	// warmPause is how long to wait before a step of warming is tried again.
+	warmPause = 5 * time.Second
+	// warmPoll is how often warming looks whether the downloads have ended.
+	warmPoll = 20 * time.Millisecond
+)
 
-// warmPause is how long to wait before warming is tried again.
-const warmPause = 5 * time.Second
-
-// warmUp downloads what must be local before the sidecar is ready. It retries
-// until that succeeds: an upstream that is down now will be up again.
+// warmUp makes the sidecar ready. It retries until that succeeds: an upstream that is down now
+// will be up again. Then it reads the latest manifest again whenever that could not be
+// processed, since no client may.
 func (s *Sidecar) warmUp(ctx context.Context) {
-	for {
-		state, err := s.warmOnce(ctx)
+	clock := s.options.clock()
+	found, err := s.warmOnce(ctx)
+	for ; err != nil; found, err = s.warmOnce(ctx) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.warm.Store(&warmth{state, err})
-		if err == nil {
-			s.options.Logger.Info("ready", "state", string(state))
-			close(s.ready)
-			return
-		}
+		s.start.Store(&startup{err: err})
 		s.options.Logger.Warn("warming failed; will retry", "error", err)
-		if (mirror.SystemClock{}).Sleep(ctx, warmPause) != nil {
+		if clock.Sleep(ctx, warmPause) != nil {
 			return
 		}
 	}
+	s.start.Store(&startup{found: found})
+	for !s.triedAll() {
+		if clock.Sleep(ctx, warmPoll) != nil {
+			return
+		}
+	}
+	s.start.Store(&startup{ready: true, found: found})
+	s.options.Logger.Info("ready", "state", string(s.health().state))
+	close(s.ready)
+	for s.database != nil && clock.Sleep(ctx, warmPause) == nil {
+		if s.manifestErr() != nil {
+			_, _ = s.readManifest(ctx, s.database.Status().Root) // the policy keeps its error until it succeeds
+		}
+	}
 }
 
-func (s *Sidecar) warmOnce(ctx context.Context) (warmState, error) {
+// warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
+func (s *Sidecar) warmOnce(ctx context.Context) (found bool, err error) {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
-	if err := s.reach(ctx); err != nil {
-		return warming, err
+	if err := s.reach(ctx); err != nil || s.database == nil || s.options.Database.Root == nil {
+		return false, err
 	}
-	switch {
-	case s.database != nil:
-		root := s.options.Database.Root
-		if root == nil {
-			return idle, nil
-		}
-		// Reading the manifest through the mirror makes its SSTs local.
-		_, err := slatedb.LatestManifest(ctx, persistentLists{s.mirror}, *root)
-		if errors.Is(err, slatedb.ErrNoDatabase) {
-			return idle, nil
-		}
-		if err != nil {
-			return warming, err
-		}
-	case s.options.Warm:
-		if err := mirror.Warm(ctx, s.mirror.Handle(), s.options.WarmPrefix); err != nil {
-			return warming, err
-		}
-	}
-	return warmed, nil
+	return s.readManifest(ctx, *s.options.Database.Root)
 }
 
-// reach lists one object of the upstream. It is not retried here, so that the pages can show its error.
+// readManifest reads the latest manifest through the mirror, which downloads its SSTs.
+func (s *Sidecar) readManifest(ctx context.Context, root objectstore.Path) (found bool, err error) {
+	_, err = slatedb.LatestManifest(ctx, persistentLists{s.mirror}, root)
+	switch {
+	case errors.Is(err, slatedb.ErrNoDatabase):
+		return false, nil
+	case s.manifestErr() != nil:
+		return true, nil // clients get it all the same
+	}
+	return err == nil, err
+}
+
+// triedAll reports whether waiting longer for the first downloads is of no use to clients.
+func (s *Sidecar) triedAll() bool {
+	handle := s.mirror.Handle()
+	w := handle.Warmth()
+	switch {
+	case !w.Listed && !errors.Is(w.Err, objectstore.ErrPermissionDenied), w.Missing > w.Failing:
+		return false
+	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound):
+		return true
+	}
+	// An upstream that has delivered nothing would fail the clients too.
+	_, local := errors.AsType[*mirror.Local](w.Err)
+	return local || handle.Stats().Objects > 0
+}
+
+// reach asks the upstream for one object of those that are kept. It is not retried here, so that
+// the pages can show its error. An upstream that knows the credentials and denies the list was
+// reached: the program may have no right to list, or only elsewhere.
 func (s *Sidecar) reach(ctx context.Context) error {
 	if o := s.options.Mirror; !o.WithoutStallTimeout {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(o.StallTimeout, mirror.DefaultStallTimeout))
 		defer cancel()
 	}
-	for _, err := range s.options.Upstream.List(ctx, nil) {
+	options := &objectstore.ListOptions{Prefix: s.options.prefix(), Extensions: objectstore.WithExtension(objectstore.Extensions{}, retry.Once{})}
+	for _, err := range s.options.Upstream.List(ctx, options) {
+		if errors.Is(err, objectstore.ErrPermissionDenied) {
+			return nil
+		}
 		return err
 	}
 	return nil
+}
+
+// prefix returns a prefix under which objects are kept.
+func (o *Options) prefix() string {
+	switch retention := o.Mirror.Retention; {
+	case o.Database != nil && o.Database.Root != nil:
+		return slatedb.ManifestPath(*o.Database.Root, 0).Parent() + "/"
+	case !o.Warm && retention != nil && len(retention.Prefixes) > 0:
+		return retention.Prefixes[0]
+	}
+	return o.WarmPrefix
 }
 
 // persistentLists is a mirror whose lists survive stalled connections.
@@ -101,14 +131,4 @@ type persistentLists struct{ *mirror.Mirror }
 // List implements objectstore.Store.
 func (p persistentLists) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return p.Handle().ListRemote(ctx, options)
-}
-
-// state returns the progress of warming. A database that was made after the start is
-// warm: its manifests passed through here.
-func (s *Sidecar) state() warmState {
-	state := s.warm.Load().state
-	if state == idle && s.database != nil && s.database.Status().ManifestID != 0 {
-		return warmed
-	}
-	return state
 }

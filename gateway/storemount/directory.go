@@ -40,7 +40,7 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 	if listed, ok := d.bucket.recent.take(d.prefix+name, d.bucket.now()); ok {
 		return d.child(ctx, &listed, out), 0
 	}
-	found, ok, err := find(ctx, d.bucket.store, d.prefix, name)
+	found, ok, err := findOrRecall(ctx, d.bucket.store, d.bucket.copies, d.prefix, name)
 	switch {
 	case err != nil:
 		return nil, d.bucket.fail("look up", d.prefix+name, err)

@@ -31,6 +31,9 @@ type Options struct {
 	// Uses are the local paths that the store needs, such as a mirror's directory. New
 	// refuses a directory that would hide one.
 	Uses []string
+	// Copies are the store's local copies, if it keeps any. Those can be read while the
+	// store cannot list, and opening another object downloads nothing before it is read.
+	Copies Copies
 	// Log receives problems that cannot be returned to a program, such as keys that are
 	// not valid paths. Nil discards them.
 	Log *slog.Logger
@@ -55,7 +58,7 @@ func New(store objectstore.Store, dir string, options *Options) (*Mount, error) 
 		options = new(Options)
 	}
 	b := &bucket{
-		store: store, refresh: options.Refresh, log: options.Log, now: options.Now,
+		store: store, copies: options.Copies, refresh: options.Refresh, log: options.Log, now: options.Now,
 		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()), described: cmp.Or(options.described, maxDescribed),
 	}
 	if b.now == nil {
@@ -96,6 +99,7 @@ func (m *Mount) Unmount() error { return m.mount.Unmount() }
 // bucket is what all nodes of a mount have in common.
 type bucket struct {
 	store     objectstore.Store
+	copies    Copies // may be nil
 	refresh   time.Duration
 	log       *slog.Logger
 	now       func() time.Time

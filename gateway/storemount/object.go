@@ -85,7 +85,11 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 	if flags&syscall.O_ACCMODE != syscall.O_RDONLY {
 		return nil, 0, syscall.EROFS
 	}
-	r, err := openReading(ctx, o.bucket.store, o.key)
+	open := openReading
+	if copies := o.bucket.copies; copies != nil && !copies.Contains(o.key) {
+		open = openUncopied
+	}
+	r, err := open(ctx, o.bucket.store, o.key)
 	if err != nil {
 		return nil, 0, o.bucket.fail("open", string(o.key), err)
 	}

@@ -32,6 +32,8 @@ type reading struct {
 	key   objectstore.Path
 	meta  objectstore.ObjectMeta
 	at    io.ReaderAt // of the whole object, where the store has one
+	// uncopied says that the store will keep a copy of the object if it is asked for all the rest.
+	uncopied bool
 
 	mu     sync.Mutex
 	body   io.ReadCloser // nil when there is none
@@ -66,6 +68,16 @@ func openReading(request context.Context, store objectstore.Store, key objectsto
 	r := &reading{store: store, key: key, meta: result.Meta, body: result.Body, cancel: cancel, end: result.End, size: leastRange}
 	r.at, _ = result.Body.(io.ReaderAt)
 	return r, nil
+}
+
+// openUncopied is openReading for a store that would download all of an object that is asked
+// for whole: a program may want only a few bytes.
+func openUncopied(request context.Context, store objectstore.Store, key objectstore.Path) (*reading, error) {
+	meta, err := objectstore.Head(request, store, key)
+	if err != nil {
+		return nil, err
+	}
+	return &reading{store: store, key: key, meta: meta, size: leastRange, uncopied: true}, nil
 }
 
 // readAt fills p, or as much of it as the object has.
@@ -164,6 +176,9 @@ func (r *reading) fill(request context.Context, to int64) error {
 // resume asks for the range that follows, with what was kept left as it is.
 func (r *reading) resume(request context.Context) error {
 	kept := r.kept
+	if r.uncopied && r.head == leastRange {
+		r.size = mostRange // the program reads from the first byte on
+	}
 	if err := r.begin(request, r.head); err != nil {
 		return err
 	}

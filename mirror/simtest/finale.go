@@ -9,7 +9,7 @@ import (
 // finale checks that everything ends clean: after a scan, after Close, and
 // after another start.
 func (s *simulation) finale() {
-	if !s.scanNow() {
+	if !s.checkWarm() || !s.scanNow() {
 		return
 	}
 	s.checkScanned(false)

@@ -124,6 +124,7 @@ func (s *simulation) startLife() {
 		DownloadConcurrency: s.config.concurrency, MaxIdleFiles: s.config.maxIdle,
 		IndexInterval: s.config.index, Verify: s.config.verify, MaxRetries: s.config.maxRetries,
 		RemoteScanInterval: s.config.scan, WithoutRemoteScan: s.config.scan == 0,
+		StreamMisses: s.config.beyond, DetachDownloads: s.config.beyond, Retention: s.retention(),
 	}
 	l.running.Go(func() {
 		m, err := mirror.Open(context.Background(), root, &remote{Store: s.store, s: s, l: l}, l.policy, options)

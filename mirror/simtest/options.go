@@ -54,6 +54,8 @@ type config struct {
 	crashes, closes           int
 	fullDisks, rots, vanishes int
 	flaky                     bool // every other body of a download is cut
+	// beyond turns on the options that go beyond the RFC.
+	beyond, retention bool
 }
 
 func drawConfig(random *rand.Rand) config {
@@ -95,5 +97,7 @@ func drawConfig(random *rand.Rand) config {
 		c.big, c.rounds, c.operations = true, 1, 10
 		c.weights[opFetch] = 4 * opWeights[opFetch]
 	}
+	c.beyond = random.IntN(3) == 0
+	c.retention = c.beyond && c.scan < time.Minute && c.index < time.Minute
 	return c
 }

@@ -3,6 +3,7 @@ package metrics
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -16,6 +17,7 @@ type Collectors struct {
 	seconds  *prometheus.HistogramVec
 	bytes    *prometheus.CounterVec
 	inFlight *prometheus.GaugeVec
+	failure  atomic.Pointer[error]
 }
 
 var _ prometheus.Collector = (*Collectors)(nil)
@@ -71,6 +73,28 @@ func (c *Collectors) Collect(ch chan<- prometheus.Metric) {
 
 func (c *Collectors) all() []prometheus.Collector {
 	return []prometheus.Collector{c.requests, c.seconds, c.bytes, c.inFlight}
+}
+
+// Failure returns the error of the latest call, if the store refused the credentials or failed;
+// otherwise nil. Canceled calls do not count.
+func (c *Collectors) Failure() error {
+	if err := c.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// count counts a call that ended with err.
+func (c *Collectors) count(op string, err error) {
+	result := Result(err)
+	c.requests.WithLabelValues(op, result).Inc()
+	switch result {
+	case "canceled":
+	case "denied", "no_space", "transient", "error":
+		c.failure.Store(new(err))
+	default:
+		c.failure.Store(nil)
+	}
 }
 
 // Result returns the label of a call's outcome: "ok", "not_found",

@@ -22,7 +22,7 @@ func New(inner objectstore.Store, collectors *Collectors) objectstore.Store {
 			inFlight.Inc()
 			return func(err error) {
 				inFlight.Dec()
-				collectors.requests.WithLabelValues(call.Op, Result(err)).Inc()
+				collectors.count(call.Op, err)
 				collectors.seconds.WithLabelValues(call.Op).Observe(time.Since(begin).Seconds())
 				if err == nil {
 					sent.Add(float64(call.Size))

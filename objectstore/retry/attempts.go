@@ -18,6 +18,7 @@ type attempts struct {
 	begin   time.Time
 	failed  int   // attempts that failed in a row
 	last    error // what the one before failed with
+	pending bool  // an attempt may have taken effect, or may yet
 }
 
 func (s *store) attempts(op string, path objectstore.Path) *attempts {
@@ -96,6 +97,14 @@ func (a *attempts) ambiguous(err error, because ...error) error {
 	return err
 }
 
+// afterPending marks the refusal of a write when an earlier attempt may take effect.
+func (a *attempts) afterPending(err error) error {
+	if err == nil || !a.pending || objectstore.MayTakeEffect(err) || errors.Is(err, ErrAmbiguous) {
+		return err
+	}
+	return a.markAmbiguous(err)
+}
+
 func (a *attempts) markAmbiguous(err error) error {
 	return &objectstore.Error{Op: a.op, Path: string(a.path), Err: fmt.Errorf("%w: %w", ErrAmbiguous, err)}
 }
@@ -107,6 +116,7 @@ func (a *attempts) do(ctx context.Context, call func() error) error {
 		if err == nil {
 			return nil
 		}
+		a.pending = a.pending || objectstore.MayTakeEffect(err)
 		if err := a.again(ctx, err); err != nil {
 			return err
 		}

@@ -14,6 +14,10 @@ func (s *store) List(ctx context.Context, options *objectstore.ListOptions) iter
 		if options != nil {
 			rest = *options
 		}
+		if _, once := objectstore.ExtensionOf[Once](rest.Extensions); once {
+			s.Store.List(ctx, options)(yield)
+			return
+		}
 		repeat(ctx, s.attempts(objectstore.OpList, prefixOf(options)), func() iter.Seq2[objectstore.ObjectMeta, error] {
 			return s.Store.List(ctx, &rest)
 		}, func(meta objectstore.ObjectMeta) bool {

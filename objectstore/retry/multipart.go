@@ -48,7 +48,7 @@ func (u *upload) Complete(ctx context.Context) (result *objectstore.PutResult, e
 		result, err = u.inner.Complete(ctx)
 		return err
 	})
-	return result, a.ambiguous(err, objectstore.ErrUploadNotFound, objectstore.ErrAlreadyExists, objectstore.ErrPrecondition)
+	return result, a.afterPending(a.ambiguous(err, objectstore.ErrUploadNotFound, objectstore.ErrAlreadyExists, objectstore.ErrPrecondition))
 }
 
 func (u *upload) Abort(ctx context.Context) error {
@@ -100,7 +100,7 @@ func (s *store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 			return &objectstore.PutResult{ETag: meta.ETag, Version: meta.Version}, nil
 		}
 	}
-	return nil, err
+	return nil, a.afterPending(err)
 }
 
 // joinedETag returns the ETag that S3 gives an object of these parts, or "" when

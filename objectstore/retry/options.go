@@ -13,9 +13,13 @@ import (
 
 // ErrAmbiguous is in the chain of an error, beside ErrAlreadyExists, ErrPrecondition,
 // ErrNotFound or ErrUploadNotFound, when an earlier attempt of the same call may have
-// succeeded and caused the last attempt's error. A Put has it beside any refusal that
-// follows an attempt that may still take effect.
+// succeeded and caused the last attempt's error. A Put and the completion of an upload have it
+// beside any refusal that follows an attempt that may still take effect.
 var ErrAmbiguous = errors.New("an earlier attempt may have succeeded")
+
+// Once is an extension (objectstore.WithExtension) of a Get or List whose caller retries by
+// itself: the store makes one attempt, and resumes nothing.
+type Once struct{}
 
 // Options are the options of [New]. The zero value has the defaults of Rust's
 // object_store.

@@ -29,8 +29,13 @@ type store struct {
 // Get implements objectstore.Store.
 func (s *store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	op := objectstore.OpGet
-	if options != nil && options.Head {
-		op = objectstore.OpHead
+	if options != nil {
+		if _, once := objectstore.ExtensionOf[Once](options.Extensions); once {
+			return s.Store.Get(ctx, path, options)
+		}
+		if options.Head {
+			op = objectstore.OpHead
+		}
 	}
 	a := s.attempts(op, path)
 	var result *objectstore.GetResult
@@ -54,10 +59,8 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	a := s.attempts(objectstore.OpPut, path)
 	var result *objectstore.PutResult
-	pending := false // an attempt may have taken effect, or may yet
 	err := a.do(ctx, func() (err error) {
 		result, err = s.Store.Put(ctx, path, body, options)
-		pending = pending || objectstore.MayTakeEffect(err)
 		return err
 	})
 	if err == nil {
@@ -69,10 +72,7 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 			return &objectstore.PutResult{ETag: meta.ETag, Version: meta.Version}, nil
 		}
 	}
-	if pending && !objectstore.MayTakeEffect(err) && !errors.Is(err, ErrAmbiguous) {
-		err = a.markAmbiguous(err)
-	}
-	return nil, err
+	return nil, a.afterPending(err)
 }
 
 // holds reports whether the object has the bytes of body.

@@ -38,7 +38,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		Bucket: s.bucket, Key: key(path), Tagging: tagging(options.Tags),
 		ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
-	}, withoutChecksums)
+	}, withoutChecksums, withStorage(options.Extensions))
 	if err != nil {
 		return "", s.fail(objectstore.OpCreateMultipart, path, err)
 	}

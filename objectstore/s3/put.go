@@ -43,7 +43,7 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 		ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
 		Tagging: tagging(options.Tags), IfMatch: match, IfNoneMatch: noneMatch,
-	}, s.sending(body)...)
+	}, append(s.sending(body), withStorage(options.Extensions))...)
 	if err != nil {
 		return nil, writeError(source.Cause(err), options.Mode)
 	}

@@ -124,6 +124,28 @@ func (d *Dir) Forget(path objectstore.Path, only *Entry) bool {
 	return true
 }
 
+// ForgetVanished drops the entries whose files somebody else has removed. It does nothing
+// when the directory is there and cannot be listed.
+func (d *Dir) ForgetVanished() {
+	known := d.Index.All() // first: their files are older than the list
+	names := make(map[string]bool, len(known))
+	for file, err := range d.FS.List(d.Dir) {
+		if errors.Is(err, fs.ErrNotExist) {
+			break
+		} else if err != nil {
+			return
+		}
+		if kind, _, _ := Classify(file.Name); kind == ObjectFile {
+			names[file.Name] = true
+		}
+	}
+	for _, x := range known {
+		if !names[d.Layout.Name(x.Path, x.Entry.hashed).object()] && d.Forget(x.Path, x.Entry) {
+			d.Tally.Dropped.Add(1)
+		}
+	}
+}
+
 // Remove removes the local copy of path, and its files even where the map has
 // lost track of them. The caller holds the path's turn. It reports whether
 // there was a copy.

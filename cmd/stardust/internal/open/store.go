@@ -16,6 +16,12 @@ func (o *Opener) WithStore(ctx context.Context, rawURL string, fn func(objectsto
 	return o.openStore(ctx, rawURL, rawURL, true, fn)
 }
 
+// StoreWithoutRetries opens the store of a URL, which must exist, for a caller that retries by
+// itself and calls end when it is done.
+func StoreWithoutRetries(ctx context.Context, rawURL string) (_ objectstore.Store, end func() error, _ error) {
+	return openURL(ctx, rawURL, rawURL, file.Options{MustExist: true}, objectstore.NoRetries)
+}
+
 // openStore opens the store at storeURL, which stands for what text says, and calls fn
 // with it. Transient failures are retried a few times. A local directory that is
 // missing is made, unless it must exist.

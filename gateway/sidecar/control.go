@@ -1,0 +1,125 @@
+package sidecar
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+const (
+	// controlName is the file in a mirror's directory that says how to reach its process.
+	controlName = "CONTROL"
+	// controlInterval is how often that file is looked for: the disk may have been full, or
+	// the directory lost.
+	controlInterval = time.Second
+	// maxControlRequest bounds a request, in bytes.
+	maxControlRequest = 16 << 20
+)
+
+// control is the JSON in CONTROL.
+type control struct {
+	Address string `json:"address"`
+	Token   string `json:"token"`
+}
+
+// controlRequest has the arguments of all methods of a Maintainer; the URL's path names one.
+type controlRequest struct {
+	Repair bool
+	Paths  []objectstore.Path
+}
+
+type controlAnswer[T any] struct {
+	Result T
+	Error  string
+}
+
+// ServeControl lets other processes maintain m, whose directory is dir; see [DialControl]. It listens
+// on a loopback port, for those who can read a token in the directory. Call stop before closing m.
+// A failure is logged: the mirror works without.
+func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slog.Logger) (stop func()) {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		logger.Warn("cannot listen for maintenance commands", "error", err)
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	c, name := control{listener.Addr().String(), rand.Text()}, filepath.Join(dir, controlName)
+	server := &http.Server{
+		Handler: c.handler(Maintain(m)), ReadHeaderTimeout: time.Minute,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+	}
+	failed := c.write(name)
+	if failed != nil {
+		logger.Warn("maintenance commands cannot reach this process until the disk has room", "error", failed)
+	}
+	var work sync.WaitGroup
+	work.Go(func() { _ = server.Serve(listener) }) // until it is shut down
+	work.Go(func() {
+		for (mirror.SystemClock{}).Sleep(ctx, controlInterval) == nil {
+			if _, err := os.Stat(name); failed != nil || errors.Is(err, fs.ErrNotExist) {
+				failed = c.write(name)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		_ = server.Close()
+		work.Wait()
+		_ = os.Remove(name) // one that stays is read only while LOCK is held
+	}
+}
+
+func (c control) write(name string) error {
+	// Somebody may be removing the directory, which a new file would prevent.
+	if _, err := os.Stat(filepath.Join(filepath.Dir(name), mirror.LockName)); err != nil {
+		return err
+	}
+	data, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(name, append(data, '\n'), 0o600)
+}
+
+func (c control) handler(m Maintainer) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+c.Token)) != 1 {
+			answer(w, http.StatusUnauthorized, "the token is not that of the directory's CONTROL\n")
+			return
+		}
+		var request controlRequest
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxControlRequest)).Decode(&request); err != nil {
+			answer(w, http.StatusBadRequest, err.Error()+"\n")
+			return
+		}
+		var result any
+		var err error
+		switch r.URL.Path {
+		case "/usage":
+			result, err = m.Usage(r.Context())
+		case "/verify":
+			result, err = m.Verify(r.Context(), request.Repair)
+		case "/scan":
+			result, err = m.Scan(r.Context())
+		case "/evict":
+			result, err = m.Evict(r.Context(), request.Paths)
+		default:
+			http.NotFound(w, r)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(controlAnswer[any]{result, textOf(err)}) // the client has gone
+	}
+}

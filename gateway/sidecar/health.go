@@ -1,0 +1,49 @@
+package sidecar
+
+import "cmp"
+
+// state says how much of what the policy keeps is local.
+type state string
+
+const (
+	warming    state = "warming"         // the sidecar is not ready yet
+	warmed     state = "warm"            // all is local now
+	idle       state = "no database yet" // there is nothing to keep
+	catchingUp state = "catching up"     // what is missing is being downloaded
+	degraded   state = "degraded"        // something cannot be made local, and is tried again
+)
+
+// health is what the pages say of a sidecar.
+type health struct {
+	state   state
+	missing int
+	err     error // why something is not local, or else of the latest call to the upstream
+}
+
+// health returns how the sidecar is doing now.
+func (s *Sidecar) health() health {
+	start, warmth := s.start.Load(), s.mirror.Handle().Warmth()
+	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.manifestErr(), warmth.Err)}
+	switch {
+	case !start.ready:
+		h.state = warming
+	case h.err != nil:
+		h.state = degraded
+	case h.missing > 0 || !warmth.Listed:
+		h.state = catchingUp
+	case s.database != nil && !start.found && s.database.Status().ManifestID == 0:
+		h.state = idle
+	default:
+		h.state = warmed
+	}
+	h.err = cmp.Or(h.err, s.calls.Failure())
+	return h
+}
+
+// manifestErr says why the database's newest manifest is not mirrored; nil if it is.
+func (s *Sidecar) manifestErr() error {
+	if s.database == nil {
+		return nil
+	}
+	return s.database.Err()
+}

@@ -1,0 +1,60 @@
+package storemount
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Copies says which objects a store reads from local disk, as a mirror.Handle does. Its methods
+// are called concurrently.
+type Copies interface {
+	Contains(path objectstore.Path) bool
+	Entries() iter.Seq[objectstore.ObjectMeta]
+}
+
+// listTimeout is how long the lookup of a name that the copies know waits for the store's list.
+const listTimeout = time.Second
+
+// findOrRecall is find, but answers from the copies, which may be nil, when the list fails or is slow.
+func findOrRecall(ctx context.Context, store objectstore.Store, copies Copies, prefix, name string) (entry, bool, error) {
+	if copies == nil {
+		return find(ctx, store, prefix, name)
+	}
+	listing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	slow := time.AfterFunc(listTimeout, func() {
+		if copies.Contains(objectstore.Path(prefix+name)) || hasCopyUnder(copies, prefix+name+"/") {
+			cancel()
+		}
+	})
+	found, ok, err := find(listing, store, prefix, name)
+	slow.Stop()
+	if err == nil || ctx.Err() != nil {
+		return found, ok, err
+	}
+	if hasCopyUnder(copies, prefix+name+"/") {
+		return entry{name: name, directory: true}, true, nil
+	}
+	if key := objectstore.Path(prefix + name); copies.Contains(key) {
+		meta, err := objectstore.Head(ctx, store, key)
+		return entry{name: name, object: meta}, err == nil, err
+	}
+	if errors.Is(err, context.Canceled) { // the copy has just gone
+		return find(ctx, store, prefix, name)
+	}
+	return entry{}, false, err
+}
+
+func hasCopyUnder(copies Copies, prefix string) bool {
+	for meta := range copies.Entries() {
+		if strings.HasPrefix(string(meta.Path), prefix) {
+			return true
+		}
+	}
+	return false
+}

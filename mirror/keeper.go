@@ -1,0 +1,227 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+const (
+	// keepInterval is how often the keeper looks for missing objects to download. A failure is
+	// followed by a pause that doubles from there up to maxKeepPause.
+	keepInterval = time.Second
+	maxKeepPause = 30 * time.Second
+	// keepLogInterval is how often failing objects are logged.
+	keepLogInterval = time.Minute
+)
+
+// keeper knows which objects of a Retention are not local, and has them downloaded. The methods
+// of a nil keeper do nothing. It may be used concurrently.
+type keeper struct {
+	Retention
+	m      *Mirror
+	window chan struct{} // has an element for each download that the keeper waits for
+	work   sync.WaitGroup
+
+	mu      sync.Mutex
+	missing map[objectstore.Path]*absence
+	failing int
+	failure error // the last of a download
+	listed  bool
+	listErr error
+}
+
+// absence is what is known of a missing object.
+type absence struct {
+	failed  bool
+	awaited bool // by the keeper
+	pause   time.Duration
+	due     time.Time // of the next download
+}
+
+func newKeeper(m *Mirror, retention Retention) *keeper {
+	return &keeper{
+		Retention: retention, m: m, window: make(chan struct{}, warmWindow),
+		missing: map[objectstore.Path]*absence{}, listed: len(retention.Prefixes) == 0,
+	}
+}
+
+// note records that path is missing, if it is kept and not local.
+func (k *keeper) note(path objectstore.Path) { k.update(path, func(*absence) {}) }
+
+// failed records that a copy of path could not be made.
+func (k *keeper) failed(path objectstore.Path, err error) {
+	if errors.Is(err, objectstore.ErrNotFound) && k.deleted(path) {
+		return
+	}
+	k.update(path, func(a *absence) {
+		if !a.failed {
+			k.failing++
+		}
+		a.failed, k.failure = true, k.m.fail("fetch", path, err)
+		if now := k.m.options.Clock.Now(); !now.Before(a.due) {
+			a.pause = min(max(keepInterval, 2*a.pause), maxKeepPause)
+			a.due = now.Add(a.pause)
+		}
+	})
+}
+
+func (k *keeper) update(path objectstore.Path, change func(*absence)) {
+	if k == nil || !k.Keeps(path) {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.m.local.Contains(path) { // under the lock, so that the drop of a later copy comes after
+		return
+	}
+	if k.missing[path] == nil {
+		k.missing[path] = &absence{}
+	}
+	change(k.missing[path])
+}
+
+// deleted records that the remote has no object at path, and reports whether none is needed then.
+func (k *keeper) deleted(path objectstore.Path) bool {
+	if k == nil || len(k.Prefixes) == 0 {
+		return false
+	}
+	k.drop(path)
+	return true
+}
+
+// drop records that path is not missing.
+func (k *keeper) drop(path objectstore.Path) {
+	if k == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.dropLocked(path)
+}
+
+func (k *keeper) dropLocked(path objectstore.Path) {
+	if a := k.missing[path]; a != nil && a.failed {
+		if k.failing--; k.failing == 0 {
+			k.failure = nil
+		}
+	}
+	delete(k.missing, path)
+}
+
+func (k *keeper) warmth() Warmth {
+	if k == nil {
+		return Warmth{Listed: true}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return Warmth{Listed: k.listed, Missing: len(k.missing), Failing: k.failing, Err: cmp.Or(k.listErr, k.failure)}
+}
+
+// run downloads what is missing until ctx ends.
+func (k *keeper) run(ctx context.Context) {
+	defer k.work.Wait()
+	if len(k.Prefixes) > 0 {
+		k.work.Go(func() { k.keepListing(ctx) })
+	}
+	clock := k.m.options.Clock
+	var logged time.Time
+	for clock.Sleep(ctx, keepInterval) == nil {
+		if w := k.warmth(); w.Err != nil && clock.Now().Sub(logged) >= keepLogInterval {
+			logged = clock.Now()
+			k.m.logger.Warn("not all that is to be kept is local; trying again", "missing", w.Missing, "failing", w.Failing, "error", w.Err)
+		}
+		k.download(ctx)
+	}
+}
+
+// keepListing lists the prefixes at once and at every remote scan, and sooner after a failure.
+func (k *keeper) keepListing(ctx context.Context) {
+	o := &k.m.options
+	for pause := time.Duration(0); ; {
+		err := k.list(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		k.mu.Lock()
+		k.listed, k.listErr = k.listed || err == nil, err
+		k.mu.Unlock()
+		k.download(ctx)
+		wait := o.RemoteScanInterval
+		switch {
+		case err != nil:
+			pause = min(max(keepInterval, 2*pause), maxKeepPause)
+			wait = min(wait, pause)
+		case o.WithoutRemoteScan:
+			return
+		default:
+			pause = 0
+		}
+		if o.Clock.Sleep(ctx, wait) != nil {
+			return
+		}
+	}
+}
+
+func (k *keeper) list(ctx context.Context) (failed error) {
+	retry := k.m.retry.atMost(detachedRetries)
+	for _, prefix := range k.Prefixes {
+		for object, err := range k.m.list(ctx, retry, objectstore.ListOptions{Prefix: prefix}) {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				failed = err
+				break
+			}
+			k.note(object.Path)
+		}
+	}
+	return failed
+}
+
+// download begins the downloads that are due.
+func (k *keeper) download(ctx context.Context) {
+	for _, path := range k.due() {
+		select {
+		case k.window <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		var f *flight
+		if k.Keeps(path) { // the window may have been full for long
+			f = k.m.downloads.launch(path, demand{background: true, detached: true})
+		}
+		k.work.Go(func() {
+			if f != nil {
+				<-f.done // as all are at Close
+			}
+			<-k.window
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			if a := k.missing[path]; a != nil {
+				a.awaited = false
+			}
+		})
+	}
+}
+
+// due returns the missing objects to download now, in order, and drops those that are no longer kept.
+func (k *keeper) due() (paths []objectstore.Path) {
+	now := k.m.options.Clock.Now()
+	k.mu.Lock()
+	for path, a := range k.missing {
+		switch {
+		case !k.Keeps(path):
+			k.dropLocked(path)
+		case !a.awaited && !now.Before(a.due):
+			a.awaited = true
+			paths = append(paths, path)
+		}
+	}
+	k.mu.Unlock()
+	slices.Sort(paths)
+	return paths
+}
