@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"sync"
@@ -79,6 +80,12 @@ func (g *growing) reset(from int64) {
 			now.resets++
 		}
 	})
+}
+
+// fail gives up all bytes after an attempt that failed: they may be what was wrong.
+func (g *growing) fail(err error) {
+	g.change(func(now *growth) { now.failure = cmp.Or(now.failure, err) })
+	g.reset(0)
 }
 
 // halt says that the download backs off after an error.

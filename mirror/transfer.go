@@ -61,8 +61,6 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 	defer func() {
 		if isLocalFailure(err) {
 			d.local.Tally.Errors.Add(1)
-		} else if err != nil && ctx.Err() == nil {
-			f.growing.reset(0) // they may be what was wrong
 		}
 	}()
 	changes, retries := 0, 0
@@ -71,6 +69,9 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 		md, err := d.attempt(ctx, f, s, changes < maxRanged, &retries)
 		if err == nil {
 			return s.Install(ctx, md)
+		}
+		if ctx.Err() == nil && !isLocalFailure(err) {
+			f.growing.fail(err)
 		}
 		var again *startOverError
 		switch {
@@ -92,7 +93,6 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 			}
 		}
 		f.received.Store(0)
-		f.growing.reset(0)
 		if err := s.W.Truncate(0); err != nil {
 			return nil, local.Fail("empty the temporary file", f.path, err)
 		}
@@ -101,7 +101,6 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 
 // pause waits before the retry of a remote call that failed with err.
 func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err error) error {
-	f.growing.halt(err)
 	if *retries >= detachedRetries && ctx.Err() == nil {
 		if d.detach && f.size.Load() < 0 && !f.replaces() {
 			return err // nothing is lost, and nobody may be left to end it
@@ -112,6 +111,7 @@ func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err err
 	if final != nil {
 		return final
 	}
+	f.growing.halt(err)
 	if d.detach && f.slotted {
 		defer d.rest(ctx)()
 	}

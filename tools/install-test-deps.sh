@@ -9,7 +9,8 @@
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3; and mypy, where apt-get works
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
-#   - conda-forge's litestream, SeaweedFS, ruff and golangci-lint, into bin/, where micromamba
+#   - promtool out of Debian's prometheus, into bin/
+#   - conda-forge's litestream, SeaweedFS, rclone, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #
 # It does nothing that is done already, and what it cannot install it names and
@@ -101,6 +102,22 @@ packages() {
 	done
 }
 
+# Unpacked, not installed: the package would start a server.
+promtool() {
+	if [ -x bin/promtool ]; then
+		return
+	fi
+	made=$(mktemp -d)
+	if (cd "$made" && { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } &&
+		dpkg-deb -x prometheus_*.deb .) >/dev/null 2>&1; then
+		cp "$made/usr/bin/promtool" "bin/promtool.new.$$"
+		mv "bin/promtool.new.$$" bin/promtool
+	else
+		absent "promtool: apt-get could not download prometheus"
+	fi
+	rm -rf "$made"
+}
+
 conda() { # program, package and version of conda-forge
 	if [ -x "bin/$1" ]; then
 		return
@@ -129,10 +146,10 @@ servers() {
 linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)
 
 # Side by side: one waits for the network while another compiles or unpacks.
-packages &
+(packages; promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint bindings/node; do
 	modules "$folder"
 done

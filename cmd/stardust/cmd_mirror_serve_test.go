@@ -297,6 +297,13 @@ func TestServePolicies(t *testing.T) {
 			t.Errorf("%+v", status)
 		}
 	})
+	t.Run("an empty root is the top", func(t *testing.T) {
+		s := serve(t, upstreamDir(t, "manifest/00000000000000000001.manifest"), "--upstream", "./up", "--policy", "slatedb", "--root", "")
+		s.waitReady()
+		if _, text := s.page("readyz"); !strings.Contains(text, "manifest 1 is not mirrored") {
+			t.Errorf("the manifest at the top was not read: %s", text)
+		}
+	})
 	t.Run("lru", func(t *testing.T) {
 		// There is room for two tables; the least recently read is evicted.
 		s := serve(t, upstreamDir(t, keys...), "--upstream", "./up", "--policy", "lru", "--limit", "20B")

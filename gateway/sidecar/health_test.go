@@ -1,0 +1,195 @@
+package sidecar
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/throttle"
+)
+
+const latestManifest = "db/manifest/00000000000000000018.manifest"
+
+func TestRefusedSSTsAreFetchedWithoutAClientAndWarmMeansLocal(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.fail("/compacted/", errExpired)
+		s.start()
+		s.wantState(time.Minute, 503, "warming", "ExpiredToken")
+		if status := s.Status(); status.Failing != len(s.ssts) || !strings.Contains(status.Error, "ExpiredToken") || !strings.Contains(s.log.String(), "ExpiredToken") {
+			s.Errorf("%+v\n%s", status, &s.log)
+		}
+		s.fail("", nil)
+		s.wantState(time.Minute, 200, "warm", "")
+		s.read(s.ssts[0])
+		if c := s.Status().Counters; c.Hits != 1 || c.ReadThroughs != 0 {
+			s.Errorf("%+v", c)
+		}
+	})
+}
+
+func TestAnSSTThatKeepsFailingDoesNotHoldUpItsManifest(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.fail(s.ssts[0], errSlowDown)
+		s.start()
+		s.impatient = true
+		s.read(latestManifest)
+		s.wantState(time.Minute, 200, "degraded", "SlowDown")
+		s.fail("", nil)
+		s.wantState(time.Minute, 200, "warm", "")
+	})
+}
+
+func TestAManifestWaitsOnceForASlowSSTWhichIsDownloadedOnce(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.write(s.ssts[0], 16<<20)
+		s.given.Upstream = throttle.New(s.given.Upstream, &throttle.Options{BytesPerSecond: 512 << 10})
+		s.given.Database.Root = nil // so that only the client asks for the SSTs
+		s.start()
+		s.wantState(time.Second, 200, "no database yet", "")
+		s.read(latestManifest)
+		s.impatient = true
+		s.read(latestManifest)
+		s.wantState(0, 200, "catching up", "not local")
+		s.wantState(5*time.Minute, 200, "warm", "")
+		if status := s.Status(); status.Counters.DownloadedBytes != status.Bytes {
+			s.Errorf("%d bytes were downloaded for %d", status.Counters.DownloadedBytes, status.Bytes)
+		}
+	})
+}
+
+func TestAManifestOfAnUnknownVersionPassesWithAnAlarm(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.start()
+		<-s.Ready()
+		known := s.call(http.MethodGet, "/mirror/"+latestManifest, nil, nil).body
+		const next = "db/manifest/00000000000000000019.manifest"
+		if got := s.call(http.MethodPut, "/mirror/"+next, nil, []byte("\x00\x03"+known[2:])); got.status != http.StatusOK {
+			s.Fatal(got)
+		}
+		s.read(next)
+		s.read(latestManifest)
+		s.wantState(time.Minute, 200, "degraded", "version 3")
+		s.call(http.MethodPut, "/mirror/db/manifest/00000000000000000020.manifest", nil, []byte(known))
+		s.wantState(time.Second, 200, "warm", "")
+	})
+}
+
+func TestASidecarNeedsNoRightOutsideWhatItKeeps(t *testing.T) {
+	rules, _ := mirror.NewRules(mirror.Rule{Glob: "db/compacted/*.sst", Read: mirror.ReadThrough})
+	lru, _ := mirror.NewLRU(1 << 20)
+	for name, choose := range map[string]func(*scene){
+		"slatedb": func(*scene) {},
+		"rules":   func(s *scene) { s.keep(rules, rules.Retention()) },
+		"lru":     func(s *scene) { s.keep(lru, nil) },
+	} {
+		inScene(t, func(s *scene) {
+			s.fault.Store(new(func(_, path string) error {
+				if !strings.HasPrefix(path, "db/") {
+					return objectstore.ErrPermissionDenied
+				}
+				return nil
+			}))
+			choose(s)
+			s.start()
+			s.wantState(time.Second, 200, "warm", "")
+			if n := int(s.Status().Objects); name != "lru" && n != len(s.ssts) {
+				s.Errorf("%s: %d of %d SSTs are local", name, n, len(s.ssts))
+			}
+		})
+	}
+}
+
+func TestWhatOthersAddIsFetched(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.keep(&mirror.KeepAll{Prefix: "kept/", WithoutWarming: true}, nil)
+		s.given.Warm, s.given.WarmPrefix = true, "kept/"
+		s.start()
+		s.wantState(time.Second, 200, "warm", "")
+		s.write("kept/later", 100)
+		s.wantState(mirror.DefaultRemoteScanInterval, 200, "warm", "")
+		if !s.Mirror().Handle().Contains("kept/later") {
+			s.Error("it is not local")
+		}
+		s.call(http.MethodDelete, "/mirror/kept/later", nil, nil)
+		s.call(http.MethodGet, "/mirror/kept/never", nil, nil)
+		s.wantState(0, 200, "warm", "")
+	})
+}
+
+func TestOnAFullDiskASidecarIsReadyAndQuiet(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.disk.SetCapacity(1000)
+		s.start()
+		s.wantState(time.Second, 200, "degraded", "no space")
+		for range 240 {
+			time.Sleep(time.Second / 4)
+			s.read(latestManifest)
+		}
+		s.read(s.ssts[0])
+		if n := strings.Count(s.log.String(), "level=WARN"); n < 1 || n > 10 {
+			s.Errorf("%d warnings in a minute:\n%s", n, &s.log)
+		}
+		s.disk.SetCapacity(-1)
+		s.wantState(2*time.Minute, 200, "warm", "")
+	})
+}
+
+func TestALostDirectoryIsMadeAndFilledAgain(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.Dir, s.given.Mirror.VFS = s.TempDir()+"/mirror", nil
+		s.start()
+		<-s.Ready()
+		if err := os.RemoveAll(s.given.Dir); err != nil {
+			s.Fatal(err)
+		}
+		s.wantState(5*time.Second, 200, "warm", "")
+		if copies, _ := filepath.Glob(s.given.Dir + "/*.obj"); len(copies) != len(s.ssts) {
+			s.Errorf("%d of %d SSTs are back", len(copies), len(s.ssts))
+		}
+		if _, err := New(s.Context(), s.given); !errors.Is(err, vfs.ErrLocked) {
+			s.Errorf("a second sidecar: %v", err)
+		}
+	})
+}
+
+func TestThrottlingAndRefusedCredentialsShow(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.UpstreamRetries = 2
+		s.start()
+		<-s.Ready()
+		s.fail("wal", errSlowDown)
+		s.call(http.MethodGet, "/mirror/db/wal/1", nil, nil)
+		const line = `stardust_objectstore_requests_total{op="get",result="transient",store="upstream"} 3`
+		if !strings.Contains(s.call(http.MethodGet, "/metrics", nil, nil).body, line) || !strings.Contains(s.log.String(), "trying again") {
+			s.Errorf("the retries do not show:\n%s", &s.log)
+		}
+		s.fail("", errExpired)
+		s.call(http.MethodGet, "/mirror/db/wal/1", nil, nil)
+		s.wantState(0, 200, "warm", "ExpiredToken")
+		if !strings.Contains(s.Status().Error, "ExpiredToken") || !strings.Contains(s.log.String(), "ExpiredToken") {
+			s.Errorf("%q\n%s", s.Status().Error, &s.log)
+		}
+	})
+}
+
+func TestRepeatedWarningsAreCountedAndNotLogged(t *testing.T) {
+	inScene(t, func(s *scene) {
+		logger := limitLog(s.log.Logger(slog.LevelInfo), mirror.SystemClock{}).With("of", "test")
+		for range 61 {
+			logger.Warn("again")
+			logger.Info("always")
+			time.Sleep(time.Second)
+		}
+		if log := s.log.String(); strings.Count(log, "again") != logBurst+1 || strings.Count(log, "always") != 61 || !strings.Contains(log, "omitted=57") {
+			s.Error(log)
+		}
+	})
+}

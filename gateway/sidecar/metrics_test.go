@@ -1,0 +1,155 @@
+package sidecar
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// alertCase is a fault, and the alerts that it must raise.
+type alertCase struct {
+	alerts []string
+	before func(s *scene) // the sidecar starts; may be nil
+	during func(s *scene) // every few seconds; may be nil
+}
+
+func alertCases() map[string]alertCase {
+	getSST := func(s *scene) { s.call(http.MethodGet, "/mirror/"+s.ssts[0], nil, nil) }
+	getWAL := func(err error) func(*scene) {
+		return func(s *scene) {
+			s.fail("/wal/", err)
+			s.call(http.MethodGet, "/mirror/db/wal/1.sst", nil, nil)
+		}
+	}
+	rot := func(s *scene) {
+		for file := range s.disk.List(s.given.Dir) {
+			if name := filepath.Join(s.given.Dir, file.Name); strings.HasSuffix(name, filepath.Base(s.ssts[0])+".obj") {
+				s.disk.WriteFile(name, make([]byte, file.Size))
+			}
+		}
+		getSST(s)
+	}
+	return map[string]alertCase{
+		"nothing is wrong": {during: func(s *scene) { s.read(latestManifest); getSST(s); getWAL(nil)(s) }},
+		"an SST is damaged in the bucket": {
+			alerts: []string{"MirrorNotReady", "MirrorDegraded", "MirrorDownloadsFail", "MirrorReadsNotLocal", "MirrorErrors", "MirrorUpstreamThrottles"},
+			before: func(s *scene) { s.fail(s.ssts[0], errSlowDown) }, during: getSST,
+		},
+		"a manifest cannot be decoded": {
+			alerts: []string{"MirrorNotReady", "MirrorDegraded"},
+			before: func(s *scene) { s.write(latestManifest, 100) },
+		},
+		"the disk is full": {
+			alerts: []string{"MirrorNotReady", "MirrorDegraded", "MirrorDisk", "MirrorDownloadsFail", "MirrorReadsNotLocal"},
+			before: func(s *scene) { s.disk.SetCapacity(1000) }, during: getSST,
+		},
+		"the disk damages a copy": {alerts: []string{"MirrorDamage"}, during: rot},
+		"a damaged copy cannot be replaced": {
+			alerts: []string{"MirrorDamageNotHealed", "MirrorDownloadsFail"},
+			during: func(s *scene) { s.fail(s.ssts[0], objectstore.ErrUnsupported); rot(s) },
+		},
+		"the scan fails": {
+			alerts: []string{"MirrorScanFails"},
+			during: func(s *scene) { s.fail("db/compacted/", objectstore.ErrUnsupported) },
+		},
+		"the credentials have expired": {alerts: []string{"MirrorUpstreamDenies", "MirrorRefusals"}, during: getWAL(errExpired)},
+		"the root is wrong": {
+			alerts: []string{"MirrorOtherDatabase"},
+			before: func(s *scene) { s.given.Database.Root = new(objectstore.Path("wrong")) },
+			during: func(s *scene) { s.read(latestManifest) },
+		},
+	}
+}
+
+// alertMinutes is how long each fault lasts.
+const alertMinutes = 40
+
+// Prometheus evaluates the shipped rules over what a sidecar with each fault reported.
+func TestEachFaultRaisesItsAlertsAndNoOthers(t *testing.T) {
+	need.NoRace(t)
+	promtool := need.Program(t, need.Promtool)
+	rules, err := filepath.Abs("../../deploy/mirror-alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	type object = map[string]any
+	var tests []object
+	raised := map[string]bool{}
+	for name, c := range alertCases() {
+		var series, firing []object
+		inScene(t, func(s *scene) {
+			for metric, values := range scrapeDuring(s, c) {
+				series = append(series, object{"series": metric, "values": strings.Join(values, " ")})
+			}
+		})
+		for _, alert := range c.alerts {
+			firing, raised[alert] = append(firing, object{"labels": fmt.Sprintf("{alertname=%q}", alert), "value": 1}), true
+		}
+		tests = append(tests, object{"name": name, "interval": "1m", "input_series": series, "promql_expr_test": []object{{
+			"expr": `max by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": fmt.Sprint(alertMinutes-1, "m"), "exp_samples": firing,
+		}}})
+	}
+	data, err := json.Marshal(object{"rule_files": []string{rules}, "tests": tests}) // which is YAML too
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "faults.yml")
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+	text, err := os.ReadFile(rules)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(text), -1) {
+		if !raised[match[1]] {
+			t.Errorf("no fault raises %s, only %v", match[1], slices.Sorted(maps.Keys(raised)))
+		}
+	}
+}
+
+// scrapeDuring runs a case, and returns each metric's values minute by minute, with "_" for none.
+func scrapeDuring(s *scene, c alertCase) map[string][]string {
+	s.given.Mirror.MaxIdleFiles = mirror.NoIdleFiles // so that damage to a file is met
+	if c.before != nil {
+		c.before(s)
+	}
+	s.start()
+	<-s.Ready()
+	series := map[string][]string{}
+	for minute := range alertMinutes {
+		for line := range strings.Lines(s.call(http.MethodGet, "/metrics", nil, nil).body) {
+			at := strings.LastIndexByte(line, ' ')
+			if metric := line[:at]; strings.HasPrefix(metric, "stardust_") && !strings.Contains(metric, "_seconds") {
+				for len(series[metric]) < minute {
+					series[metric] = append(series[metric], "_")
+				}
+				series[metric] = append(series[metric], strings.TrimSpace(line[at:]))
+			}
+		}
+		for range 8 {
+			next := time.After(time.Minute / 8)
+			if c.during != nil {
+				c.during(s)
+			}
+			<-next
+		}
+	}
+	return series
+}

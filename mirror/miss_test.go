@@ -1,0 +1,192 @@
+package mirror_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
+	"github.com/stardustdb/stardust/objectstore/throttle"
+)
+
+const mib = 1 << 20
+
+// overSlowLink runs a test of a mirror that reads through, with the options that go beyond the RFC,
+// over a link of 1 MiB a second. received counts the bytes that the remote's bodies yield.
+func overSlowLink(t *testing.T, test func(e *env, received *atomic.Int64)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		e, received := newEnv(t, nil), new(atomic.Int64)
+		e.remote.body = func(_ call, result *objectstore.GetResult) {
+			if result.Body != nil {
+				result.Body = countedBody{result.Body, received}
+			}
+		}
+		e.policy.routeReads(mirror.ReadThrough)
+		var err error
+		e.m, err = mirror.Open(t.Context(), dir, throttle.New(retry.New(e.remote, nil), &throttle.Options{BytesPerSecond: mib}), e.policy, &mirror.Options{
+			VFS: e.disk, WithoutRemoteScan: true, Verify: true, StreamMisses: true, DetachDownloads: true,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer e.close()
+		e.h = e.m.Handle()
+		test(e, received)
+	})
+}
+
+type countedBody struct {
+	io.ReadCloser
+	bytes *atomic.Int64
+}
+
+func (c countedBody) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+// within fails the test if work takes more simulated time than a limit.
+func (e *env) within(limit time.Duration, work func()) {
+	e.Helper()
+	begin := time.Now()
+	if work(); time.Since(begin) > limit {
+		e.Errorf("it took %v, not at most %v", time.Since(begin), limit)
+	}
+}
+
+func (e *env) wantRead(path objectstore.Path, part *objectstore.Range, want string) {
+	e.Helper()
+	if got, err := e.read(path, &objectstore.GetOptions{Range: part}); err != nil || got != want {
+		e.Fatalf("%v of %q: %d bytes, %v; want %d others", part, path, len(got), err, len(want))
+	}
+}
+
+func TestRangesOfALargeObjectDownloadItOnlyWhenMuchOfItIsRead(t *testing.T) {
+	overSlowLink(t, func(e *env, received *atomic.Int64) {
+		data := big(7 * mib)
+		e.store("x", data)
+		e.within(time.Second/10, func() { e.wantRead("x", objectstore.Suffix(1<<16), data[7*mib-1<<16:]) })
+		if e.sleep(time.Minute); received.Load() != 1<<16 {
+			t.Errorf("%d bytes were downloaded for a footer", received.Load())
+		}
+		e.wantRead("x", objectstore.Bounded(3*mib, 5*mib), data[3*mib:5*mib])
+		e.sleep(time.Minute)
+		e.wantLocal("x", data)
+	})
+}
+
+func TestAColdReadFollowsTheDownloadAndCostsNoOtherBytes(t *testing.T) {
+	for _, from := range []int64{-1, 0, mib} {
+		overSlowLink(t, func(e *env, received *atomic.Int64) {
+			data, part := big(18*mib), objectstore.From(from)
+			if from < 0 {
+				part = nil
+			}
+			e.store("x", data)
+			e.within(18*time.Second+time.Second/10, func() { e.wantRead("x", part, data[max(from, 0):]) })
+			if received.Load() > 18*mib+1<<16 {
+				t.Errorf("from %d: %d bytes were downloaded", from, received.Load())
+			}
+			e.wantLocal("x", data)
+		})
+	}
+}
+
+func TestADownloadOutlivesItsCallers(t *testing.T) {
+	for name, giveUp := range map[string]func(ctx context.Context, e *env){
+		"fetch": func(ctx context.Context, e *env) { _ = e.h.Fetch("x").Wait(ctx) },
+		"read":  func(ctx context.Context, e *env) { _, _, _ = objectstore.ReadAll(ctx, e.m, "x") },
+	} {
+		overSlowLink(t, func(e *env, received *atomic.Int64) {
+			e.store("x", big(4*mib))
+			ctx, cancel := context.WithTimeout(e.Context(), time.Second)
+			defer cancel()
+			giveUp(ctx, e)
+			e.within(0, func() { e.wantRead("x", objectstore.Bounded(0, 1000), big(4 * mib)[:1000]) })
+			if e.sleep(time.Minute); !e.h.Contains("x") || received.Load() != 4*mib {
+				t.Errorf("%s: %d bytes were downloaded, %+v", name, received.Load(), e.h.Stats().Gauges)
+			}
+		})
+	}
+}
+
+func TestAWriteWaitsForNoDownloadAndItsReaderKeepsItsVersion(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.policy.routePuts(mirror.WriteMirror)
+		e.store("x", big(4*mib))
+		result, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer result.Body.Close()
+		e.sleep(time.Second)
+		e.within(time.Second/2, func() { e.put("x", "new") })
+		if old, err := io.ReadAll(result.Body); err != nil || string(old) != big(4*mib) {
+			t.Errorf("%d bytes, %v", len(old), err)
+		}
+		e.wantLocal("x", "new")
+	})
+}
+
+func TestAColdReadOfWrongBytesFails(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.store("x", big(mib))
+		e.remote.body = func(_ call, result *objectstore.GetResult) {
+			result.Body = io.NopCloser(io.MultiReader(result.Body, iotest.ErrReader(objectstore.Transient(errors.New("wrong checksum"), 0))))
+		}
+		result, err := e.m.Get(e.Context(), "x", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer result.Body.Close()
+		if _, err := io.ReadFull(result.Body, make([]byte, mib)); err == nil {
+			t.Error("all bytes were read")
+		}
+	})
+}
+
+func TestAReadGoesAheadOfWarming(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		for i := range 16 {
+			e.store(objectstore.Path(fmt.Sprint("a/", i)), big(2*mib))
+		}
+		e.store("z", big(8*mib))
+		warmed := background(func() error { return mirror.Warm(e.Context(), e.h, "a/") })
+		synctest.Wait()
+		e.within(12*time.Second, func() { e.wantRead("z", nil, big(8*mib)) })
+		if err := <-warmed; err != nil || e.h.Stats().Objects != 17 {
+			t.Errorf("%v, %+v", err, e.h.Stats().Gauges)
+		}
+	})
+}
+
+func TestADownloadThatBacksOffHoldsNoSlot(t *testing.T) {
+	overSlowLink(t, func(e *env, _ *atomic.Int64) {
+		e.store("good", "bytes")
+		e.remote.setHook(func(_ context.Context, c call) error {
+			if c.path != "good" {
+				return objectstore.Transient(errors.New("slow down"), time.Minute)
+			}
+			return nil
+		})
+		for i := range mirror.DefaultDownloadConcurrency {
+			e.h.Prefetch(objectstore.Path(fmt.Sprint("bad", i)))
+		}
+		synctest.Wait()
+		e.within(time.Second, func() { e.fetch("good") })
+		e.sleep(90 * time.Second)
+		if all := e.h.Stats().Downloads; len(all) != mirror.DefaultDownloadConcurrency || all[0].Err == nil {
+			t.Errorf("%+v", all)
+		}
+	})
+}
