@@ -188,6 +188,7 @@ func cases() []benchCase {
 		{"mirror-fetch", mirrorFetch},
 		{"mirror-put", mirrorPut},
 		{"mirror-build", mirrorBuild},
+		{"mirror-sidecar", sidecarReads},
 		{"endpoint", endpoint},
 		{"bucket-commits", bucketCommits},
 		{"bucket-reads", bucketReads},

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+)
+
+const (
+	// coldRanges is how many objects of the run's size each give one range in a round.
+	coldRanges = 10
+	// footers is how many objects of a sixteenth of that size give their last footerSize bytes.
+	footers    = 100
+	footerSize = 64 << 10
+	// maxColdRounds keeps the case short: each round reads the run's size three times over the link.
+	maxColdRounds = 3
+)
+
+// sidecarReads compares reads through the sidecar with those from its bucket, which is far away,
+// and with those through rclone's S3 server with its full cache. No client signs its requests.
+func sidecarReads(b *bench) error {
+	sizes := map[string]int64{"first": 1, "whole": b.size, "warm": min(b.size, readObject)}
+	for i := range coldRanges {
+		sizes[fmt.Sprint("range", i)] = b.size
+	}
+	for i := range footers {
+		sizes[fmt.Sprint("footer", i)] = max(b.size/16, footerSize)
+	}
+	bucket := newFarBucket(sizes)
+	url, stop, err := b.serve(serveHTTP(bucket))
+	if err != nil {
+		return err
+	}
+	defer stop()
+	sides, err := b.sides(url)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		for _, s := range sides {
+			_ = s.stop() // after a failure; the case's directory is removed anyway
+		}
+	}()
+	for _, rows := range []func(*farBucket, []*side) error{b.coldRange, b.coldFooters, b.coldWhole, b.warmRanges} {
+		if err := rows(bucket, sides); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// coldTurns has the sides work in turns, each time with an empty cache.
+func (b *bench) coldTurns(rounds int, sides []*side, work func(i int, s *side) error) ([]series, error) {
+	steps := make([]step, len(sides))
+	for i, s := range sides {
+		steps[i] = step{before: s.start, work: func() error { return work(i, s) }, after: s.stop}
+	}
+	return turns(b.ctx, min(rounds, maxColdRounds), steps...)
+}
+
+// bySide shows a figure of each side.
+func bySide(format string, count int, figure func(side int) float64) string {
+	var parts []string
+	for i, name := range []string{"direct", "sidecar", "rclone"}[:count] {
+		parts = append(parts, name+" "+fmt.Sprintf(format, figure(i)))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (b *bench) coldRange(_ *farBucket, sides []*side) error {
+	const length = 64 << 10
+	firsts := make([][]float64, len(sides))
+	_, err := b.coldTurns(b.rounds, sides, func(i int, s *side) error {
+		for n := range coldRanges {
+			first, err := s.get(fmt.Sprint("range", n), b.size/2, length)
+			if err != nil {
+				return err
+			}
+			firsts[i] = append(firsts[i], first.Seconds())
+		}
+		return nil
+	})
+	if err == nil {
+		b.add(row{
+			what:  fmt.Sprintf("first byte of a cold range of %s in %s, time of direct", bytesText(length), bytesText(b.size)),
+			ratio: median(ratios(firsts[1], firsts[0])), bar: 1.2, atMost: true,
+			details: bySide("%.1f ms", len(sides), func(i int) float64 { return 1e3 * median(firsts[i]) }),
+		})
+	}
+	return err
+}
+
+func (b *bench) coldFooters(bucket *farBucket, sides []*side) error {
+	size, downloaded := bucket.sizes["footer0"], make([]float64, len(sides))
+	_, err := b.coldTurns(1, sides, func(i int, s *side) error {
+		before := bucket.settled()
+		for n := range footers {
+			if _, err := s.get(fmt.Sprint("footer", n), size-footerSize, footerSize); err != nil {
+				return err
+			}
+		}
+		downloaded[i] = float64(bucket.settled() - before)
+		return nil
+	})
+	if err == nil {
+		b.add(row{
+			what:  fmt.Sprintf("footers of %d cold objects of %s, bytes downloaded of bytes read", footers, bytesText(size)),
+			ratio: downloaded[1] / (footers * footerSize), bar: 4, atMost: true,
+			details: bySide("%.1f MB", len(sides), func(i int) float64 { return downloaded[i] / 1e6 }),
+		})
+	}
+	return err
+}
+
+func (b *bench) coldWhole(_ *farBucket, sides []*side) error {
+	took, err := b.coldTurns(b.rounds, sides, func(_ int, s *side) error {
+		_, err := s.get("whole", -1, b.size)
+		return err
+	})
+	if err == nil {
+		b.add(row{
+			what:  "cold sequential read of " + bytesText(b.size) + ", time of direct",
+			ratio: median(ratios(took[1].wall, took[0].wall)), bar: 1.1, atMost: true,
+			details: bySide("%.0f MB/s", len(sides), func(i int) float64 { return took[i].rate(b.size) }),
+		})
+	}
+	return err
+}
+
+func (b *bench) warmRanges(bucket *farBucket, sides []*side) error {
+	const requests = 1000
+	caches, size := sides[1:], bucket.sizes["warm"]
+	if len(caches) < 2 {
+		return nil
+	}
+	clients := make([]*readClient, len(caches))
+	for i, s := range caches {
+		err := s.start()
+		if err == nil {
+			_, err = s.get("warm", -1, size)
+		}
+		if err == nil {
+			clients[i], err = newReadClient(b.ctx, s.url+s.folder+"warm", false)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	before := bucket.settled()
+	for _, length := range []int64{4 << 10, 64 << 10} {
+		took, err := turns(b.ctx, 3*b.rounds,
+			step{work: func() error { return clients[0].reads(requests, length, size) }},
+			step{work: func() error { return clients[1].reads(requests, length, size) }})
+		if err != nil {
+			return err
+		}
+		if sent := bucket.sent.Load() - before; sent > 0 {
+			return fmt.Errorf("warm reads took %d bytes from the bucket", sent)
+		}
+		b.add(row{
+			what: "warm ranges of " + bytesText(length) + ", rate of rclone's", ratio: median(ratios(took[1].wall, took[0].wall)), bar: 1.5,
+			details: fmt.Sprintf("%.1f and %.1f k requests/s", requests/median(took[0].wall)/1e3, requests/median(took[1].wall)/1e3),
+		})
+	}
+	return nil
+}
