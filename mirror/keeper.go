@@ -16,6 +16,8 @@ const (
 	// followed by a pause that doubles from there up to maxKeepPause.
 	keepInterval = time.Second
 	maxKeepPause = 30 * time.Second
+	// damagePause follows damage in the remote, which only whole downloads show.
+	damagePause = 15 * time.Minute
 	// keepLogInterval is how often failing objects are logged.
 	keepLogInterval = time.Minute
 )
@@ -64,7 +66,9 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 			k.failing++
 		}
 		a.failed, k.failure = true, k.m.fail("fetch", path, err)
-		if now := k.m.options.Clock.Now(); !now.Before(a.due) {
+		if now := k.m.options.Clock.Now(); errors.Is(err, errDamagedRemote) {
+			a.due = now.Add(damagePause)
+		} else if !now.Before(a.due) {
 			a.pause = min(max(keepInterval, 2*a.pause), maxKeepPause)
 			a.due = now.Add(a.pause)
 		}

@@ -33,6 +33,8 @@ const (
 	detachedRetries = 3
 )
 
+var errDamagedRemote = errors.New("the remote's object is damaged, and must be written again")
+
 // startOverError says that a download must begin again from the first byte.
 type startOverError struct {
 	cause   error
@@ -86,7 +88,7 @@ func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, e
 				return nil, fmt.Errorf("the object changed %d times during its download; mirrored paths must be written once: %w", changes, again.cause)
 			}
 		case damage.count(again.wrong) == maxSameDamage:
-			return nil, objectstore.NonRetryable(fmt.Errorf("the remote's object is damaged, and must be written again: %w", again.cause))
+			return nil, objectstore.NonRetryable(fmt.Errorf("%w: %w", errDamagedRemote, again.cause))
 		default:
 			if err := d.pause(ctx, f, &retries, again.cause); err != nil {
 				return nil, err

@@ -193,3 +193,20 @@ func TestRepeatedWarningsAreCountedAndNotLogged(t *testing.T) {
 		}
 	})
 }
+
+// A node whose SlateDB is closed sees no manifest, while others compact and collect.
+func TestSSTsThatTheDatabaseHasDroppedAreNotMissedForever(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.start()
+		<-s.Ready()
+		empty := s.call(http.MethodGet, "/mirror/db/manifest/00000000000000000001.manifest", nil, nil).body
+		_, err := s.bucket.Put(s.Context(), "db/manifest/00000000000000000019.manifest", objectstore.Bytes([]byte(empty)), nil)
+		if err = errors.Join(err, s.bucket.Delete(s.Context(), objectstore.Path(s.ssts[0]))); err != nil {
+			s.Fatal(err)
+		}
+		s.wantState(mirror.DefaultRemoteScanInterval+time.Minute, 200, "warm", "")
+		if id := s.Status().Database.ManifestID; id != 19 {
+			s.Errorf("the newest manifest is %d", id)
+		}
+	})
+}

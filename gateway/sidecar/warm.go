@@ -28,8 +28,8 @@ const (
 )
 
 // warmUp makes the sidecar ready. It retries until that succeeds: an upstream that is down now
-// will be up again. Then it reads the latest manifest again whenever that could not be
-// processed, since no client may.
+// will be up again. Then it reads the latest manifest again while that could not be
+// processed or an SST is gone, since no client may: the database may have moved on.
 func (s *Sidecar) warmUp(ctx context.Context) {
 	clock := s.options.clock()
 	found, err := s.warmOnce(ctx)
@@ -53,8 +53,8 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 	s.options.Logger.Info("ready", "state", string(s.health().state))
 	close(s.ready)
 	for s.database != nil && clock.Sleep(ctx, warmPause) == nil {
-		if s.manifestErr() != nil {
-			_, _ = s.readManifest(ctx, s.database.Status().Root) // the policy keeps its error until it succeeds
+		if s.manifestErr() != nil || errors.Is(s.mirror.Handle().Warmth().Err, objectstore.ErrNotFound) {
+			_, _ = s.readManifest(ctx, s.database.Status().Root) // the pages show what stays wrong
 		}
 	}
 }

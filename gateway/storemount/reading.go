@@ -196,7 +196,9 @@ func (r *reading) begin(request context.Context, offset int64) error {
 		end = min(end, offset+r.size)
 		r.size *= 4
 	}
-	options.Range = objectstore.Bounded(offset, end)
+	if !r.uncopied || offset > 0 || end < r.meta.Size { // a whole read is also the download
+		options.Range = objectstore.Bounded(offset, end)
+	}
 	result, err := r.store.Get(ctx, r.key, options)
 	if err != nil {
 		cancel()
