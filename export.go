@@ -90,6 +90,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	if err == nil {
+		defer v.db.engine.Pin(pinned.at)()
 		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
 			Options: common, Replace: o.Replace, Delete: o.Delete, Sparse: o.Sparse,
 			Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: o.KeyFiles,

@@ -141,7 +141,10 @@ func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []c
 	if err = cmp.Or(err, checkParent("parent", parent)); err != nil {
 		return func(yield func([]catalog.Node, error) bool) { yield(nil, err) }
 	}
-	return tree.Reader(pinned.read).Pages(parent, after, describe)
+	return func(yield func([]catalog.Node, error) bool) {
+		defer v.db.engine.Pin(pinned.at)()
+		tree.Reader(pinned.read).Pages(parent, after, describe)(yield)
+	}
 }
 
 // pin returns the same operations at a fixed revision.
@@ -266,6 +269,7 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 			yield(Entry{}, withOp(opWalk, err))
 			return
 		}
+		defer v.db.engine.Pin(pinned.at)()
 		start := Record{Kind: KindDirectory}
 		if entity != catalog.Root {
 			if start, err = pinned.Get(entity); err != nil {

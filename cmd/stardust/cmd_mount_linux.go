@@ -82,7 +82,10 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 		}
 		return errors.Join(show(db.DB, nil, true), db.Close())
 	}
-	return e.Write(ctx, file, true, func(s *open.Session) error { return show(s.DB, nil, false) })
+	return e.Write(ctx, file, true, func(s *open.Session) error {
+		defer e.Hold(ctx, s.DB)()
+		return show(s.DB, nil, false)
+	})
 }
 
 // untilUnmounted waits for the end of a mount, which it ends itself when ctx does.

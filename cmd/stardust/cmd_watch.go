@@ -39,6 +39,7 @@ type watching struct {
 	// The database as the last batch left it; nil before the first.
 	last     fs.FileInfo
 	revision int64
+	expiry   expiry
 }
 
 func newWatchCommand(e *env) *cobra.Command {
@@ -229,6 +230,9 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		w.revision = max(report.Revision, before.Revision())
 		if err == nil && (b.All || report.Revision != before.Revision()) {
 			w.say(e, report, len(again))
+		}
+		if err == nil {
+			w.expiry.apply(ctx, e, s.DB)
 		}
 		return err
 	})

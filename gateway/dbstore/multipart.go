@@ -31,6 +31,7 @@ type upload struct {
 	initiated time.Time
 	options   objectstore.MultipartOptions
 	parts     map[int]part
+	scratch   stardust.Scratch // holds their payloads
 }
 
 // part is a payload that no file names.
@@ -56,7 +57,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	if _, err := s.tree(ctx); err != nil {
 		return "", s.fail(op, path, err)
 	}
-	u := &upload{id: rand.Text(), path: path, initiated: s.now().UTC(), options: *options, parts: make(map[int]part)}
+	u := &upload{id: rand.Text(), path: path, initiated: s.now().UTC(), options: *options, parts: make(map[int]part), scratch: s.db.NewScratch()}
 	u.options.Attributes, u.options.Tags = options.Attributes.Clone(), maps.Clone(options.Tags)
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
@@ -95,12 +96,12 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 		return p, err
 	}
 	s.uploads.mu.Lock()
-	_, err = s.uploads.find(path, id)
+	u, err := s.uploads.find(path, id)
 	s.uploads.mu.Unlock()
 	if err != nil {
 		return p, err
 	}
-	published, err := s.lanes.Publish(ctx, s.db.Tree().WithContext(ctx), &exact{r: body.Open(), left: body.Size()}, nil)
+	published, err := s.lanes.Publish(ctx, s.db.Tree().WithContext(u.scratch.Context(ctx)), &exact{r: body.Open(), left: body.Size()}, nil)
 	if err != nil {
 		return p, err
 	}
@@ -108,8 +109,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	p.Part = objectstore.Part{Number: number, ETag: published.Digest.String(), Size: published.Size, LastModified: s.now().UTC()}
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
-	u, err := s.uploads.find(path, id)
-	if err != nil {
+	if _, err := s.uploads.find(path, id); err != nil {
 		return p, err // it was ended meanwhile
 	}
 	u.parts[number] = p
@@ -161,6 +161,7 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
 	delete(s.uploads.byID, id)
+	u.scratch.Release()
 	return result, nil
 }
 
@@ -184,9 +185,10 @@ func (u *upload) choose(parts []objectstore.Part) ([]part, error) {
 func (s *Store) AbortMultipart(_ context.Context, path objectstore.Path, id string) error {
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
-	_, err := s.uploads.find(path, id)
+	u, err := s.uploads.find(path, id)
 	if err == nil {
 		delete(s.uploads.byID, id)
+		u.scratch.Release()
 	}
 	return s.fail(objectstore.OpAbortMultipart, path, err)
 }

@@ -17,8 +17,9 @@ type Forgetting struct {
 	PayloadBytes int64
 	Chunks       []Chunk
 	ChunkBytes   int64
-	Transactions int64 // removed entirely
-	Shared       int64 // payloads of purged files that other files keep
+	Transactions int64   // removed entirely
+	Shared       int64   // payloads of purged files that other files keep
+	Spared       []int64 // rows of the payloads that stay only for Exceptions.Spare
 
 	keep     []int64 // ascending
 	gaps     Gaps    // as they will be
@@ -27,6 +28,14 @@ type Forgetting struct {
 	ofPurged map[int64]bool // their payloads
 	// changes has the attribute facts of the entities with many rows, by transaction.
 	changes map[int64]map[int64][]Fact
+}
+
+// Exceptions change what a forget does with payloads that no kept version references.
+type Exceptions struct {
+	Unnamed bool    // those that no file ever referenced go
+	Release []int64 // as do these rows
+	// Spare, if not nil, selects rows that stay all the same, unless a purged file had them.
+	Spare func(payload int64) bool
 }
 
 // AttributePurge is written to the root directory by the commit of a purge, which changes the
@@ -45,11 +54,11 @@ func (f *Forgetting) keeps(from, until int64) bool {
 }
 
 // Forgetting computes what would be removed if only these revisions were kept:
-// ascending, each a transaction's and readable, the last one among them. With unnamed,
-// the payloads that no file ever referenced are removed, too. Purged entities go from all
+// ascending, each a transaction's and readable, the last one among them.
+// Purged entities go from all
 // revisions, the latest included; no other node may ever have been in one. It fails while rows that
 // say what is in use are damaged.
-func (v *View) Forgetting(keep []int64, unnamed bool, purged map[int64]bool) (*Forgetting, error) {
+func (v *View) Forgetting(keep []int64, except Exceptions, purged map[int64]bool) (*Forgetting, error) {
 	f := &Forgetting{keep: keep, affected: make(map[int64]bool), purged: purged, ofPurged: make(map[int64]bool), changes: make(map[int64]map[int64][]Fact)}
 	if err := v.findGaps(f); err != nil {
 		return f, err
@@ -72,7 +81,10 @@ func (v *View) Forgetting(keep []int64, unnamed bool, purged map[int64]bool) (*F
 			candidates[n.Payload], f.ofPurged[n.Payload] = true, true
 		}
 	}
-	if unnamed {
+	for _, id := range except.Release {
+		candidates[id] = true
+	}
+	if except.Unnamed {
 		if err := v.findUnnamed(candidates); err != nil {
 			return nil, err
 		}
@@ -87,6 +99,10 @@ func (v *View) Forgetting(keep []int64, unnamed bool, purged map[int64]bool) (*F
 		}
 		if named && f.ofPurged[id] {
 			f.Shared++
+		}
+		if !named && !f.ofPurged[id] && except.Spare != nil && except.Spare(id) {
+			delete(candidates, id)
+			f.Spared = append(f.Spared, id)
 		}
 	}
 	return f, v.findPayloads(f, candidates)

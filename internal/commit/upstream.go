@@ -212,3 +212,9 @@ func (q *Queue) LoadImage(ctx context.Context, path string, check func(*catalog.
 		})
 	})
 }
+
+// Attached reports whether commits go to an upstream.
+func (q *Queue) Attached(ctx context.Context) (attached bool, err error) {
+	_, err = q.commit(&request{ctx: ctx, always: true, alone: func() error { attached = q.upstream != nil; return nil }})
+	return attached, err
+}

@@ -2,12 +2,26 @@ package engine
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// Grace is how long a revision stays after the next one while the engine has clients: a call
+// may take several looks at the revision that was the latest when it began.
+const Grace = time.Second
+
+// clockJump is the least gap between two commits that is blamed on a wrong clock.
+const clockJump = 300 * 24 * time.Hour
+
+// The reasons that end by themselves.
+const (
+	reasonRecent = "recent"
+	reasonRead   = "being read"
 )
 
 // choice decides which of the readable revisions stay.
@@ -31,11 +45,22 @@ func choose(v *catalog.View, o *ForgetOptions, now time.Time) (list []RetainedRe
 	for i := range c.rows {
 		c.marks[c.rows[i].Revision] = &c.rows[i]
 	}
-	c.applyPolicy(o.Policy, now)
+	policy := o.Policy
+	if o.unattended {
+		policy.Within = c.acrossJumps(policy.Within)
+	}
+	c.applyPolicy(policy, now)
 	for i := range c.all {
 		// A revision that was the latest a moment ago may still be in use.
 		if i > 0 && c.reasons[i] == nil && now.Sub(c.all[i-1].Time).Abs() < o.Grace {
-			c.reasons[i] = []string{"recent"}
+			c.reasons[i] = []string{reasonRecent}
+		}
+	}
+	if o.pinned != nil {
+		for _, revision := range o.pinned() {
+			if i := c.find(revision); i < len(c.all) && c.reasons[i] == nil {
+				c.reasons[i] = []string{reasonRead}
+			}
 		}
 	}
 	tagged := make(map[int]string)
@@ -57,6 +82,18 @@ func choose(v *catalog.View, o *ForgetOptions, now time.Time) (list []RetainedRe
 		list = append(list, RetainedRevision{r.ID, r.Time, c.reasons[i]})
 	}
 	return list, err
+}
+
+// acrossJumps lengthens a duration, counted back from the latest revision, by the jumps of the
+// clock that it reaches.
+func (c *choice) acrossJumps(within time.Duration) time.Duration {
+	longer := within
+	for i := 1; within > 0 && i < len(c.all) && c.all[0].Time.Sub(c.all[i-1].Time) <= longer; i++ {
+		if gap := c.all[i-1].Time.Sub(c.all[i].Time); gap > clockJump {
+			longer += min(gap, math.MaxInt64-longer)
+		}
+	}
+	return longer
 }
 
 // find returns the position of the last revision up to an id.

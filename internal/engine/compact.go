@@ -41,6 +41,7 @@ type compaction struct {
 	report   CompactReport
 	punched  map[container.Extent]bool
 	examined int64 // bytes of these
+	withheld bool  // forgotten records are still in use
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -67,7 +68,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	c.report.Waiting = !settled || c.engine.Payloads.Departing()
+	c.report.Waiting = !settled || c.withheld
 	if err := c.lowerTrailer(ctx); err != nil {
 		return err
 	}
@@ -81,11 +82,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 
 // reuse runs when all of the tables are in the file and no write is in progress. From
 // here on, a file copy that began earlier is detectable, so the free space may change.
-func (c *compaction) reuse() {
-	if !c.engine.Payloads.Departing() {
-		c.engine.Heap.Reuse()
-	}
-}
+func (c *compaction) reuse() { c.withheld = c.engine.Payloads.Reuse() }
 
 // settle is reuse, and also frees the pages that the tables no longer need.
 func (c *compaction) settle() error {

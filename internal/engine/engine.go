@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -36,6 +37,9 @@ type Engine struct {
 
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
+
+	inUse     inUse
+	compacted atomic.Bool // Expire has nothing to give back
 }
 
 // Open starts the database in a container that was opened tentatively. It takes the

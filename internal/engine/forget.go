@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/retain"
@@ -24,6 +25,9 @@ type ForgetOptions struct {
 	Purge func(path string, directory bool) bool
 	// Grace keeps the revisions that were the latest within this time.
 	Grace time.Duration
+
+	unattended bool           // see Expire
+	pinned     func() []int64 // returns revisions that stay; may be nil
 }
 
 // ForgetReport says what a forget did, or would do.
@@ -60,6 +64,8 @@ type forgetting struct {
 	engine  *Engine
 	options ForgetOptions
 	report  ForgetReport
+	// temporary has the payloads whose mark changes.
+	temporary map[digest.Digest]bool
 }
 
 func (f *forgetting) run(ctx context.Context) error {
@@ -73,21 +79,35 @@ func (f *forgetting) run(ctx context.Context) error {
 		return err
 	}
 	_, err := f.engine.Queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		tx := p.Tx()
-		if err := f.look(&tx.View); err != nil {
-			return err
-		}
-		if err := f.engine.Payloads.Depart(&tx.View, f.report.Gone.Payloads); err != nil {
+		if err := f.look(&p.Tx().View); err != nil {
 			return err
 		}
 		if purge := f.report.Purge; purge != nil {
 			p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
 		}
-		return tx.Forget(f.report.Gone)
+		return f.remove(p.Tx())
 	}})
-	if err != nil {
+	if err == nil {
+		f.retire()
+	}
+	return err
+}
+
+// remove removes the rows of what is gone.
+func (f *forgetting) remove(tx *catalog.Tx) error {
+	if err := f.engine.Payloads.Depart(&tx.View, f.report.Gone.Payloads); err != nil {
 		return err
 	}
+	for d, temporary := range f.temporary {
+		if err := tx.SetTemporary(d, temporary); err != nil {
+			return err
+		}
+	}
+	return tx.Forget(f.report.Gone)
+}
+
+// retire gives up the records of what is gone, once that is committed.
+func (f *forgetting) retire() {
 	gone := make([]heap.Location, 0, len(f.report.Gone.Chunks))
 	for i := range f.report.Gone.Chunks {
 		if c := &f.report.Gone.Chunks[i]; c.Local() {
@@ -95,7 +115,6 @@ func (f *forgetting) run(ctx context.Context) error {
 		}
 	}
 	f.engine.Heap.Retire(gone)
-	return nil
 }
 
 // look determines what to remove, and reports it.
@@ -118,10 +137,58 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 		}
 		purged = r.Purge.Entities
 	}
-	if r.Gone, err = v.Forgetting(keep, f.options.Unnamed, purged); err != nil {
+	if err = f.findGone(v, keep, purged); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
 	r.LeftChunks, r.LeftBytes = totals.Chunks-int64(len(r.Gone.Chunks)), totals.Stored-r.Gone.ChunkBytes
 	return err
+}
+
+// findGone finds what goes when only some revisions are kept, sparing the payloads in use.
+func (f *forgetting) findGone(v *catalog.View, keep []int64, purged map[int64]bool) error {
+	held, waiting, err := f.engine.awaited(v)
+	if err != nil {
+		return err
+	}
+	except := catalog.Exceptions{Unnamed: f.options.Unnamed, Spare: func(row int64) bool {
+		_, isHeld := held[row]
+		_, waits := waiting[row]
+		return isHeld || waits
+	}}
+	f.temporary = make(map[digest.Digest]bool)
+	marked, err := f.engine.released(v)
+	if err != nil {
+		return err
+	}
+	rows := make(map[int64]digest.Digest)
+	for _, d := range marked {
+		p, found, err := v.Payload(d)
+		if err != nil {
+			return err
+		}
+		if found {
+			rows[p.ID] = d
+		}
+		if found && f.options.unattended {
+			except.Release = append(except.Release, p.ID)
+		}
+		if !found || f.options.unattended {
+			f.temporary[d] = false
+		}
+	}
+	if f.report.Gone, err = v.Forgetting(keep, except, purged); err != nil {
+		return err
+	}
+	for i := range f.report.Gone.Payloads {
+		if d, ok := rows[f.report.Gone.Payloads[i].ID]; ok {
+			f.temporary[d] = false // the digest must go with its content
+		}
+	}
+	for _, row := range f.report.Gone.Spared {
+		if _, waits := waiting[row]; !waits {
+			f.temporary[held[row]] = true // only a scratch keeps it from now on
+		}
+	}
+	return nil
 }

@@ -12,7 +12,12 @@ import (
 // Publish makes a draft's payload readable, atomically and durably. After an error
 // the draft may be published again.
 func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
-	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return d.Publish(p.Tx()) }})
+	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
+		if err := e.notePublished(ctx, p, d.Digest()); err != nil {
+			return err
+		}
+		return d.Publish(p.Tx())
+	}})
 	if err != nil && !notTaken(err) {
 		d.Doubt()
 	}

@@ -7,14 +7,20 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 )
 
-// Reuse frees the records that were retired.
-func (h *Heap) Reuse() {
+// Reuse frees the records that were retired and are not needed, and reports whether any are left.
+func (h *Heap) Reuse(needed func(Location) bool) (left bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	var kept []Location
 	for _, loc := range h.retired {
-		h.release(loc)
+		if needed(loc) {
+			kept = append(kept, loc)
+		} else {
+			h.release(loc)
+		}
 	}
-	h.retired = nil
+	h.retired = kept
+	return kept != nil
 }
 
 // Release frees ranges of the file that held something other than records.

@@ -8,7 +8,7 @@ import (
 )
 
 // departed has the catalog's rows of payloads that were forgotten while readers
-// had them open. The bytes stay in the file until it is opened again, so these
+// had them open. The bytes stay in the file, so these
 // readers go on; the rows are dropped when the last of them closes.
 type departed struct {
 	mu       sync.Mutex
@@ -46,11 +46,22 @@ func (d *departed) isOpen(payload int64) bool {
 	return d.readers[payload] > 0
 }
 
-// Departing reports whether a reader still needs a payload that was forgotten.
-func (s *Store) Departing() bool {
-	s.departed.mu.Lock()
-	defer s.departed.mu.Unlock()
-	return len(s.departed.segments) > 0
+// offsets returns where the records begin that readers of forgotten payloads still need. It
+// drops the rows of the others.
+func (d *departed) offsets() map[int64]bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	needed, chunks := make(map[int64]bool), make(map[int64]catalog.Chunk)
+	for _, segments := range d.segments {
+		for i := range segments {
+			for _, e := range segments[i].Entries {
+				c := d.chunks[e.Chunk]
+				needed[c.Offset], chunks[e.Chunk] = true, c
+			}
+		}
+	}
+	d.chunks = chunks
+	return needed
 }
 
 // segment returns the run of a departed payload that holds a byte, or nil.

@@ -3,6 +3,7 @@ package payload
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -41,6 +42,7 @@ type Draft struct {
 	chunks   []draftChunk
 	known    map[digest.Digest]uint32 // position in chunks
 	reserved int64
+	relies   []int64 // offsets of the stored records that it found
 }
 
 // draftChunk is a chunk of a draft. It is stored already, or has a new record in
@@ -127,7 +129,7 @@ func (d *Draft) addStored(row *catalog.Chunk) error {
 // keep gives a chunk a new record, unless the file has an intact one.
 func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data))}
-	if c.stored, err = d.store.lookUp(ctx, name, data); err == nil && c.fresh() {
+	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
 		c.location, err = d.store.heap.Append(name, data)
 	}
 	return c, err
@@ -157,6 +159,16 @@ func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool, err er
 // Publish writes the rows of the draft's chunks and payload. It may run more than
 // once, when a commit is tried again: the last run counts.
 func (d *Draft) Publish(tx *catalog.Tx) error {
+	err := d.publish(tx)
+	if errors.Is(err, ErrGone) {
+		if err = d.recover(&tx.View); err == nil {
+			err = d.publish(tx)
+		}
+	}
+	return err
+}
+
+func (d *Draft) publish(tx *catalog.Tx) error {
 	d.surplus = d.surplus[:0]
 	_, found, err := tx.Payload(d.published.Digest)
 	if err != nil {
@@ -258,6 +270,9 @@ func (d *Draft) end(records []heap.Location) {
 	d.ended = true
 	d.store.memory.release(d.reserved)
 	d.reserved = 0
+	for _, offset := range d.relies {
+		d.store.relied.add(offset, -1)
+	}
 	for _, record := range records {
 		d.store.heap.Free(record)
 	}

@@ -28,6 +28,7 @@ type Store struct {
 	aheads     aheads
 	loads      loads
 	departed   departed
+	relied     relied
 	upstream   atomic.Pointer[attached]
 }
 

@@ -22,13 +22,18 @@ const (
 )
 
 // lookUp finds a chunk's row and compares the stored bytes, which costs less than
-// a hash.
-func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte) (out stored, err error) {
+// a hash. It tells rely of a record before that can be reused.
+func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out stored, err error) {
 	found := false
+	s.relied.finding.RLock()
 	err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 		out.row, found, err = v.ChunkByDigest(d)
 		return err
 	})
+	if err == nil && found && out.row.Local() {
+		rely(&out.row)
+	}
+	s.relied.finding.RUnlock()
 	if err != nil || !found {
 		return stored{}, err
 	}

@@ -1,0 +1,54 @@
+package catalog
+
+import (
+	"encoding/hex"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/digest"
+)
+
+// settingTemporary, followed by a digest in hexadecimal, names the setting that marks a
+// payload as published only to become part of another.
+const settingTemporary = "temporary/"
+
+func temporaryName(d digest.Digest) string { return settingTemporary + hex.EncodeToString(d[:]) }
+
+// SetTemporary marks a payload as temporary, or removes the mark.
+func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
+	name := temporaryName(d)
+	if temporary {
+		return t.SetSetting(name, "1")
+	}
+	if there, err := t.hasTable(`setting`); err != nil || !there {
+		return err
+	}
+	return t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(name))
+}
+
+// Temporaries returns the digests that are marked as temporary.
+func (v *View) Temporaries() (all []digest.Digest, err error) {
+	if there, err := v.hasTable(`setting`); err != nil || !there {
+		return nil, err
+	}
+	err = v.conn.query(`SELECT name, value, crc FROM setting WHERE name > ? AND name < ?`, func(s *sqlite3.Stmt) (bool, error) {
+		name := s.ColumnRawBlob(0)
+		d, err := hex.DecodeString(string(name[len(settingTemporary):]))
+		if err != nil || len(d) != len(digest.Digest{}) || settingSum(name, s.ColumnRawBlob(1)).sum() != s.ColumnInt64(2) {
+			return false, corrupt("setting %q: row checksum differs", name)
+		}
+		all = append(all, digest.Digest(d))
+		return true, nil
+	}, []byte(settingTemporary), []byte(settingTemporary+"~"))
+	return all, err
+}
+
+// NamedSince reports whether a file got a payload, or changed while it had it, at or after
+// a revision.
+func (v *View) NamedSince(payload, revision int64) (bool, error) {
+	named := false
+	err := v.conn.query(`SELECT 1 FROM node WHERE payload = ?1 AND revision >= ?2
+		UNION ALL SELECT 1 FROM version WHERE payload = ?1 AND revision >= ?2`,
+		func(*sqlite3.Stmt) (bool, error) { named = true; return false, nil }, payload, revision)
+	return named, err
+}
