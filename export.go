@@ -26,6 +26,9 @@ type ExportOptions struct {
 	Problem func(Problem)
 	// Replace overwrites files that have other content.
 	Replace bool
+	// ReplaceMetadata gives files and directories that exist their stored permissions and
+	// times. A file with other content still needs Replace.
+	ReplaceMetadata bool
 	// Change, if not nil, is called for every change, one call at a time.
 	Change func(TransferChange)
 	// Delete makes the directory equal to the tree: local files and directories that
@@ -60,8 +63,8 @@ type ExportOptions struct {
 // all; temporary files of an export that was killed are removed. If run again, it
 // resumes where it stopped: files that have the content already are left alone; files
 // with other content are reported, or overwritten if ExportOptions.Replace is set, and
-// then keep their permissions. So do directories that exist. Symbolic links become links
-// again. A link in the way of a file is removed with Replace; one in the way of a
+// then keep their permissions, as do directories that exist, unless ReplaceMetadata is
+// set. Symbolic links become links again. A link in the way of a file is removed with Replace; one in the way of a
 // directory, or that leads to a directory outside, only with Delete.
 //
 // Nothing is ever written outside the directory, whatever names and symbolic links
@@ -92,7 +95,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 	if err == nil {
 		defer v.db.engine.Pin(pinned.at)()
 		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
-			Options: common, Replace: o.Replace, Delete: o.Delete, Sparse: o.Sparse,
+			Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
 			Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: o.KeyFiles,
 			Preserve: transfer.Preserve(o.Preserve),
 		})

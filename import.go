@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -40,7 +42,7 @@ type ImportOptions struct {
 	// Delete.
 	DeleteExcluded bool
 	// Only, if not nil, limits the import to these slash-separated paths and everything
-	// beneath them; "." means all. Everything else is left alone, as is IndexDir. A
+	// beneath them; "." means all. Everything else is left alone, and no index is used. A
 	// path may name something that no longer exists.
 	Only []string
 	// SkipCaches skips the contents of directories with a CACHEDIR.TAG.
@@ -53,8 +55,8 @@ type ImportOptions struct {
 	// import saw, so that the next one need not read files with unchanged size,
 	// times and inode. The file is ignored if it is damaged or belongs to another
 	// database, another history of it, or another source. Empty means none. It is
-	// used only on Linux's file systems with real change times, and not for an encrypted database, since it contains
-	// names.
+	// used only on Linux's file systems with real change times. That of an encrypted
+	// database is encrypted with its key. Files of this kind in IndexDir are never imported.
 	IndexDir string
 	// Source identifies the imported source in the index, for example by a directory's
 	// absolute path.
@@ -93,7 +95,8 @@ type ImportOptions struct {
 // never followed: where the file system can read them (fs.ReadLinkFS) they are kept as
 // docs/attributes.md says, otherwise skipped and reported. A file that changes while it
 // is read is read again, up to three times; if it changed each time, it is stored as it
-// was last read and also counts as failed.
+// was last read and also counts as failed. One that is removed meanwhile is skipped. Names
+// that are not UTF-8 are escaped as docs/attributes.md says, and exports restore them.
 //
 // The error says what ended an import: StatusCanceled when ctx ends, StatusIO
 // with CodeNoSpace for a full disk, StatusConflict when writes are held,
@@ -123,10 +126,11 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	}
 	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
+	index, cipher := v.index(&o, into)
 	report, err := transfer.Import(inner, target, from, into, transfer.ImportOptions{
 		Options: common,
 		Delete:  o.Delete, Exclude: rules, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
-		Index: v.indexPath(&o, into), Source: o.Source, ReadAll: o.ReadAll, Now: v.db.options.Now,
+		Index: index, IndexDir: o.IndexDir, IndexCipher: cipher, Source: o.Source, ReadAll: o.ReadAll, Now: v.db.options.Now,
 		Message: o.Message, Only: o.Only, Preserve: transfer.Preserve(o.Preserve),
 	})
 	return newTransferReport(report), withOp(opImport, end(err))
@@ -168,13 +172,20 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	return newTransferReport(report), withOp(opImport, end(err))
 }
 
-// indexPath returns the path of the index for a source and a target.
-func (v Tree) indexPath(o *ImportOptions, into int64) string {
-	if o.IndexDir == "" || o.Only != nil || v.db.Encrypted() {
-		return ""
+// sumIndexName is the kind of [seal.Keys.Sum] that names an index.
+const sumIndexName = 'i'
+
+// index returns the path of the index for a source and a target, and its cipher if it has one.
+func (v Tree) index(o *ImportOptions, into int64) (path string, cipher *seal.Cipher) {
+	if o.IndexDir == "" || o.Only != nil {
+		return "", nil
 	}
-	which := sha256.Sum256(fmt.Appendf(nil, "%d %s", into, o.Source))
-	return filepath.Join(o.IndexDir, fmt.Sprintf("%s-%x.index", v.db.engine.Identity(), which[:8]))
+	about := fmt.Appendf(nil, "%d %s", into, o.Source)
+	which := sha256.Sum256(about)
+	if keys := v.db.engine.Container.Keys(); keys != nil { // or the name would confirm a guess of the source
+		which, cipher = [seal.SumSize]byte(keys.Sum(sumIndexName, about)), keys.Index
+	}
+	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine.Identity(), [8]byte(which[:]))), cipher
 }
 
 // newRules parses gitignore patterns.

@@ -19,8 +19,8 @@ type Problem struct {
 	// Path is its slash-separated path. It may hold any bytes: print it with %q.
 	Path string
 	Err  error
-	// Skipped reports that the entry is of an unsupported kind, such as a socket;
-	// otherwise it failed.
+	// Skipped reports that the entry is of an unsupported kind, such as a socket, or was
+	// removed during an import; otherwise it failed.
 	Skipped bool
 }
 
@@ -38,6 +38,9 @@ type TransferReport struct {
 	// Revision is the latest revision when an import ended, or the one that an export
 	// read.
 	Revision int64
+	// OtherMetadata counts the files and directories that an export left with other
+	// permissions or times than the stored ones; see [ExportOptions.ReplaceMetadata].
+	OtherMetadata int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
@@ -135,6 +138,7 @@ func newTransferReport(r *transfer.Report) *TransferReport {
 		Progress: Progress(r.Progress),
 		Created:  r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
+		OtherMetadata: r.OtherMetadata,
 	}
 	for _, p := range r.Problems {
 		report.Problems = append(report.Problems, newProblem(p))

@@ -35,6 +35,7 @@ type Keys struct {
 	Pages   *Cipher // SQLite's pages in the file
 	Records *Cipher // chunks
 	Log     *Cipher // the write-ahead log
+	Index   *Cipher // what imports saw of local files
 
 	veil cipher.Block
 	sums []byte
@@ -52,6 +53,7 @@ func (k Key) Of(identity [16]byte, watch Watch) *Keys {
 		Pages:   newCipher(derive("pages"), watch),
 		Records: newCipher(derive("records"), watch),
 		Log:     newCipher(derive("log"), watch),
+		Index:   newCipher(derive("index"), watch),
 		veil:    veil,
 		sums:    derive("sums"),
 	}

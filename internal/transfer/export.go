@@ -21,6 +21,8 @@ type ExportOptions struct {
 	Options
 	// Replace overwrites files that have other content.
 	Replace bool
+	// ReplaceMetadata gives what exists its stored permissions and times.
+	ReplaceMetadata bool
 	// Delete makes the directory equal to the tree. It implies Replace.
 	Delete bool
 	// Sparse turns zeros into holes in every file, not only in those that had some.
@@ -39,7 +41,7 @@ type ExportOptions struct {
 // made when it is missing. The report is valid with an error, too.
 func Export(ctx context.Context, from Source, entity int64, to string, options ExportOptions) (*Report, error) {
 	ex := &exporter{
-		collector: collector{options: options.Options}, from: from,
+		collector: collector{options: options.Options}, from: localSource{from}, replaceMetadata: options.ReplaceMetadata,
 		replace: options.Replace || options.Delete || options.DeleteExcluded,
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, sparse: options.Sparse,
@@ -62,6 +64,8 @@ type exporter struct {
 	replace bool
 	delete  bool
 	rules   *ignore.Rules
+	// replaceMetadata gives what exists its stored permissions and times.
+	replaceMetadata bool
 	// deleteExcluded removes what rules exclude.
 	deleteExcluded bool
 	// incomplete says that a file or directory of the tree could not be made.

@@ -50,6 +50,9 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		}
 	}
 	made := info == nil || other
+	if !made && !ex.replaceMetadata && ex.otherMode(info, &node.Attributes) && !isUnfinished(info, &node.Attributes) {
+		ex.keepMetadata()
+	}
 	if !ex.options.DryRun {
 		if made, err = ex.makeDirectory(in, node, info); err != nil {
 			ex.lost(node, err)
@@ -138,7 +141,7 @@ func (ex *exporter) finishLater(path string, kept *attributes.File) {
 }
 
 // adopt notes a directory that was there. It gets the stored time, and keeps its permissions
-// unless they are those that a killed export leaves. A read-only one is writable meanwhile, if an
+// unless they are to be replaced or those that a killed export leaves. A read-only one is writable meanwhile, if an
 // export made it so or files may be replaced.
 func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, kept *attributes.File) {
 	d := unfinished{path: path, kept: attributes.File{MTime: kept.MTime}, mode: info.Mode()}
@@ -147,14 +150,29 @@ func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, kept *attr
 	}
 	has, stored := info.Mode().Perm(), kept.FileMode().Perm()
 	switch {
-	case has&ownerAll != ownerAll && (ex.replace || kept.HasMode && has == stored):
+	case ex.replaceMetadata && ex.otherMode(info, kept):
+		// A refusal is reported when it is finished.
+		_ = in.Chmod(baseOf(path), d.mode|ownerAll)
+		d.chmod, d.mode = true, stored
+		d.kept.HasMode, d.kept.Mode = true, kept.Mode
+		if !ex.preserve.Privileges || d.kept.Owner == nil {
+			d.kept.Mode &^= attributes.ModeBits(fs.ModeSetuid | fs.ModeSetgid)
+			d.mode |= info.Mode() & fs.ModeSetgid
+		}
+	case has&ownerAll != ownerAll && (ex.replace || ex.replaceMetadata || kept.HasMode && has == stored):
 		d.chmod = in.Chmod(baseOf(path), d.mode|ownerAll) == nil
-	case kept.HasMode && has != stored && has == stored|ownerAll:
+	case isUnfinished(info, kept):
 		d.chmod, d.mode = true, d.mode&^fs.ModePerm|stored|kept.FileMode()&fs.ModeSticky
 	}
 	if d.chmod || !d.kept.MTime.IsZero() || d.kept.Owner != nil || d.kept.Xattrs != nil {
 		ex.unfinished = append(ex.unfinished, d)
 	}
+}
+
+// isUnfinished reports whether a directory has the permissions that a killed export leaves.
+func isUnfinished(info fs.FileInfo, kept *attributes.File) bool {
+	has, stored := info.Mode().Perm(), kept.FileMode().Perm()
+	return kept.HasMode && has != stored && has == stored|ownerAll
 }
 
 // finishDirectories gives directories their permissions and times, innermost first: until then

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
@@ -34,6 +35,10 @@ type ImportOptions struct {
 	// Index is the path of the file that keeps what the import saw; empty for
 	// none. Source names the file system that is imported.
 	Index, Source string
+	// IndexDir, when not empty, is the directory of indexes. They are never imported.
+	IndexDir string
+	// IndexCipher, when not nil, encrypts the index.
+	IndexCipher *seal.Cipher
 	// ReadAll also reads files that the index says are unchanged.
 	ReadAll bool
 	// Preserve selects which additional file metadata is kept.
@@ -48,14 +53,14 @@ type ImportOptions struct {
 // the tree. The report is valid with an error, too: what was committed stays.
 func Import(ctx context.Context, to Target, from fs.FS, into int64, options ImportOptions) (*Report, error) {
 	im := &importer{
-		collector: collector{options: options.Options}, o: options, to: to, from: from, into: into,
+		collector: collector{options: options.Options}, o: options, to: localTarget{to}, from: from, into: into,
 		files:      make(chan *Item, 4*options.Workers),
 		stored:     make(chan *Item, batchItems),
 		incomplete: make(map[string]bool), left: make(map[string]bool), inodes: make(map[inode]inodeContent),
 	}
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
-	im.links, _ = from.(fs.ReadLinkFS)
-	im.opener = openerOf(from)
+	_, im.links = from.(fs.ReadLinkFS)
+	im.local = localDirOf(from)
 	err := im.setParentMode(ctx, PrivateMode(from))
 	if err == nil {
 		err = im.openIndex()
@@ -76,8 +81,8 @@ type importer struct {
 	o      ImportOptions
 	to     Target
 	from   fs.FS
-	links  fs.ReadLinkFS // from, when it can read symbolic links
-	opener openFunc      // of from; nil when it has none
+	links  bool     // from can read symbolic links
+	local  localDir // behind from; nil when it has none
 	into   int64
 	device uint64     // of the top, with OneDevice
 	files  chan *Item // from the walk to the workers
@@ -143,6 +148,17 @@ func (im *importer) fail(path string, err error) {
 	im.failed(path, err)
 }
 
+// unreadable reports an error of the file system, and whether it counts as a failure: what was
+// removed since it was listed is only skipped.
+func (im *importer) unreadable(path string, err error) (failed bool) {
+	if errors.Is(err, fs.ErrNotExist) && path != "." {
+		im.skip(path, errVanished)
+		return false
+	}
+	im.fail(path, err)
+	return true
+}
+
 // skip reports something of a kind that is never imported.
 func (im *importer) skip(path string, why error) {
 	im.leftOut(path)
@@ -166,12 +182,14 @@ type pending struct {
 	entity int64
 	there  bool
 	fresh  bool
+	// hasIndexes says that it is IndexDir.
+	hasIndexes bool
 }
 
 // walk finds everything, without recursion and without following links. It
 // sends a directory to the batcher before its files to the workers.
 func (im *importer) walk(ctx context.Context) error {
-	top := pending{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, there: true}
+	top := pending{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, there: true, hasIndexes: im.isIndexDir(".")}
 	if im.o.OneDevice {
 		if info, err := fs.Stat(im.from, "."); err == nil {
 			im.device = statOf(info).device
@@ -196,7 +214,10 @@ func (im *importer) walk(ctx context.Context) error {
 			if im.o.DeleteExcluded && im.o.Exclude.Match(join(top.path, e.name), e.stat.mode.IsDir()) {
 				return nil // as if it were not there
 			}
-			if !e.special() { // or the tree would keep what had the name before
+			if top.hasIndexes && fileindex.IsName(e.name) {
+				return nil // likewise
+			}
+			if !e.special() && !absent(e.err) { // or the tree would keep what had the name before
 				k.see(e.name)
 			}
 			if cache && e.name != cacheTag {
@@ -232,7 +253,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 		return nil, nil
 	}
 	if e.err != nil {
-		im.fail(item.path, e.err)
+		im.unreadable(item.path, e.err)
 		return nil, nil
 	}
 	mode := e.stat.mode
@@ -242,7 +263,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 	case IsTemporary(item.Name):
 		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
 		return nil, nil
-	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links != nil:
+	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links:
 		if k.unchanged(e) {
 			im.update(func(r *Report) { r.Bytes += e.stat.size; r.Files++; r.Unchanged++ })
 			return nil, nil
@@ -255,7 +276,10 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 
 // foundDirectory sends a directory to the batcher, unless it is known to be unchanged.
 func (im *importer) foundDirectory(ctx context.Context, k *knowledge, item *Item) (*pending, error) {
-	below := &pending{path: item.path}
+	below := &pending{path: item.path, hasIndexes: im.isIndexDir(item.path)}
+	if below.hasIndexes {
+		item.stat.mtime = time.Time{} // every import changes it
+	}
 	var same bool
 	var err error
 	if below.entity, below.there, below.fresh, same, err = k.directory(ctx, item); err != nil {
@@ -329,5 +353,8 @@ type indexUse struct {
 	reader *fileindex.Reader // nil when there is none that fits
 	exact  bool              // the tree is as the index says
 	writer *fileindex.Writer // nil when none is made
-	before State             // of the database when the import began
+	// dir describes IndexDir, and dirName is its own name; nil when there is none.
+	dir     fs.FileInfo
+	dirName string
+	before  State // of the database when the import began
 }

@@ -32,7 +32,7 @@ func (e *listed) special() bool {
 func (im *importer) list(ctx context.Context, path string, fn func(*listed) error) (whole bool, err error) {
 	f, err := im.open(path)
 	if err != nil {
-		im.fail(path, err)
+		im.unreadable(path, err)
 		return false, nil
 	}
 	defer func() { _ = f.Close() }() // only read from
@@ -46,7 +46,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listed) erro
 		}
 		entries := im.entries
 		if err != nil && err != io.EOF {
-			im.fail(path, err)
+			im.unreadable(path, err)
 			return false, ctx.Err()
 		}
 		if err != nil || len(entries) == 0 {

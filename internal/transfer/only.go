@@ -2,10 +2,11 @@ package transfer
 
 import (
 	"context"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
 // only dispatches the entries at the selected paths, and returns the directories that
@@ -69,6 +70,9 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	if in == nil || err != nil {
 		return nil, err
 	}
+	if in.hasIndexes && fileindex.IsName(baseOf(path)) {
+		return nil, nil
+	}
 	e := listed{name: baseOf(path)}
 	e.stat, e.err = o.look(path)
 	if absent(e.err) {
@@ -112,13 +116,7 @@ func (o *onlyPaths) missed(ctx context.Context, in *pending, path string) error 
 
 // look describes the entry at a path, without following a link.
 func (im *importer) look(path string) (stat, error) {
-	var info fs.FileInfo
-	var err error
-	if im.links != nil {
-		info, err = im.links.Lstat(path)
-	} else {
-		info, err = fs.Stat(im.from, path)
-	}
+	info, err := im.lstat(path)
 	if err != nil {
 		return stat{}, err
 	}

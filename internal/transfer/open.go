@@ -5,48 +5,19 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"reflect"
 	"syscall"
 )
 
 var errChangedMeanwhile = errors.New("something else took its place meanwhile")
 
-// openFunc opens a file, as os.OpenFile does.
-type openFunc func(name string, flag int, perm fs.FileMode) (*os.File, error)
-
-// openerOf returns a function that opens a file system's files with flags, which io/fs
-// lacks. It returns nil for any but the operating system's own.
-func openerOf(from fs.FS) openFunc {
-	switch v := reflect.ValueOf(from); v.Type() {
-	case reflect.TypeOf(os.DirFS(".")):
-		dir := v.String()
-		if dir == "" {
-			return nil // which it refuses
-		}
-		return func(name string, flag int, perm fs.FileMode) (*os.File, error) {
-			f, err := os.OpenFile(filepath.Join(dir, name), flag, perm)
-			if failed, ok := errors.AsType[*fs.PathError](err); ok {
-				failed.Path = name // match the file system's own errors
-			}
-			return f, err
-		}
-	case reflect.TypeOf(new(os.Root).FS()):
-		if root := reflect.TypeFor[*os.Root](); v.CanConvert(root) {
-			return v.Convert(root).Interface().(*os.Root).OpenFile
-		}
-	}
-	return nil
-}
-
 // open opens a file or directory. It does not block if the file was replaced since it
 // was examined: opening a named pipe would block until it has a writer.
 func (im *importer) open(path string) (fs.File, error) {
-	name, err := filepath.Localize(path)
-	if im.opener == nil || err != nil {
+	name, ok := im.localName(path)
+	if !ok {
 		return im.from.Open(path)
 	}
-	f, err := im.opener(name, os.O_RDONLY|openNonblock, 0)
+	f, err := im.local.OpenFile(name, os.O_RDONLY|openNonblock, 0)
 	if errors.Is(err, syscall.EAGAIN) { // a file that another program has a lease on
 		return im.from.Open(path)
 	}

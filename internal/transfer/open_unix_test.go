@@ -126,7 +126,7 @@ func TestATagOfCachesIsAFile(t *testing.T) {
 	}
 	defer held.Close()
 	from := os.DirFS(dir)
-	im := &importer{from: from, opener: openerOf(from)}
+	im := &importer{from: from, local: localDirOf(from)}
 	done := make(chan bool)
 	go func() { done <- im.isCache(".") }()
 	select {
@@ -138,3 +138,7 @@ func TestATagOfCachesIsAFile(t *testing.T) {
 		t.Fatal("it waits for who might write")
 	}
 }
+
+func (*swapTarget) Ending(int64) {}
+
+func (*swapTarget) Finish(context.Context, int64) error { return nil }

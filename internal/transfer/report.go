@@ -32,6 +32,8 @@ type Report struct {
 	Skipped   int64
 	Failed    int64
 	Revision  int64 // the latest revision at the end, or the one that was read
+	// OtherMetadata counts what an export left with other permissions or times.
+	OtherMetadata int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem

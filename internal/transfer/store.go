@@ -12,8 +12,9 @@ import (
 const readTries = 3
 
 var (
-	errOwn   = errors.New("is the database; not stored")
-	errLater = errors.New("is being stored under another of its names")
+	errOwn      = errors.New("is the database; not stored")
+	errVanished = errors.New("was removed during the import")
+	errLater    = errors.New("is being stored under another of its names")
 	// ErrChanged says that a file was stored while it changed.
 	ErrChanged = errors.New("kept changing while it was read; what was stored may mix old and new content")
 )
@@ -49,8 +50,9 @@ func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ err
 	case errors.Is(err, errOwn):
 		im.skip(item.path, errOwn)
 	case errors.As(err, &source):
-		im.fail(item.path, source.Err)
-		im.done(Failed)
+		if im.unreadable(item.path, source.Err) {
+			im.done(Failed)
+		}
 	default:
 		return false, err
 	}

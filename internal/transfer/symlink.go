@@ -16,12 +16,12 @@ import (
 // content of a file.
 func (im *importer) storeLink(ctx context.Context, item *Item) (Content, error) {
 	item.looked = im.o.Now()
-	info, err := im.links.Lstat(item.path)
+	info, err := im.lstat(item.path)
 	if err != nil {
 		return nil, &SourceError{err}
 	}
 	item.stat = statOf(info)
-	target, err := im.links.ReadLink(item.path)
+	target, err := im.readLink(item.path)
 	if err != nil {
 		return nil, &SourceError{err}
 	}
@@ -60,7 +60,7 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 				return Failed, err
 			}
 			if old == string(target.text) && ex.hasOwner(info, &node.Attributes) {
-				return Unchanged, nil
+				return ex.existingMetadata(root, node, Unchanged)
 			}
 		}
 		if err := ex.makeWay(ctx, f.dir, node, info); err != nil {

@@ -35,7 +35,7 @@ type TarOptions struct {
 func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options TarOptions) (*Report, error) {
 	t := &tarImport{
 		importer: importer{
-			collector: collector{options: options.Options}, o: ImportOptions{Preserve: options.Preserve}, to: to, into: into,
+			collector: collector{options: options.Options}, o: ImportOptions{Preserve: options.Preserve}, to: localTarget{to}, into: into,
 			incomplete: make(map[string]bool), left: make(map[string]bool),
 		},
 		directories: map[string]*Directory{".": {Entity: into}},

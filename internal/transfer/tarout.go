@@ -14,7 +14,7 @@ import (
 // An error ends it: an archive cannot record omissions.
 func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve Preserve) error {
 	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modeless)}
-	for node, err := range from.Walk(entity) {
+	for node, err := range (localSource{from}).Walk(entity) {
 		if err == nil {
 			err = ctx.Err()
 		}

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
+	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // openIndex opens the index of an earlier import, unless it is of another state,
@@ -17,6 +20,7 @@ func (im *importer) openIndex() error {
 		return err
 	}
 	im.update(func(r *Report) { r.Revision = im.index.before.Last })
+	defer im.findIndexDir() // once it is made
 	if im.o.Index == "" {
 		return nil
 	}
@@ -27,14 +31,37 @@ func (im *importer) openIndex() error {
 		return nil
 	}
 	// Without an index the next import reads everything, which is still correct.
-	im.index.writer, _ = fileindex.Create(im.o.Index, im.index.reader)
+	im.index.writer, _ = fileindex.Create(im.o.Index, im.index.reader, im.o.IndexCipher)
 	return nil
+}
+
+func (im *importer) findIndexDir() {
+	if im.o.IndexDir == "" {
+		return
+	}
+	path, err := filepath.Abs(im.o.IndexDir)
+	if err == nil {
+		path, err = filepath.EvalSymlinks(path)
+	}
+	if err == nil {
+		im.index.dirName = filepath.Base(path)
+		im.index.dir, _ = os.Stat(path) // what is missing holds no index
+	}
+}
+
+// isIndexDir reports whether a directory of the file system is the one of the indexes.
+func (im *importer) isIndexDir(path string) bool {
+	if im.index.dir == nil || path != "." && baseOf(path) != im.index.dirName {
+		return false
+	}
+	info, err := im.lstat(path)
+	return err == nil && os.SameFile(info, im.index.dir)
 }
 
 // fittingIndex returns the index if it matches this database and this source. It
 // decides whether the index describes the tree as it is now.
 func (im *importer) fittingIndex() *fileindex.Reader {
-	r, err := fileindex.Open(im.o.Index)
+	r, err := fileindex.Open(im.o.Index, im.o.IndexCipher)
 	if err != nil {
 		return nil
 	}
@@ -58,7 +85,7 @@ const kept = "mode,mtime,type,sparse,acl"
 func (im *importer) binding(s State) fileindex.Binding {
 	return fileindex.Binding{
 		Identity: s.Identity, Revision: s.Last, Record: s.Record, Exact: s.Exact,
-		Source: im.o.Source, Into: im.into, Rules: im.rules(),
+		Source: localname.Escape(im.o.Source), Into: im.into, Rules: localname.Escape(im.rules()),
 		Keeps: fmt.Sprintf("%s%v,%o", kept, im.o.Preserve, im.parentMode),
 	}
 }

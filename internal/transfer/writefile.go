@@ -35,15 +35,23 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 			return Failed, err
 		}
 		if same {
-			if outcome, err := ex.refresh(root, node.Name, info, &node.Attributes); !errors.Is(err, errOtherNames) {
+			outcome, err = ex.refresh(root, node.Name, info, &node.Attributes)
+			if err == nil {
+				outcome, err = ex.existingMetadata(root, node, outcome)
+			}
+			if !errors.Is(err, errOtherNames) {
 				ex.update(func(r *Report) { r.Bytes += node.Size })
 				return outcome, err
 			}
 		}
-		if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
-			return Failed, err
+		if !same || ex.replace { // otherwise it is written again only for its metadata
+			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+				return Failed, err
+			}
 		}
-		outcome = Updated
+		if outcome = Updated; !ex.replaceMetadata && info.Mode().IsRegular() && ex.otherMode(info, &node.Attributes) {
+			ex.keepMetadata()
+		}
 	}
 	if ex.options.DryRun {
 		ex.update(func(r *Report) { r.Bytes += node.Size })
@@ -59,6 +67,9 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 	if _, there := errors.AsType[*LostAttributesError](err); err != nil && !there {
 		ex.lose(written)
 		return Failed, err
+	}
+	if err == nil && info != nil && ex.replaceMetadata {
+		return ex.existingMetadata(root, node, outcome)
 	}
 	return outcome, err
 }

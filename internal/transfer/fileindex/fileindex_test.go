@@ -23,7 +23,7 @@ func someEntries(n int) []Entry {
 
 func write(t *testing.T, path string, old *Reader, fill func(*Writer), binding Binding) {
 	t.Helper()
-	w, err := Create(path, old)
+	w, err := Create(path, old, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func write(t *testing.T, path string, old *Reader, fill func(*Writer), binding B
 
 func read(t *testing.T, path string) *Reader {
 	t.Helper()
-	r, err := Open(path)
+	r, err := Open(path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestADamagedIndexKnowsNothingWrong(t *testing.T) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := Open(path)
+		r, err := Open(path, nil)
 		if err != nil {
 			return
 		}

@@ -8,24 +8,27 @@ import (
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // Reader reads an index. It is for one goroutine. A nil Reader knows nothing.
 type Reader struct {
 	file        *os.File
+	cipher      *seal.Cipher // nil for a plain index
 	binding     Binding
 	directories map[string]*directory
 	entries     []Entry // of the last directory
 }
 
-// Open opens an index. The caller closes it. An error says that there is none, or
-// none that can be used.
-func Open(path string) (*Reader, error) {
+// Open opens an index with the cipher that it was made with. The caller closes it. An error
+// says that there is none, or none that can be used.
+func Open(path string, cipher *seal.Cipher) (*Reader, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{file: file}
+	r := &Reader{file: file, cipher: cipher}
 	if err := r.load(); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -69,6 +72,9 @@ func (r *Reader) read(p place) (string, error) {
 	n, err := r.file.ReadAt(text, p.offset)
 	if err == nil && (n != len(text) || xxh3.Hash(text) != p.sum) {
 		err = errDamaged
+	}
+	if err == nil && r.cipher != nil {
+		text, err = decrypt(r.cipher, text, p.offset)
 	}
 	return string(text), err
 }

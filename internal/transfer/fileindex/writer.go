@@ -9,13 +9,16 @@ import (
 	"sync"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // Writer makes an index under a temporary name. Its methods may be called
 // concurrently. An error of one is returned by Commit.
 type Writer struct {
-	path string
-	old  *Reader // where directories are copied from; may be nil
+	path   string
+	old    *Reader      // where directories are copied from; may be nil
+	cipher *seal.Cipher // nil for a plain index
 
 	mu          sync.Mutex
 	file        *os.File
@@ -28,16 +31,16 @@ type Writer struct {
 }
 
 // Create begins an index that will have a path, in a directory that is made when
-// it is missing. The caller calls Commit or Abandon.
-func Create(path string, old *Reader) (*Writer, error) {
+// it is missing. The cipher, if not nil, encrypts it. The caller calls Commit or Abandon.
+func Create(path string, old *Reader, cipher *seal.Cipher) (*Writer, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}
-	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".new-*")
+	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+newSuffix+"*")
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{path: path, old: old, file: file, out: bufio.NewWriterSize(file, 256<<10), directories: make(map[string]*draft)}
+	w := &Writer{path: path, old: old, cipher: cipher, file: file, out: bufio.NewWriterSize(file, 256<<10), directories: make(map[string]*draft)}
 	w.write([]byte(magic))
 	return w, nil
 }
@@ -47,6 +50,16 @@ func (w *Writer) write(b []byte) {
 		_, w.err = w.out.Write(b)
 	}
 	w.offset += int64(len(b))
+}
+
+// writeBlock writes a block or the table, and returns its place.
+func (w *Writer) writeBlock(b []byte) place {
+	if w.cipher != nil {
+		b = encrypt(w.cipher, b, w.offset)
+	}
+	p := place{w.offset, int64(len(b)), xxh3.Hash(b)}
+	w.write(b)
+	return p
 }
 
 // Add adds entries of a directory. For duplicate names, the last entry wins.
@@ -62,8 +75,7 @@ func (w *Writer) Add(path string, entries []Entry) {
 		w.block = appendEntry(w.block, &entries[i])
 	}
 	d := w.directory(path)
-	d.blocks = append(d.blocks, place{w.offset, int64(len(w.block)), xxh3.Hash(w.block)})
-	w.write(w.block)
+	d.blocks = append(d.blocks, w.writeBlock(w.block))
 }
 
 // draft is a directory of the new index.
@@ -135,15 +147,14 @@ func (w *Writer) finish(binding *Binding) error {
 		}
 		directories[path] = &d.directory
 	}
-	at := w.offset
 	table, err := appendTable(nil, binding, directories)
 	if err != nil {
 		return errors.Join(err, w.file.Close())
 	}
-	w.write(table)
-	trailer := binary.LittleEndian.AppendUint64(nil, uint64(at))
-	trailer = binary.LittleEndian.AppendUint64(trailer, uint64(len(table)))
-	trailer = binary.LittleEndian.AppendUint64(trailer, xxh3.Hash(table))
+	p := w.writeBlock(table)
+	trailer := binary.LittleEndian.AppendUint64(nil, uint64(p.offset))
+	trailer = binary.LittleEndian.AppendUint64(trailer, uint64(p.size))
+	trailer = binary.LittleEndian.AppendUint64(trailer, p.sum)
 	w.write(append(trailer, magic...))
 	if w.err == nil {
 		w.err = w.out.Flush()
@@ -160,8 +171,7 @@ func (w *Writer) copy(d *draft) bool {
 		if err != nil {
 			return false
 		}
-		blocks = append(blocks, place{w.offset, p.size, p.sum})
-		w.write([]byte(block))
+		blocks = append(blocks, w.writeBlock([]byte(block)))
 	}
 	d.blocks = append(blocks, d.blocks...)
 	return true
