@@ -33,11 +33,11 @@ something could not be exported, and always the database, its key files and what
 on other file systems. Excluded files are not written, and are removed only with
 --delete-excluded. --dry-run prints what would change.
 
-Permissions, times and holes are restored. Because the database may be untrusted,
-other metadata is restored only if listed in --preserve: owner, xattrs (user
-extended attributes), hardlinks, and privileges (setuid and setgid bits; with
-xattrs, also the other extended attributes). Metadata that cannot be applied is
-reported.`,
+Permissions, times and holes are restored; what exists already gets them with
+--replace-metadata. Because the database may be untrusted, other metadata is
+restored only if listed in --preserve: owner, xattrs (user extended attributes),
+hardlinks, and privileges (setuid and setgid bits; with xattrs, also the other
+extended attributes). Metadata that cannot be applied is reported.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace`,
 		Args:    arguments(2, 3),
@@ -70,6 +70,7 @@ reported.`,
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
 	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
+	cmd.Flags().BoolVar(&options.ReplaceMetadata, "replace-metadata", false, "give files and directories that exist their stored permissions and times")
 	allowEmptyFlag(cmd, &allowEmpty, "PATH")
 	exclude.addFlags(cmd)
 	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
@@ -114,6 +115,9 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	report, err := s.Tree.Export(ctx, r.Entity, to, options)
 	summed()
 	b.Done(report.Bytes)
+	if n := report.OtherMetadata; n > 0 {
+		e.Notice("%s other permissions or times than in the database; --replace-metadata restores them", ui.Plural(n, "path keeps", "paths keep"))
+	}
 	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
 }
 

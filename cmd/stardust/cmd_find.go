@@ -28,7 +28,8 @@ support * ? [a-z] {a,b}, and --path also supports ** for any number of directori
 
 --size takes a size, in which K, M, G and T are powers of 1024 and KB, MB and so on
 powers of 1000: +10M means larger than, -10M smaller than, and 10M exactly that size.
-With all 64 digits, --digest uses an index to find the files that hold a payload.`,
+With all 64 digits, --digest uses an index to find the files that hold a payload.
+--deleted searches the paths that only the history has; get --deleted copies one out.`,
 		Example: `  stardust find photos.stardust --name '*.jpg' --size +5M
   stardust find work.stardust --path '/src/**/*.go' --since 40
   stardust find photos.stardust --digest 95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb`,
@@ -55,9 +56,9 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 }
 
 func runFind(ctx context.Context, e *env, s *open.Session, path string, c *conditions, l *listing) error {
-	top, err := s.Tree.Resolve(path)
-	if err != nil {
-		return err
+	top, err := resolvePath(s, path)
+	if err != nil && !c.deleted {
+		return suggestDeleted(err)
 	}
 	if c.since.number, err = c.since.of(s.DB); err != nil {
 		return err
@@ -65,7 +66,10 @@ func runFind(ctx context.Context, e *env, s *open.Session, path string, c *condi
 	if when, err := parse.Time(c.since.text, e.Now()); err == nil && when.After(e.Now()) {
 		e.Notice("--since %s means after %s, which is still to come", c.since.text, when.Format(time.DateTime))
 	}
-	if c.top = path; len(c.digest) == wholeDigest {
+	if c.top, l.tree = path, s.Tree; c.deleted {
+		return findDeleted(ctx, e, s, path, c, l)
+	}
+	if len(c.digest) == wholeDigest {
 		return findDigest(s, e, path, c, l)
 	}
 	damaged := int64(0)

@@ -17,11 +17,12 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 func newGetCommand(e *env) *cobra.Command {
 	var at revision
-	var replace bool
+	var replace, deleted bool
 	var keep preserve
 	cmd := &cobra.Command{
 		Use:        "get FILE PATH [LOCAL]",
@@ -40,8 +41,13 @@ printed.`,
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
-				return runGet(ctx, e, s, args[1], argument(args, 2), replace, &keep)
+			return e.Read(ctx, args[0], &at, func(s *open.Session) (err error) {
+				if deleted {
+					if s, err = withDeleted(ctx, e, s, args[1]); err != nil {
+						return err
+					}
+				}
+				return suggestDeleted(runGet(ctx, e, s, args[1], argument(args, 2), replace, &keep))
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
@@ -49,6 +55,7 @@ printed.`,
 	atFlag(cmd, &at)
 	preserveFlag(cmd, &keep, "restore")
 	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite an existing local file")
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "if PATH no longer exists, copy its last version")
 	return cmd
 }
 
@@ -66,7 +73,7 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 		_, err := stream.WriteTo(e.Out)
 		return err
 	}
-	directory, name, err := localPlace(local, r.Name)
+	directory, name, err := localPlace(local, localname.Unescape(r.Name))
 	if err != nil {
 		return err
 	}

@@ -3,17 +3,18 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // importing holds the flags of import.
@@ -31,15 +32,19 @@ type importing struct {
 	message    string
 	tag        string
 	preserve   preserve
+	time       time.Time // of the commits; zero means the present
+	detailed   bool      // exit with ui.ExitPartial
 }
 
 func newImportCommand(e *env) *cobra.Command {
 	var im importing
+	var under, when string
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
 		Short: "Copy a local directory's files and directories into the database",
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
-root by default). FILE and PATH are created if missing.
+root by default). FILE and PATH are created if missing. With --into PATH, every
+argument after FILE is a DIR, and each is stored at its own path below PATH.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -55,12 +60,33 @@ Permissions, times and holes are always kept. --preserve can add owner, xattrs (
 extended attributes), hardlinks, and privileges (with xattrs, also the other
 extended attributes, such as capabilities).`,
 		Example: `  stardust import photos.stardust ~/Pictures
-  stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run`,
-		Args:    arguments(2, 3),
+  stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run
+  stardust import host.stardust /home /etc --into / --delete --detailed-exit-code`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("into") {
+				return arguments(2, -1)(cmd, args)
+			}
+			if len(args) > 3 {
+				return ui.Usagef("%w; several directories need --into PATH", arguments(2, 3)(cmd, args))
+			}
+			return arguments(2, 3)(cmd, args)
+		},
 		GroupID: groupTransfer,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			noteSecondSource(e, args[1], argument(args, 2))
-			return im.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if cmd.Flags().Changed("time") {
+				if im.time, err = pastTime(when, e.Now()); err != nil {
+					return ui.Usagef("--time %s: %w", ui.Quote(when), err)
+				}
+			}
+			if !cmd.Flags().Changed("into") {
+				noteSecondSource(e, args[1], argument(args, 2))
+				return im.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
+			}
+			sources, err := sourcesUnder(cleanPath(under), args[1:])
+			if err != nil {
+				return err
+			}
+			return im.runAll(cmd.Context(), e, args[0], sources)
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
@@ -73,22 +99,23 @@ extended attributes, such as capabilities).`,
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
 	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name, if nothing failed")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
+	flags.StringVar(&under, "into", "", "import one or more DIRs, each to its own path below this `PATH`")
+	flags.StringVar(&when, "time", "", "record the import as made at this earlier `time`")
+	flags.BoolVar(&im.detailed, "detailed-exit-code", false, "exit with 3, not 1, if the import finished but some files failed")
 	return cmd
 }
 
-// noteSecondSource speaks up if PATH names a local directory besides DIR, as when both were
-// meant to be imported.
-func noteSecondSource(e *env, dir, path string) {
-	source, err := os.Stat(dir)
-	other, missing := os.Stat(path)
-	if err != nil || missing != nil || !other.IsDir() || os.SameFile(source, other) || cleanPath(path) == "" {
-		return
+// pastTime reads the time of a backup that was made earlier.
+func pastTime(text string, now time.Time) (time.Time, error) {
+	when, err := parse.Time(text, now)
+	switch {
+	case err != nil:
+	case when.After(now.Add(time.Second)): // a second means its end
+		err = fmt.Errorf("means %s, which is still to come", when.Format(time.DateTime))
+	case when.Unix() <= 0:
+		err = errors.New("is not after the start of 1970")
 	}
-	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
-		return // it gets its own name
-	}
-	e.Notice("%s is where %s goes in the database; the local directory %s is not imported, since an import has one source",
-		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), ui.Quote(path))
+	return when, err
 }
 
 // addSelection adds the flags that select which files and metadata are imported.
@@ -100,7 +127,13 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 	preserveFlag(cmd, &im.preserve, "keep")
 }
 
+// run imports one directory.
 func (im *importing) run(ctx context.Context, e *env, file, from, into string) error {
+	return im.runAll(ctx, e, file, []*importSource{{dir: from, into: into}})
+}
+
+// runAll imports directories as one run.
+func (im *importing) runAll(ctx context.Context, e *env, file string, sources []*importSource) error {
 	im.quiet = e.Quiet
 	if err := im.check(); err != nil {
 		return err
@@ -108,114 +141,25 @@ func (im *importing) run(ctx context.Context, e *env, file, from, into string) e
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return open.Failure(file, errIsDirectory)
 	}
-	root, err := openLocalDirectory(from)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	if im.exclude, err = im.patterns.under(from, into, nil); err != nil {
-		return err
-	}
-	if im.dryRun {
-		return im.plan(ctx, e, file, from, root, into)
-	}
-	err = e.Write(ctx, file, true, func(s *open.Session) error {
-		source, err := filepath.Abs(from)
-		if err != nil {
+	for _, source := range sources {
+		if err := source.open(&im.patterns); err != nil {
 			return err
 		}
-		return inRun(ctx, s, &stardust.RunOptions{Command: "import", Sources: []string{source}, Destinations: []string{into}}, func(ctx context.Context, s *open.Session) error {
-			entity, err := makeTarget(s, into, root)
-			if err != nil {
-				return err
-			}
-			return im.transfer(ctx, e, s, from, root, entity, into)
-		})
-	})
-	return ui.Stopped(ctx, err, "run the same command again to continue")
-}
-
-// makeTarget returns the directory to import into. If it has to be made and the local one is not
-// open to all, it gets the same permissions: they may be what keeps the files private.
-func makeTarget(s *open.Session, path string, local *os.Root) (int64, error) {
-	mode := transfer.PrivateMode(local.FS())
-	if _, missing := s.Tree.Resolve(path); !isMissing(missing) || mode == 0 {
-		return makeDirectories(s, path)
+		defer source.root.Close()
 	}
-	directory, name := splitPath(path)
-	parent, err := makeDirectories(s, directory)
-	if err != nil {
-		return 0, err
-	}
-	made, err := s.Tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: mode}})
-	if err != nil {
-		return makeDirectories(s, path) // another machine was first, or this says what is wrong
-	}
-	return made[0].Entity, nil
-}
-
-// plan is a dry run. If the database or the directory in it would have to be
-// made, it uses an empty one instead.
-func (im *importing) plan(ctx context.Context, e *env, file, from string, root *os.Root, into string) error {
-	missing := false
-	err := e.ReadOrNothing(ctx, file, func(s *open.Session) error {
-		r, err := directoryAt(s, into)
-		if missing = isMissing(err); err != nil {
-			return err
-		}
-		return im.transfer(ctx, e, s, from, root, r.Entity, into)
-	})
-	if missing {
-		err = e.ReadOrNothing(ctx, "", func(s *open.Session) error {
-			return im.transfer(ctx, e, s, from, root, 0, into)
-		})
-	}
-	return err
-}
-
-// transfer runs the import.
-func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, from string, root *os.Root, entity int64, into string) error {
-	source := root.FS()
-	if err := im.checkMounted(s, from, source, entity); err != nil {
-		return err
-	}
-	b := e.NewBar("import", 0)
-	scanned := scan(ctx, source, b)
-	before, err := s.DB.Snapshot()
-	if err != nil {
-		return err
-	}
-	options := &stardust.ImportOptions{
-		Workers: im.workers, Progress: im.progress(b), Problem: im.problem(b),
-		Delete: im.delete, DeleteExcluded: im.excluded, Exclude: im.exclude, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
-		ReadAll: im.readAll, DryRun: im.dryRun, Message: im.message, EndsRun: true,
-		Change:   im.change(e, func(path string) string { return absolute(join(into, path)) }, im.dryRun),
-		Preserve: stardust.Preserve(im.preserve),
-	}
-	if options.Source, err = filepath.Abs(from); err == nil {
-		options.IndexDir = e.indexes
-	}
-	report, err := s.Tree.Import(ctx, source, entity, options)
-	scanned()
-	b.Done(report.Bytes)
-	verb := "Imported"
+	r := &importRun{importing: im, e: e, sources: sources}
+	var err error
 	if im.dryRun {
-		verb = "Would import"
+		err = r.plan(ctx, file)
+	} else {
+		err = e.Write(ctx, file, true, func(s *open.Session) error { return inRun(ctx, s, r.options(), r.store) })
+		err = ui.Stopped(ctx, err, "run the same command again to continue")
 	}
-	switch {
-	case err != nil || im.tag == "" || im.dryRun:
-	case report.Failed > 0:
-		e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
-	default:
-		err = s.DB.SetTag(ctx, im.tag, report.Revision)
+	if err != nil {
+		return err
 	}
-	err = im.finish(ctx, e, verb, "into "+absolute(into), report, err)
-	if !im.json && err == nil && !im.dryRun {
-		as := ""
-		if report.Revision == before.Revision() {
-			as = ", as before"
-		}
-		e.Printf("Revision %d%s.\n", report.Revision, as)
+	if err = leftOut(&r.report); err != nil && im.detailed {
+		return ui.Partial(err)
 	}
 	return err
 }
@@ -223,6 +167,11 @@ func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, from
 // checkMounted refuses to mirror a directory without files into one with some: after a few
 // such imports and forgets the history would have nothing else.
 func (im *importing) checkMounted(s *open.Session, from string, source fs.FS, entity int64) error {
+	return im.checkSource(s, from, source, entity, im.exclude)
+}
+
+// checkSource is checkMounted with a source's own patterns.
+func (im *importing) checkSource(s *open.Session, from string, source fs.FS, entity int64, exclude []string) error {
 	if !im.delete && !im.excluded || im.allowEmpty {
 		return nil
 	}
@@ -230,7 +179,7 @@ func (im *importing) checkMounted(s *open.Session, from string, source fs.FS, en
 	if err != nil {
 		return err
 	}
-	m := mirroring{from: source, to: target, exclude: im.exclude, deleteExcluded: im.excluded, oneDevice: im.oneDevice}
+	m := mirroring{from: source, to: target, exclude: exclude, deleteExcluded: im.excluded, oneDevice: im.oneDevice}
 	return m.check(s, from, "an unmounted disk")
 }
 
@@ -242,19 +191,6 @@ func indexDir() string {
 		return ""
 	}
 	return filepath.Join(caches, "stardust", "imports")
-}
-
-// openLocalDirectory opens a directory so that nothing outside it can be reached
-// through it.
-func openLocalDirectory(path string) (*os.Root, error) {
-	info, err := os.Stat(path)
-	if err == nil && !info.IsDir() {
-		err = ui.About(path, errors.New("is not a directory; stardust put stores single files"))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return os.OpenRoot(path)
 }
 
 // scan counts the bytes for the bar, if it is shown, while the import goes on.

@@ -2,18 +2,25 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"io/fs"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/internal/attributes"
 )
 
 // listing is how ls and find print nodes.
 type listing struct {
 	long bool
-	json bool
-	null bool
+	// metadata adds permissions, time and link target, which are read from tree.
+	metadata bool
+	tree     stardust.Tree
+	json     bool
+	null     bool
 	// slash marks directories, as ls does.
 	slash bool
 	sizes
@@ -21,11 +28,13 @@ type listing struct {
 
 func (l *listing) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&l.long, "long", "l", false, "also print kind, size, revision and digest")
+	cmd.Flags().BoolVarP(&l.metadata, "metadata", "m", false, "also print permissions, modification time and link target")
 	cmd.Flags().BoolVarP(&l.null, "null", "0", false, "end names with a NUL byte, not a line feed")
 	jsonFlag(cmd, &l.json)
 	l.sizes.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("json", "long")
 	cmd.MarkFlagsMutuallyExclusive("json", "null")
+	cmd.MarkFlagsMutuallyExclusive("json", "metadata")
 }
 
 func newLsCommand(e *env) *cobra.Command {
@@ -61,6 +70,7 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 
 // list prints the files among several paths, and then what is in the directories.
 func (l *listing) list(e *env, s *open.Session, paths []string) error {
+	l.tree = s.Tree
 	var inside []stardust.Entry
 	for _, path := range paths {
 		path = cleanPath(path)
@@ -113,6 +123,12 @@ func (l *listing) print(e *env, path, name string, r stardust.Record) error {
 	if l.slash && isDirectory(r) {
 		name += "/"
 	}
+	if l.metadata {
+		var err error
+		if name, err = l.withMetadata(e, name, &r); err != nil {
+			return err
+		}
+	}
 	if !l.long {
 		e.Println(name)
 		return nil
@@ -123,4 +139,53 @@ func (l *listing) print(e *env, path, name string, r stardust.Record) error {
 	}
 	e.Println(fmt.Sprintf("%-9s %12s %9d  %-12s  %s", r.Kind, size, r.Revision, digest, name))
 	return nil
+}
+
+// withMetadata puts a node's permissions and time before its name, and a link's target after it.
+func (l *listing) withMetadata(e *env, name string, r *stardust.Record) (string, error) {
+	known, err := l.tree.FileAttributes(r.Entity)
+	if err != nil {
+		return "", err
+	}
+	when := "-"
+	if !known.ModTime.IsZero() {
+		when = known.ModTime.Local().Format(time.DateTime)
+	}
+	if known.Symlink && !isDirectory(*r) {
+		stream, err := l.tree.Open(r.Digest)
+		if err != nil {
+			return "", err
+		}
+		defer stream.Close()
+		target, err := io.ReadAll(io.LimitReader(stream, attributes.MaxTarget))
+		if err != nil {
+			return "", err
+		}
+		name += " -> " + e.Name(string(target))
+	}
+	return fmt.Sprintf("%s  %-19s  %s", modeText(&known, isDirectory(*r)), when, name), nil
+}
+
+// modeText returns permissions as ls -l prints them, with question marks if none are stored.
+func modeText(known *stardust.FileAttributes, directory bool) string {
+	text := []byte(known.Mode.Perm().String())
+	for i, bit := range []fs.FileMode{fs.ModeSetuid, fs.ModeSetgid, fs.ModeSticky} {
+		switch at := 3 * (i + 1); {
+		case known.Mode&bit == 0:
+		case text[at] == 'x':
+			text[at] = "sst"[i]
+		default:
+			text[at] = "SST"[i]
+		}
+	}
+	if !known.HasMode {
+		text = []byte("-?????????")
+	}
+	switch {
+	case directory:
+		text[0] = 'd'
+	case known.Symlink:
+		return "lrwxrwxrwx"
+	}
+	return string(text)
 }

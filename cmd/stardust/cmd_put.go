@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // putting holds the flags of put.
@@ -142,7 +143,7 @@ func (p *putting) makeParents(s *open.Session, to string, several bool) error {
 
 // put stores one file.
 func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, local string, d destination) error {
-	name := filepath.Base(local)
+	name := localname.Escape(filepath.Base(local))
 	if local == "-" && d.name == "" {
 		return errors.New("standard input has no name; give the path of a file, not of a directory")
 	}

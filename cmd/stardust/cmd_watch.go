@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 	"github.com/stardustdb/stardust/internal/transfer/watch"
 )
 
@@ -120,7 +121,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		}
 	}
 	err = watch.Run(ctx, watch.Options{
-		Dir: w.from, Skip: w.skipper(rules), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
+		Dir: w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
 	if limit, ok := errors.AsType[*watch.LimitError](err); ok {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
@@ -137,8 +138,8 @@ func interrupted(err error) bool {
 }
 
 // skipper returns a filter for paths not worth a batch: excluded paths, files that
-// exports are writing, and the database itself, which changes with every batch.
-func (w *watching) skipper(rules *ignore.Rules) func(string, bool) bool {
+// exports are writing, and the database and the indexes, which change with every batch.
+func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, bool) bool {
 	own := make(map[string]bool)
 	file, dir := resolved(w.file), resolved(w.from)
 	for _, suffix := range append(container.AllSideSuffixes(), "") {
@@ -150,6 +151,9 @@ func (w *watching) skipper(rules *ignore.Rules) func(string, bool) bool {
 		}
 		name := path[strings.LastIndexByte(path, '/')+1:]
 		if own[filepath.Join(dir, filepath.FromSlash(path))] || !directory && transfer.IsTemporary(name) {
+			return true
+		}
+		if fileindex.IsName(name) && indexes != "" && filepath.Dir(filepath.Join(dir, filepath.FromSlash(path))) == resolved(indexes) {
 			return true
 		}
 		return rules.MatchAny(path, directory)
@@ -260,15 +264,13 @@ func (w *watching) replaced(revision int64) (bool, error) {
 func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
 	o := &stardust.ImportOptions{
 		Workers: w.workers, Delete: w.delete, Exclude: w.exclude, SkipCaches: w.skipCaches,
-		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve),
+		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve), IndexDir: e.indexes,
 	}
 	if !b.All {
 		o.Only = b.Paths
 		return o
 	}
-	if source, err := filepath.Abs(w.from); err == nil {
-		o.Source, o.IndexDir = source, e.indexes
-	}
+	o.Source, _ = filepath.Abs(w.from) // an index of another directory only misses
 	return o
 }
 

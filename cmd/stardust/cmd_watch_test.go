@@ -185,7 +185,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 		if err != nil || len(entries) < 3 {
 			t.Fatalf("beside the database are %v, %v", entries, err)
 		}
-		skip := w.skipper(new(ignore.Rules))
+		skip := w.skipper(new(ignore.Rules), "")
 		for _, entry := range entries {
 			if name := entry.Name(); name != stranger && !skip(name, false) {
 				t.Errorf("with the stranger's %q, %s is worth a batch", stranger, name)
@@ -200,7 +200,7 @@ func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T
 		t.Fatal(err)
 	}
 	for _, w := range []watching{{file: filepath.Join(dir, "db"), from: link}, {file: filepath.Join(link, "db"), from: dir}} {
-		if skip := w.skipper(rules); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
+		if skip := w.skipper(rules, ""); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
 			t.Errorf("%s in %s: skips the database %v, the file %v, the directory %v", w.file, w.from, skip("db", false), skip("a.d", false), skip("a.d", true))
 		}
 	}

@@ -25,6 +25,7 @@ type conditions struct {
 	size              string
 	digest            string
 	since             revision
+	deleted           bool
 	top               string // the directory that is searched
 
 	// Derived by check.
@@ -40,6 +41,7 @@ func (c *conditions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.kind, "type", "", "only files (f), directories (d) or symbolic links (l)")
 	cmd.Flags().StringVar(&c.size, "size", "", "only files of this size; + larger, - smaller")
 	cmd.Flags().StringVar(&c.digest, "digest", "", "only files that hold the payload with this SHA-256, or its first digits")
+	cmd.Flags().BoolVar(&c.deleted, "deleted", false, "only paths that were removed or moved away, by their last version")
 	cmd.Flags().Var(&c.since, "since", "only entries changed after this revision, tag or time")
 }
 

@@ -24,9 +24,8 @@ func run(ctx context.Context, e *env, args []string) int {
 		signal.Notify(again, syscall.SIGHUP)
 		defer signal.Stop(again)
 	}
-	ctx, stop := signal.NotifyContext(ctx, signals...)
+	ctx, stop := stopOnSignal(ctx, signals...)
 	defer stop()
-	defer context.AfterFunc(ctx, stop)()
 
 	root := newRootCommand(e)
 	root.SetArgs(args)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,11 +47,18 @@ func (t *transferFlags) progress(b *ui.Bar) func(stardust.Progress) {
 // problem prints problems above the bar: failures and skipped things, each up
 // to the limit, so that a failure among many skipped links is seen.
 func (t *transferFlags) problem(b *ui.Bar) func(stardust.Problem) {
-	var failed, skipped int
+	return t.problemAfter(new(problemCounts), b)
+}
+
+// problemCounts are the problems that a command has met so far.
+type problemCounts struct{ failed, skipped int }
+
+// problemAfter is problem for one of a command's several transfers.
+func (t *transferFlags) problemAfter(seen *problemCounts, b *ui.Bar) func(stardust.Problem) {
 	return func(p stardust.Problem) {
-		what, count := "failed", &failed
+		what, count := "failed", &seen.failed
 		if p.Skipped {
-			what, count = "skipped", &skipped
+			what, count = "skipped", &seen.skipped
 			if t.quiet {
 				return
 			}
@@ -83,6 +91,11 @@ func explainWithout(path string, err error) string {
 
 // finish prints what a transfer did and returns the error that it ends with.
 func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
+	return cmp.Or(t.summarize(ctx, e, verb, where, r, err), leftOut(r))
+}
+
+// summarize is finish without the error for single files that failed.
+func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
 	if more := t.unlisted(r); more != "" {
 		e.Notice("and %s not listed; --problems 0 lists all", more)
 	}
@@ -106,10 +119,31 @@ func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, 
 		note := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
 		return ui.Stopped(ctx, err, note)
 	}
+	return nil
+}
+
+// leftOut returns the error of a transfer that came to its end, if something failed on the way.
+func leftOut(r *stardust.TransferReport) error {
 	if r.Failed > 0 {
 		return errors.New(ui.Plural(r.Failed, "thing", "things") + " failed; everything else is done")
 	}
 	return nil
+}
+
+// addReport adds the report of a transfer to those before it.
+func addReport(sum, r *stardust.TransferReport) {
+	sum.Directories += r.Directories
+	sum.Files += r.Files
+	sum.Bytes += r.Bytes
+	sum.Created += r.Created
+	sum.Updated += r.Updated
+	sum.Unchanged += r.Unchanged
+	sum.Moved += r.Moved
+	sum.Removed += r.Removed
+	sum.Skipped += r.Skipped
+	sum.Failed += r.Failed
+	sum.Revision = max(sum.Revision, r.Revision)
+	sum.Problems = append(sum.Problems, r.Problems...)
 }
 
 // done returns how many files a transfer has done.
@@ -139,18 +173,19 @@ func (t *transferFlags) change(e *env, place func(string) string, dry bool) func
 
 // outcome is a transfer's report as --json prints it.
 type outcome struct {
-	Directories int64            `json:"directories"`
-	Files       int64            `json:"files"`
-	Bytes       int64            `json:"bytes"`
-	Created     int64            `json:"created"`
-	Updated     int64            `json:"updated"`
-	Unchanged   int64            `json:"unchanged"`
-	Moved       int64            `json:"moved,omitempty"`
-	Removed     int64            `json:"removed,omitempty"`
-	Skipped     int64            `json:"skipped"`
-	Failed      int64            `json:"failed"`
-	Revision    int64            `json:"revision,omitempty"`
-	Problems    []outcomeProblem `json:"problems,omitempty"`
+	Directories   int64            `json:"directories"`
+	Files         int64            `json:"files"`
+	Bytes         int64            `json:"bytes"`
+	Created       int64            `json:"created"`
+	Updated       int64            `json:"updated"`
+	Unchanged     int64            `json:"unchanged"`
+	Moved         int64            `json:"moved,omitempty"`
+	Removed       int64            `json:"removed,omitempty"`
+	Skipped       int64            `json:"skipped"`
+	Failed        int64            `json:"failed"`
+	Revision      int64            `json:"revision,omitempty"`
+	OtherMetadata int64            `json:"otherMetadata,omitempty"`
+	Problems      []outcomeProblem `json:"problems,omitempty"`
 }
 
 // outcomeProblem is one problem of an outcome. Its path is escaped, because local names
@@ -166,6 +201,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 		Directories: r.Directories, Files: r.Files, Bytes: r.Bytes,
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
+		OtherMetadata: r.OtherMetadata,
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{

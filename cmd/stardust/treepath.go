@@ -1,13 +1,16 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
@@ -36,6 +39,9 @@ func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirecto
 
 // resolvePath returns the record at a path. If only earlier revisions have one, the error says which.
 func resolvePath(s *open.Session, p string) (stardust.Record, error) {
+	if !utf8.ValidString(p) { // as it was on disk
+		p = localname.Escape(p)
+	}
 	r, err := s.Tree.Resolve(p)
 	if !isMissing(err) {
 		return r, err
@@ -44,7 +50,7 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 	if versions := past.Versions(); failed == nil && len(versions) > 0 {
 		last := versions[len(versions)-1]
 		if view, failed := s.DB.KeptFrom(last.Since); failed == nil && last.Until > 0 {
-			return r, &removedError{err, last.Until, view.Revision()}
+			return r, &removedError{err: err, until: last.Until, since: view.Revision()}
 		}
 	}
 	return r, err
@@ -54,12 +60,13 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 type removedError struct {
 	err          error
 	until, since int64
+	flag         string // another way to it, for the end of the message
 }
 
 func (r *removedError) Unwrap() error { return r.err }
 
 func (r *removedError) Error() string {
-	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it", ui.Explain(r.err), r.until, r.since)
+	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it%s", ui.Explain(r.err), r.until, r.since, r.flag)
 }
 
 // hasBelow returns a function that reports whether something is at a path below a directory.
@@ -77,4 +84,12 @@ func directoryAt(s *open.Session, p string) (stardust.Record, error) {
 		err = ui.About(absolute(p), open.ErrNotDirectory)
 	}
 	return r, err
+}
+
+// suggestDeleted names the flag --deleted in the error of a path that only the history has.
+func suggestDeleted(err error) error {
+	if removed, ok := errors.AsType[*removedError](err); ok {
+		removed.flag = ", as does --deleted"
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package open
 
 import (
 	"context"
+	"io"
 
 	"github.com/spf13/pflag"
 
@@ -18,6 +19,7 @@ const NewPassphraseFlag = "new-passphrase-file"
 // KeySources say where the keys of encrypted databases come from.
 type KeySources struct {
 	PassphraseFile string
+	command        string // prints the passphrase
 	IdentityFiles  []string
 	Variable       string // the value of passphraseVariable
 	// What follows is for a new database.
@@ -40,6 +42,7 @@ type KeySources struct {
 func (k *KeySources) AddFlags(flags *pflag.FlagSet) {
 	k.passphrase, k.identities = nil, nil // the demo runs several command lines
 	flags.StringVar(&k.PassphraseFile, "passphrase-file", "", "file with the passphrase of an encrypted database; otherwise "+PassphraseVariable+" or the terminal")
+	flags.StringVar(&k.command, "passphrase-command", "", "shell command that prints the passphrase of an encrypted database")
 	flags.StringArrayVar(&k.IdentityFiles, "identity", nil, "file with age identities that open an encrypted database; may be repeated")
 }
 
@@ -101,7 +104,7 @@ func (o *Opener) newFromGivenKeys(ctx context.Context) (*stardust.Encryption, er
 // Encryption returns the keys for existing databases, encrypted or not.
 func (o *Opener) Encryption(ctx context.Context) (*stardust.Encryption, error) {
 	k := &o.Keys
-	if err := k.read(); err != nil {
+	if err := k.read(ctx, o.Err); err != nil {
 		return nil, err
 	}
 	with := &stardust.Encryption{Optional: true, Identities: k.identities, Opened: k.opened}
@@ -115,7 +118,7 @@ func (o *Opener) Encryption(ctx context.Context) (*stardust.Encryption, error) {
 }
 
 // read reads the keys that the flags name, once: a file may be a pipe.
-func (k *KeySources) read() error {
+func (k *KeySources) read(ctx context.Context, problems io.Writer) error {
 	for _, file := range k.IdentityFiles[len(k.identities):] {
 		text, err := readKeyFile(file)
 		if err != nil {
@@ -125,6 +128,14 @@ func (k *KeySources) read() error {
 	}
 	switch {
 	case k.passphrase != nil:
+	case k.command != "" && k.PassphraseFile != "":
+		return ui.Usagef("%s and --passphrase-file cannot be used together", passphraseCommandFlag)
+	case k.command != "":
+		p, err := passphraseFrom(ctx, k.command, problems)
+		if err != nil {
+			return err
+		}
+		k.passphrase = &p
 	case k.PassphraseFile != "":
 		p, err := passphraseIn(k.PassphraseFile)
 		if err != nil {

@@ -32,13 +32,18 @@ func passphraseIn(file string) (passphrase, error) {
 	if err != nil {
 		return passphrase{}, keyFileError(err)
 	}
+	return firstLine(ui.Quote(file), data)
+}
+
+// firstLine returns the passphrase in what a file holds or a command printed.
+func firstLine(from string, data []byte) (passphrase, error) {
 	raw, _, _ := strings.Cut(string(data), "\n")
-	p := passphrase{from: ui.Quote(file), raw: strings.TrimSuffix(raw, "\r")}
+	p := passphrase{from: from, raw: strings.TrimSuffix(raw, "\r")}
 	if text, err := parse.Text(data); err == nil {
 		p.text = parse.Lines(string(text))[0]
 	}
 	if p.raw == "" {
-		return p, fmt.Errorf("%s: its first line, the passphrase, is empty", ui.Quote(file))
+		return p, fmt.Errorf("%s: its first line, the passphrase, is empty", from)
 	}
 	return p, nil
 }

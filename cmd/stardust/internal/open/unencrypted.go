@@ -16,6 +16,8 @@ func (k *KeySources) source() string {
 	switch {
 	case k.PassphraseFile != "":
 		return "--passphrase-file"
+	case k.command != "":
+		return passphraseCommandFlag
 	case len(k.IdentityFiles) > 0:
 		return "--identity"
 	case k.Variable != "":

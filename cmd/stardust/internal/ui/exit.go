@@ -19,6 +19,12 @@ func Usagef(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
 }
 
+// partialError says that a command did all that it could, but left something out.
+type partialError struct{ error }
+
+// Partial gives an error the exit code ExitPartial.
+func Partial(err error) error { return &partialError{err} }
+
 // stoppedError is an interruption, with what the person should know about it.
 type stoppedError struct {
 	note string
@@ -44,6 +50,9 @@ func ExitCode(ctx context.Context, err error) int {
 	case ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, stardust.StatusCanceled)):
 		return ExitInterrupted
 	}
+	if _, ok := errors.AsType[*partialError](err); ok {
+		return ExitPartial
+	}
 	return ExitFailed
 }
 
@@ -65,6 +74,7 @@ const (
 	ExitOK          = 0
 	ExitFailed      = 1
 	ExitUsage       = 2
+	ExitPartial     = 3 // only on request
 	ExitInterrupted = 130
 )
 
