@@ -130,25 +130,62 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 // exportSource is what an export reads: the tree at one revision.
 type exportSource struct{ tree Tree }
 
+// describedAtOnce is how many nodes of an export get their attributes from one read
+// transaction, which costs more than its query.
+const describedAtOnce = 64
+
 func (s exportSource) Walk(entity int64) iter.Seq2[transfer.Node, error] {
 	return func(yield func(transfer.Node, error) bool) {
+		var nodes []transfer.Node
 		for entry, err := range s.tree.Walk(entity) {
 			r := &entry.Record
 			node := transfer.Node{
 				Path: entry.Path, Entity: r.Entity, Revision: r.Revision, Name: r.Name,
 				File: r.Kind == KindFile, Size: r.Size, Digest: r.Digest,
 			}
+			if err != nil || len(nodes) == describedAtOnce {
+				if !s.describe(nodes, yield) {
+					return
+				}
+				nodes = nodes[:0]
+			}
 			if err == nil {
-				node.Attributes, err = s.tree.fileAttributes(r.Entity)
-			}
-			if errors.Is(err, StatusEvaluationFailed) || payload.IsDamage(err) {
-				err = &transfer.LostError{Err: err}
-			}
-			if !yield(node, err) {
+				nodes = append(nodes, node)
+			} else if !yield(node, lostIfDamaged(err)) {
 				return
 			}
 		}
+		s.describe(nodes, yield)
 	}
+}
+
+// describe yields nodes with their attributes, and reports whether more are wanted.
+func (s exportSource) describe(nodes []transfer.Node, yield func(transfer.Node, error) bool) bool {
+	failed := s.tree.read(func(view *catalog.View) (err error) {
+		for i := 0; err == nil && i < len(nodes); i++ {
+			if nodes[i].Entity != catalog.Root {
+				nodes[i].Attributes, err = keptFile(view, nodes[i].Entity)
+			}
+		}
+		return err
+	})
+	for _, node := range nodes {
+		var err error
+		if failed != nil { // it may concern only one
+			node.Attributes, err = s.tree.fileAttributes(node.Entity)
+		}
+		if !yield(node, lostIfDamaged(err)) {
+			return false
+		}
+	}
+	return true
+}
+
+func lostIfDamaged(err error) error {
+	if errors.Is(err, StatusEvaluationFailed) || payload.IsDamage(err) {
+		return &transfer.LostError{Err: err}
+	}
+	return err
 }
 
 // Names yields the names in a directory.

@@ -46,6 +46,7 @@ extended attributes). Metadata that cannot be applied is reported.`,
 			if err := flags.check(); err != nil {
 				return err
 			}
+			defer collectLessOften()()
 			path := ""
 			if len(args) == 3 {
 				path = cleanPath(args[1])

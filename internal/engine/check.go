@@ -156,10 +156,7 @@ func (c *checking) verify(ctx context.Context, work <-chan catalog.Chunk) error 
 	for row := range work {
 		err := payload.CheckSize(&row)
 		if err == nil {
-			var gone bool
-			if gone, err = c.engine.Payloads.ReadStored(ctx, &row, buffer.Data[:row.Size]); gone {
-				err = nil // forgotten since the check began
-			}
+			err = c.engine.Payloads.Verify(ctx, &row, buffer.Data[:row.Size])
 		}
 		if errors.Is(err, payload.ErrNotLocal) {
 			err = nil // it left the file since the check began

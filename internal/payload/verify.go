@@ -70,6 +70,19 @@ func (s *Store) ReadStored(ctx context.Context, c *catalog.Chunk, data []byte) (
 	return s.withStored(ctx, c, func(c *catalog.Chunk) error { return s.heap.Read(Place(c), c.Digest, data) })
 }
 
+// Verify is ReadStored for a check, to which a chunk that was forgotten meanwhile is not
+// damaged. Most chunks are where their row said, so it looks the row up only if they are not.
+func (s *Store) Verify(ctx context.Context, c *catalog.Chunk, data []byte) error {
+	if c.Local() && ctx.Err() == nil && s.heap.Read(Place(c), c.Digest, data) == nil {
+		return nil
+	}
+	gone, err := s.ReadStored(ctx, c, data)
+	if gone {
+		return nil
+	}
+	return err
+}
+
 // CopyStored is ReadStored, and appends the chunk, as it is stored, to another heap.
 // The buffer must be of its size.
 func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, buffer []byte, to *heap.Heap) (copied heap.Location, gone bool, err error) {
