@@ -198,6 +198,10 @@ func TestAfterAFailedOperationTheDatabaseGoesOn(t *testing.T) {
 					failed++
 				}
 			}
+			// A close writes and removes so much that a sample would miss some of it.
+			for n := operations - 12; n <= operations && full(fault.err); n++ {
+				runFaulty(t, steps, states, &faultyDisk{err: fault.err, n: n})
+			}
 			if failed < 6 {
 				t.Errorf("only %d of %d operations failed", failed, operations)
 			}

@@ -43,9 +43,10 @@ type Container struct {
 	// ownLog is the log that a writer has opened, nil while there is none.
 	ownLog atomic.Pointer[fs.FileInfo]
 
-	notes       sync.Mutex // guards log0 and behind, and the writing of notes
+	notes       sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
 	log0        note       // the note as it is at the head
 	behind      mark       // the log recorded in the trailer's note
+	notesOwed   bool       // the last attempt to write both notes failed
 	trailerNote atomic.Int64
 
 	// pages is where SQLite's pages are stored. It is replaced as a whole.

@@ -24,10 +24,11 @@ func (c *Container) beginLog(header []byte) error {
 func (c *Container) endLog() error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
-	if !c.log0.log.exists() {
+	if c.log0.log.exists() {
+		c.log0.spent, c.log0.log = c.log0.log, mark{}
+	} else if !c.notesOwed {
 		return nil
 	}
-	c.log0.spent, c.log0.log = c.log0.log, mark{}
 	return c.writeBothNotes(SyncLogEnd)
 }
 
@@ -66,7 +67,8 @@ func (c *Container) beginCheckpoint() error {
 }
 
 // writeBothNotes writes both notes and syncs them. c.notes is held.
-func (c *Container) writeBothNotes(why SyncReason) error {
+func (c *Container) writeBothNotes(why SyncReason) (err error) {
+	defer func() { c.notesOwed = err != nil }()
 	if err := c.writeNote(holderOff); err != nil {
 		return err
 	}
