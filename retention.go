@@ -107,7 +107,7 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 	if o.Revision != 0 {
 		with.Revisions = []int64{o.Revision}
 	}
-	if with.Policy.Empty() && !o.Unnamed && o.Revision == 0 && with.Purge == nil || o.KeepWithin < 0 {
+	if with.Policy.Empty() && !o.Unnamed && o.Revision == 0 && with.Purge == nil && with.Versions == nil || o.KeepWithin < 0 {
 		return nil, withOp(op, errKeepsNothing())
 	}
 	err = db.run(ctx, op, func(ctx context.Context) (err error) {

@@ -131,3 +131,33 @@ func (t *Transaction) Run() *Run {
 	}
 	return nil
 }
+
+// FinishedRun is a run whose last revision can be read.
+type FinishedRun struct {
+	Revision int64
+	Time     time.Time
+}
+
+// FinishedRuns returns the finished runs that were not forgotten, the oldest first. Commits
+// that stand alone are not among them. It returns StatusClosed after Close.
+func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
+	err = db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
+		rows, err := tree.RunRows(v)
+		gaps, failed := v.Gaps()
+		if err := cmp.Or(err, failed); err != nil {
+			return err
+		}
+		for _, row := range rows {
+			if row.Finished && !gaps.Has(row.Revision) {
+				at, _, err := v.Time(row.Revision)
+				if err != nil {
+					return err
+				}
+				runs = append(runs, FinishedRun{row.Revision, at})
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(runs, func(a, b FinishedRun) int { return cmp.Compare(a.Revision, b.Revision) })
+	return slices.CompactFunc(runs, func(a, b FinishedRun) bool { return a.Revision == b.Revision }), withOp("runs", err)
+}

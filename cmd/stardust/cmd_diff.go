@@ -52,7 +52,7 @@ would change. Files unchanged since an import are not read.`,
 				if _, err := from.of(s.DB); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
 					return ui.Usagef("%s is not a local directory, and %s", ui.Quote(args[1]), ui.Explain(err))
 				}
-				differences, err := diffRevisions(ctx, s, &from, &to, cleanPath(argument(args, 3)))
+				differences, err := diffRevisions(ctx, e, s, &from, &to, cleanPath(argument(args, 3)))
 				if err != nil {
 					return err
 				}
@@ -126,12 +126,12 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 }
 
 // diffRevisions compares a part of the tree at two revisions.
-func diffRevisions(ctx context.Context, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
-	old, err := from.View(s.DB)
+func diffRevisions(ctx context.Context, e *env, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
+	old, err := from.View(s.DB, e.Notice)
 	if err != nil {
 		return nil, err
 	}
-	now, err := to.View(s.DB)
+	now, err := to.View(s.DB, e.Notice)
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ moved; its old position stays in the history.`,
 			case remove:
 				return e.Write(ctx, args[0], false, func(s *open.Session) error { return s.DB.RemoveTag(ctx, name) })
 			default:
-				return e.Write(ctx, args[0], false, func(s *open.Session) error { return setTag(ctx, s, name, &at) })
+				return e.Write(ctx, args[0], false, func(s *open.Session) error { return setTag(ctx, e, s, name, &at) })
 			}
 		},
 		ValidArgsFunction: complete(e, completeFile, completeNothing),
@@ -45,8 +45,8 @@ moved; its old position stays in the history.`,
 	return cmd
 }
 
-func setTag(ctx context.Context, s *open.Session, name string, at *revision) error {
-	view, err := at.View(s.DB)
+func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revision) error {
+	view, err := at.View(s.DB, e.Notice)
 	if err != nil {
 		return err
 	}

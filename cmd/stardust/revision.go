@@ -103,7 +103,7 @@ func withTables(ctx context.Context, store objectstore.Store, fn func(*stardust.
 }
 
 // View returns the database as it was at the revision.
-func (r *revision) View(db *stardust.DB) (*stardust.Snapshot, error) {
+func (r *revision) View(db *stardust.DB, notice func(string, ...any)) (*stardust.Snapshot, error) {
 	if r == nil || !r.set {
 		return db.Snapshot()
 	}
@@ -112,7 +112,21 @@ func (r *revision) View(db *stardust.DB) (*stardust.Snapshot, error) {
 		return nil, err
 	}
 	r.number = number
+	r.noticeUnfinished(db, number, notice)
 	return db.AsOf(number)
+}
+
+// noticeUnfinished says if a time or tag led to a revision in the middle of a run.
+func (r *revision) noticeUnfinished(db *stardust.DB, number int64, notice func(string, ...any)) {
+	if _, exact := history.Number(r.text); exact || !r.set {
+		return
+	}
+	for t := range db.Transactions(number) {
+		if run := t.Run(); t.ID == number && run != nil && !run.Finished {
+			notice("%s is revision %d, in the middle of a run, so files may be missing; stardust log shows the finished runs", r.text, number)
+		}
+		break
+	}
 }
 
 // atFlag adds --at to a command that reads.

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
 )
 
 // The commits follow each other within a second, in a zone that only POSIX defines.
@@ -37,5 +43,30 @@ func TestEveryPrintedTimeSelectsItsRevision(t *testing.T) {
 	first := printed.FindStringSubmatch(must("log", "db"))
 	if got := must("cat", "db", "f", "--at", first[2]+"+05:30"); got != "one" {
 		t.Errorf("%s is not in the zone of TZ: it selects %s", first[2], got)
+	}
+}
+
+func TestATimeInTheMiddleOfARunSaysSo(t *testing.T) {
+	dir := t.TempDir()
+	now := time.Date(2020, 1, 1, 12, 0, 0, 0, time.Local)
+	db, err := stardust.Open(filepath.Join(dir, "db"), &stardust.Options{
+		Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, Now: func() time.Time { return now },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = db.Run(t.Context(), nil, func(ctx context.Context) error {
+		_, _, err := db.Tree().WithContext(ctx).MakeDirectories("half")
+		now = now.AddDate(0, 0, 1)
+		return err
+	})
+	if err = errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for at, want := range map[string]bool{"2020-01-01": true, "2020-01-02": false, "2": false} {
+		code, _, stderr := stardustCommand(t, dir, "ls", "db", "--at", at)
+		if code != 0 || strings.Contains(stderr, "middle of a run") != want {
+			t.Errorf("--at %s: exit %d, %q", at, code, stderr)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"hash"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -19,6 +20,9 @@ const attributeETag = "object-store/etag"
 type keptETag struct {
 	ETag   string `json:"etag"`
 	SHA256 string `json:"sha256"`
+	// Version and Time are those of an earlier version that became the object again.
+	Version string    `json:"version,omitempty"`
+	Time    time.Time `json:"time,omitzero"`
 }
 
 // etagDigits is how many bytes of its digest a derived ETag shows.
@@ -30,10 +34,11 @@ func derivedETag(r stardust.Record) string {
 	return hex.EncodeToString(r.Digest[:etagDigits]) + "-" + strconv.FormatInt(r.Revision, 10)
 }
 
-// etagOf returns the ETag of a record, given a tree that has it.
-func etagOf(tree stardust.Tree, r stardust.Record) (string, error) {
+// identify returns a record with its ETag and version id, given a tree that has it.
+func identify(tree stardust.Tree, r stardust.Record) (object, error) {
+	o := object{Record: r, etag: derivedETag(r), version: versionOf(r)}
 	if r.Kind != stardust.KindFile {
-		return derivedETag(r), nil
+		return o, nil
 	}
 	kept, _, err := attribute(tree, r.Entity, attributeETag)
 	text := func(name string) string {
@@ -43,9 +48,12 @@ func etagOf(tree stardust.Tree, r stardust.Record) (string, error) {
 	}
 	// Anybody who writes attributes can put anything there, and it goes into headers.
 	if etag := text("etag"); text("sha256") == r.Digest.String() && etag != "" && strings.Trim(etag, "0123456789abcdef-") == "" {
-		return etag, nil
+		o.etag = etag
+		if at, err := time.Parse(time.RFC3339Nano, text("time")); err == nil && isVersionID(text("version")) {
+			o.version, o.modified = text("version"), at
+		}
 	}
-	return derivedETag(r), err
+	return o, err
 }
 
 // etagWriter finds the kept ETag of the bytes that are written to it.
@@ -59,5 +67,5 @@ func (w *etagWriter) Write(p []byte) (int, error) {
 }
 
 func (w *etagWriter) etag() *keptETag {
-	return &keptETag{hex.EncodeToString(w.md5.Sum(nil)), hex.EncodeToString(w.sha256.Sum(nil))}
+	return &keptETag{ETag: hex.EncodeToString(w.md5.Sum(nil)), SHA256: hex.EncodeToString(w.sha256.Sum(nil))}
 }

@@ -78,8 +78,12 @@ func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool
 	if err != nil {
 		return false
 	}
-	had, _ := hasChildren(first.Tree(), directory) // in doubt it stays
-	return had
+	if had, err := hasChildren(first.Tree(), directory); had || err != nil { // in doubt it stays
+		return had
+	}
+	// The child's version may have been deleted. Its id, the next one, is then missing in that commit.
+	_, err = first.Tree().Get(directory.Entity + 1)
+	return directory.Entity+1 < directory.Revision && errors.Is(err, stardust.StatusNotFound)
 }
 
 // hasChildren reports whether anything is in a directory; false with an error.

@@ -66,7 +66,7 @@ func (s *Store) at(ctx context.Context, path objectstore.Path, version string) (
 		return now, stardust.Record{}, err
 	}
 	record, err := s.find(now, path)
-	if version == "" || err == nil && versionOf(record) == version {
+	if version == "" || err == nil && hasVersion(now, record, version) {
 		return now, record, err
 	}
 	return s.version(ctx, now, path, version)

@@ -25,7 +25,7 @@ const (
 //
 // Of the options only credentials (or Anonymous) are needed. Options.Bucket and Buckets
 // must be empty, and OpenBucket, ListBuckets, CreateBucket, DeleteBucket, LoadCORS,
-// SaveCORS and Versioned are set by this function. Authorize bounds what each access
+// SaveCORS, LoadLifecycle, SaveLifecycle and Versioned are set by this function. Authorize bounds what each access
 // key may do. On a read-only database, writes are AccessDenied.
 //
 // The handler must see the request's path as the client sent it (not behind an
@@ -38,7 +38,9 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	b := &buckets{db: db, now: options.Now}
 	options.OpenBucket, options.ListBuckets = b.open, b.list
 	options.CreateBucket, options.DeleteBucket = b.create, b.remove
-	options.LoadCORS, options.SaveCORS = b.loadCORS, b.saveCORS
+	cors, lifecycle := setting{b, attributeCORS}, setting{b, attributeLifecycle}
+	options.LoadCORS, options.SaveCORS = cors.load, cors.save
+	options.LoadLifecycle, options.SaveLifecycle = lifecycle.load, lifecycle.save
 	options.Versioned = true // history keeps them
 	return s3.NewHandler(nil, options)
 }

@@ -3,6 +3,8 @@ package dbstore
 import (
 	"context"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -14,15 +16,19 @@ func versionOf(r stardust.Record) string {
 	return strconv.FormatInt(r.Revision, 10) + "." + strconv.FormatInt(r.Entity, 10)
 }
 
+// isVersionID reports whether text has the form of what versionOf returns.
+func isVersionID(text string) bool { return strings.Trim(text, "0123456789") == "." }
+
 // expects reports whether an object is the version that an update is to replace.
 func expects(v objectstore.UpdateVersion, o object) bool {
-	return (v.ETag == "" || v.ETag == o.etag) && (v.Version == "" || v.Version == versionOf(o.Record))
+	return (v.ETag == "" || v.ETag == o.etag) && (v.Version == "" || v.Version == o.version)
 }
 
-// object is a record with its ETag.
+// object is a record with what S3 knows it by.
 type object struct {
 	stardust.Record
-	etag string
+	etag, version string
+	modified      time.Time // zero unless it differs from the revision's
 }
 
 // latest returns the object at a path as it is now, with the errors of find.
@@ -32,17 +38,22 @@ func (s *Store) latest(ctx context.Context, path objectstore.Path) (o object, er
 		o.Record, err = s.find(tree, path)
 	}
 	if err == nil {
-		o.etag, err = etagOf(tree, o.Record)
+		o, err = identify(tree, o.Record)
 	}
 	return o, err
 }
 
 // meta describes a record as an object, given a tree that has it.
 func (s *Store) meta(tree stardust.Tree, path objectstore.Path, r stardust.Record) (objectstore.ObjectMeta, error) {
-	etag, err := etagOf(tree, r)
-	if err != nil {
-		return objectstore.ObjectMeta{}, err
+	o, err := identify(tree, r)
+	if err == nil && o.modified.IsZero() {
+		o.modified, err = s.times.Of(s.db, r.Revision)
 	}
-	modified, err := s.times.Of(s.db, r.Revision)
-	return objectstore.ObjectMeta{Path: path, Size: r.Size, LastModified: modified, ETag: etag, Version: versionOf(r)}, err
+	return objectstore.ObjectMeta{Path: path, Size: r.Size, LastModified: o.modified, ETag: o.etag, Version: o.version}, err
+}
+
+// hasVersion reports whether a record of a tree has a version id.
+func hasVersion(tree stardust.Tree, r stardust.Record, id string) bool {
+	o, err := identify(tree, r)
+	return err == nil && o.version == id
 }

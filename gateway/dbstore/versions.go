@@ -119,43 +119,66 @@ func (l *versionLister) folder(key string) error {
 	return l.emit([]objectstore.ObjectVersion{{ObjectMeta: meta}})
 }
 
-// file yields the versions of the files that have had a key, and a delete marker wherever
-// none followed at once.
+// file yields the versions of the files that have had a key.
 func (l *versionLister) file(key string, h stardust.PathHistory) error {
 	if !l.wantsObject(key) {
 		return nil
 	}
-	var list []objectstore.ObjectVersion
-	listed := make(map[string]bool) // a directory that moves away and back brings a version twice
-	next := int64(0)                // when the version after this one came
+	versions, err := l.store.versionsOf(l.tree, objectstore.Path(key), h)
+	if err != nil {
+		return err
+	}
+	list := make([]objectstore.ObjectVersion, len(versions))
+	for i := range versions {
+		list[i] = versions[i].ObjectVersion
+	}
+	return l.emit(list)
+}
+
+// pathVersion is a version of an object, with its record and a tree that has it.
+type pathVersion struct {
+	objectstore.ObjectVersion
+	record stardust.Record
+	tree   stardust.Tree
+	// earlier are the records that it had before it was brought back.
+	earlier []stardust.Record
+}
+
+// versionsOf returns the versions of the files that have had a key, the latest first, and a
+// delete marker wherever none followed at once.
+func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) (list []pathVersion, _ error) {
+	listed := make(map[string]int) // a version comes twice if it was brought back, or its directory was
+	next := int64(0)               // when the version after this one came
 	for _, v := range slices.Backward(h.Versions()) {
 		if v.Record.Kind != stardust.KindFile {
 			continue
 		}
+		then, err := s.db.KeptFrom(v.Since)
+		if err != nil {
+			return nil, err
+		}
+		meta, err := s.meta(then.Tree(), key, v.Record)
+		if err != nil {
+			return nil, err
+		}
 		ended := v.Until != next
-		if next = v.Since; listed[versionOf(v.Record)] {
+		next = v.Since
+		if i, twice := listed[meta.Version]; twice {
+			list[i].earlier = append(list[i].earlier, v.Record)
 			continue
 		}
 		if ended {
-			meta, err := l.store.meta(l.tree, objectstore.Path(key), stardust.Record{Revision: v.Until})
+			marker, err := s.meta(now, key, stardust.Record{Revision: v.Until})
 			if err != nil {
-				return err
+				return nil, err
 			}
-			meta.ETag = ""
-			list = append(list, objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true})
+			marker.ETag = ""
+			list = append(list, pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: marker, DeleteMarker: true}})
 		}
-		then, err := l.store.db.KeptFrom(v.Since)
-		if err != nil {
-			return err
-		}
-		meta, err := l.store.meta(then.Tree(), objectstore.Path(key), v.Record)
-		if err != nil {
-			return err
-		}
-		listed[versionOf(v.Record)] = true
-		list = append(list, objectstore.ObjectVersion{ObjectMeta: meta})
+		listed[meta.Version] = len(list)
+		list = append(list, pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: meta}, record: v.Record, tree: then.Tree()})
 	}
-	return l.emit(list)
+	return list, nil
 }
 
 func (l *versionLister) emit(list []objectstore.ObjectVersion) error {
@@ -196,7 +219,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
 	if snapshot, err := s.db.KeptFrom(revision); err == nil {
 		then := snapshot.Tree().WithContext(ctx)
-		if record, err := s.find(then, path); err == nil && versionOf(record) == id && s.sameRoot(ctx, then, now) {
+		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
 			return then, record, nil
 		}
 	}
@@ -205,12 +228,15 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 		return now, stardust.Record{}, err
 	}
 	for _, v := range slices.Backward(history.Versions()) {
-		if versionOf(v.Record) == id && isFolder(path) == (v.Record.Kind == stardust.KindDirectory) {
-			then, err := s.db.KeptFrom(v.Since)
-			if err != nil {
-				return now, stardust.Record{}, err
-			}
-			return then.Tree().WithContext(ctx), v.Record, nil
+		if isFolder(path) != (v.Record.Kind == stardust.KindDirectory) {
+			continue
+		}
+		then, err := s.db.KeptFrom(v.Since)
+		if err != nil {
+			return now, stardust.Record{}, err
+		}
+		if tree := then.Tree().WithContext(ctx); hasVersion(tree, v.Record, id) {
+			return tree, v.Record, nil
 		}
 	}
 	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)

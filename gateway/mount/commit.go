@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"syscall"
@@ -16,7 +17,7 @@ import (
 // close the descriptors they inherit.
 func (f *file) flush(thread uint32) error {
 	f.mu.RLock()
-	edited, unsaved, writer := f.edited, f.unsaved(), f.writer
+	edited, unsaved, writer := f.edited, f.unsaved() || f.untold != nil, f.writer
 	f.mu.RUnlock()
 	if !unsaved || isOther(thread, writer) || !edited && hasOther(thread, number(f.who.number, 0)) {
 		return nil
@@ -29,10 +30,11 @@ func (f *file) flush(thread uint32) error {
 func (f *file) commit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.unsaved() {
-		return nil
+	untold := f.untold
+	if f.untold = nil; !f.unsaved() {
+		return untold
 	}
-	err := f.save()
+	err := cmp.Or(f.save(), untold)
 	if f.failed = nil; f.unsaved() {
 		f.failed = err
 	}
@@ -56,7 +58,7 @@ func (f *file) save() error {
 		}
 		return err
 	}
-	f.pending, f.edited, f.emptied = change{}, false, false
+	f.pending, f.edited, f.emptied, f.looks = change{}, false, false, 0
 	if digest != nil {
 		f.meta.digest = *digest
 		f.who.content.Store(digest)

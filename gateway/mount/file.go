@@ -45,6 +45,8 @@ type file struct {
 	edited    bool   // written to since the last commit, not only opened
 	writer    uint32 // the thread that did it last, or made or emptied the file
 	failed    error  // of the last commit, until there is something new
+	looks     int    // of writeBack, since the last commit
+	untold    error  // of a commit that no program asked for
 }
 
 // open returns the state of a file, which release ends.

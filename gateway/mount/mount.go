@@ -3,6 +3,8 @@
 package mount
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -37,6 +39,9 @@ type Options struct {
 	// Uses are other local paths that the database needs, such as a file store that is
 	// its bucket. New refuses a directory that would hide one.
 	Uses []string
+	// WriteBack is how long writes to a file that stays open may wait for their commit, give or
+	// take a quarter. Zero means 20 seconds.
+	WriteBack time.Duration
 	// Log receives errors that cannot be returned to a program. Nil discards them.
 	Log *slog.Logger
 	// Now is the clock for the times of new and written files; nil means time.Now.
@@ -47,6 +52,7 @@ type Options struct {
 type Mount struct {
 	shared *shared
 	mount  *fusemount.Mount
+	stop   func() // ends the write-back, and waits for it
 }
 
 // New mounts a database on a directory. It returns once programs can use it. The
@@ -88,13 +94,19 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Mount{s, m}, nil
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	if top.writable {
+		running.Go(func() { s.writeBack(ctx, cmp.Or(options.WriteBack, defaultWriteBack)) })
+	}
+	return &Mount{s, m, func() { cancel(); running.Wait() }}, nil
 }
 
 // Wait returns once the directory is unmounted, by Unmount or by the system's umount,
 // and everything that can be committed has been. The error reports any failed commits.
 func (m *Mount) Wait() error {
 	m.mount.Wait()
+	m.stop()
 	return m.shared.commitAll()
 }
 
@@ -110,6 +122,7 @@ func (m *Mount) Unmount() error {
 	if err := m.mount.Unmount(); err != nil {
 		return errors.Join(first, err)
 	}
+	m.stop()
 	// What failed is tried again, and programs may have written since.
 	return m.shared.commitAll()
 }

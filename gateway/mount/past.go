@@ -17,7 +17,8 @@ import (
 // it out, and a node of the tree with this name takes precedence.
 const pastName = ".stardust"
 
-// past is the directory of revisions. Each is a directory by its number.
+// past is the directory of revisions. Each is a directory by its number, and
+// runsName and tagsName have links to them.
 type past struct {
 	fs.Inode
 	shared *shared
@@ -29,8 +30,12 @@ var (
 	_ fs.NodeGetattrer = (*past)(nil)
 )
 
-// pastNumber is its inode number, which no entity has.
-const pastNumber = 1<<63 - 1
+// The inode numbers of it and of its directories of names, which no entity has.
+const (
+	pastNumber = 1<<63 - 1 - iota
+	runsNumber
+	tagsNumber
+)
 
 func (p *past) fill(out *fuse.Attr) {
 	view := &view{shared: p.shared}
@@ -46,6 +51,14 @@ func (p *past) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) sy
 
 // Lookup implements fs.NodeLookuper.
 func (p *past) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	if name == runsName || name == tagsName {
+		n, ino := &named{past: p, list: runsByTime}, uint64(runsNumber)
+		if name == tagsName {
+			n.list, ino = tagsByName, tagsNumber
+		}
+		p.fill(&out.Attr)
+		return p.NewInode(ctx, n, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: ino}), 0
+	}
 	revision, err := strconv.ParseInt(name, 10, 64)
 	if err != nil || revision < 1 || strconv.FormatInt(revision, 10) != name {
 		return nil, syscall.ENOENT
@@ -76,5 +89,6 @@ func (p *past) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 	if revision := latest.Revision(); revision > 0 {
 		list = append(list, fuse.DirEntry{Name: strconv.FormatInt(revision, 10), Mode: syscall.S_IFDIR, Ino: number(0, revision)})
 	}
+	list = append(list, fuse.DirEntry{Name: runsName, Mode: syscall.S_IFDIR, Ino: runsNumber}, fuse.DirEntry{Name: tagsName, Mode: syscall.S_IFDIR, Ino: tagsNumber})
 	return fs.NewListDirStream(list), 0
 }

@@ -190,7 +190,7 @@ func notApplicable(name string) string {
 		{"users, roles and sessions", `^(S3)?IAM|_iam_|_as_user$|_as_admin$|^CreateUser|^ListBuckets_as|^Authentication_date_mismatch$|^CreateBucket_existing_bucket$|no_access$|_not_owned_`},
 		{"policies and access control lists", `AccessControl|Policy|_with_policy_access$|Acl_|_acl$|_acl_|^PublicBucket|_public$|grants|canned_acl`},
 		{"object lock", `WORM|^ListObjectVersions_negative_max_keys$|^Versioning_(DeleteObject_nested_dir_object|DeleteObject_non_existing_objects|PutGetDeleteObjectTagging_delete_marker)$|LockConfiguration|Retention|LegalHold|legal_hold|object_lock|bucket_lock|retain_until|retention|^PutObject_racey_success$`},
-		{"versions that are deleted or suspended, where history keeps all", `uspended|null_versionId|^Versioning_Delete(Object_delete_object_version|Objects_success|Bucket_not_empty)$|^GetBucketVersioning_non_owner`},
+		{"versioning that is suspended, where history keeps all", `uspended|null_versionId|^GetBucketVersioning_non_owner`},
 		{"the form of versitygw's version ids", `invalid_versionId$`},
 		{"websites", `Website|^Hosting`},
 		{"ownership controls", `OwnershipControls|ownership`},

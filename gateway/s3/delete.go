@@ -26,12 +26,14 @@ type deletes struct{ *exchange }
 
 // one serves DeleteObject. Deleting a missing object succeeds.
 func (x deletes) one() error {
-	if err := checkVersion(x.query.Get("versionId")); err != nil {
-		return err
-	}
 	condition, err := parseDeleteCondition(x.r.Header.Get("If-Match"), x.header("X-Amz-If-Match-Last-Modified-Time"), x.header("X-Amz-If-Match-Size"))
 	if err != nil {
 		return err
+	}
+	if named, err := x.namesVersion(x.query.Get("versionId"), condition); err != nil {
+		return err
+	} else if named {
+		return x.oneVersion(x.query.Get("versionId"))
 	}
 	store, marker := newDeleter(x.bucket.store)
 	if condition.none() {
@@ -110,18 +112,11 @@ func unimplemented(header string) *Failure {
 	return s3err.NotImplemented.New().With("Header", header)
 }
 
-// checkVersion refuses version ids: no Store deletes one version alone.
-func checkVersion(id string) error {
-	if id == "" || id == "null" {
-		return nil
-	}
-	return s3err.VersionInvalid.New()
-}
-
 // many serves DeleteObjects.
 func (x deletes) many() error {
 	var paths []objectstore.Path
 	conditions := make(map[objectstore.Path]deleteCondition)
+	versions := make(map[objectstore.Path][]string)
 	refused := make(map[string]*Failure)
 	count, quiet := 0, false
 	err := x.readDocument("Delete", true, func(c xmlChild) error {
@@ -148,20 +143,22 @@ func (x deletes) many() error {
 		if err == nil {
 			err = x.allow(x.bucketName, object.Key, true)
 		}
-		if err == nil {
-			err = checkVersion(strings.TrimSpace(object.VersionId))
-		}
 		var condition deleteCondition
 		if err == nil {
 			condition, err = parseDeleteCondition(object.ETag, strings.TrimSpace(object.LastModifiedTime), strings.TrimSpace(object.Size))
 		}
-		if err != nil {
-			refused[object.Key] = asFailure(err)
-			return nil
+		id, named := strings.TrimSpace(object.VersionId), false
+		if err == nil {
+			named, err = x.namesVersion(id, condition)
 		}
-		if condition.none() {
+		switch {
+		case err != nil:
+			refused[object.Key] = asFailure(err)
+		case named:
+			versions[path] = append(versions[path], id)
+		case condition.none():
 			paths = append(paths, path)
-		} else {
+		default:
 			conditions[path] = condition
 		}
 		return nil
@@ -191,6 +188,13 @@ func (x deletes) many() error {
 			id := marker(path)
 			d.Deleted = append(d.Deleted, document.Deleted{Key: string(path), DeleteMarker: id != "", DeleteMarkerVersionID: id})
 		}
+	}
+	deleted, failures := x.versions(versions)
+	for path, err := range failures {
+		done(path, err)
+	}
+	if !quiet {
+		d.Deleted = deleted
 	}
 	for _, path := range slices.Sorted(maps.Keys(conditions)) {
 		done(path, x.matching(store, path, conditions[path]))

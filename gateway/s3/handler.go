@@ -34,6 +34,8 @@ type Handler struct {
 	completed completedUploads
 	// sums are the checksums of the parts of uploads in progress.
 	sums uploadSums
+	// stopExpiring ends the application of lifecycle rules, and waits for it.
+	stopExpiring func()
 }
 
 // copyBufferSize is the size of the buffers that bodies are copied through.
@@ -63,6 +65,12 @@ func NewHandler(store objectstore.Store, options Options) (*Handler, error) {
 	for name, store := range options.Buckets {
 		h.buckets.add(h.newBucket(name, store, false))
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var expiring sync.WaitGroup
+	if options.SaveLifecycle != nil {
+		expiring.Go(func() { h.keepExpiring(ctx) })
+	}
+	h.stopExpiring = func() { cancel(); expiring.Wait() }
 	return h, nil
 }
 
@@ -70,6 +78,7 @@ func NewHandler(store objectstore.Store, options Options) (*Handler, error) {
 // Stores that are not an [objectstore.MultipartStore]. Call it after the server
 // has shut down.
 func (h *Handler) Close(ctx context.Context) error {
+	h.stopExpiring()
 	var errs []error
 	for _, b := range h.buckets.list() {
 		errs = append(errs, b.close(ctx))

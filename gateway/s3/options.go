@@ -45,6 +45,10 @@ type Options struct {
 	// SaveCORS is. Both may be called concurrently.
 	SaveCORS func(ctx context.Context, bucket string, document []byte) error
 	LoadCORS func(ctx context.Context, bucket string) ([]byte, error)
+	// SaveLifecycle and LoadLifecycle are the same for lifecycle rules, which the Handler then
+	// applies until it is closed. The buckets' stores must be objectstore.VersionDeleters.
+	SaveLifecycle func(ctx context.Context, bucket string, document []byte) error
+	LoadLifecycle func(ctx context.Context, bucket string) ([]byte, error)
 	// Versioned says that the stores keep every version of every object
 	// (objectstore.VersionedStore), so that GetBucketVersioning says Enabled.
 	Versioned bool
@@ -157,6 +161,8 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		return o, errors.New("s3: a store and Options.Bucket, its name, go together: give both or neither")
 	case (o.OpenBucket == nil) != (o.ListBuckets == nil):
 		return o, errors.New("s3: Options.OpenBucket and Options.ListBuckets go together: give both or neither")
+	case (o.SaveLifecycle == nil) != (o.LoadLifecycle == nil):
+		return o, errors.New("s3: Options.SaveLifecycle and Options.LoadLifecycle go together: give both or neither")
 	case (o.SaveCORS == nil) != (o.LoadCORS == nil):
 		return o, errors.New("s3: Options.SaveCORS and Options.LoadCORS go together: give both or neither")
 	case store == nil && len(o.Buckets) == 0 && o.CreateBucket == nil && o.OpenBucket == nil:

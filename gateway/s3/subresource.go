@@ -41,6 +41,10 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 		return operation{name: name, serve: settings{x}.putCORS}, nil
 	case x.r.Method == http.MethodDelete && sub == "cors":
 		return operation{name: name, serve: settings{x}.deleteCORS}, nil
+	case x.r.Method == http.MethodPut && sub == "lifecycle":
+		return operation{name: name, serve: settings{x}.putLifecycle}, nil
+	case x.r.Method == http.MethodDelete && sub == "lifecycle":
+		return operation{name: name, serve: settings{x}.deleteLifecycle}, nil
 	case x.r.Method == http.MethodPut && sub == "acl":
 		return operation{name: name, serve: settings{x}.putACL}, nil
 	case x.r.Method == http.MethodPut && sub == "versioning":
@@ -71,7 +75,7 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 	case "cors":
 		serve = settings{x}.getCORS
 	case "lifecycle":
-		serve = missing(s3err.NoSuchLifecycle)
+		serve = settings{x}.getLifecycle
 	case "website":
 		serve = missing(s3err.NoSuchWebsite)
 	case "tagging":

@@ -24,7 +24,7 @@ type Forgetting struct {
 	keep     []int64 // ascending
 	gaps     Gaps    // as they will be
 	affected map[int64]bool
-	purged   map[int64]bool // entities that go from every revision
+	also     Also
 	ofPurged map[int64]bool // their payloads
 	// changes has the attribute facts of the entities with many rows, by transaction.
 	changes map[int64]map[int64][]Fact
@@ -42,9 +42,23 @@ type Exceptions struct {
 // tree without a fact about it.
 const AttributePurge = "stardust/purge"
 
-// stays reports whether an entity's row for the range [from, until) is kept.
+// Also is what goes although kept revisions show it.
+type Also struct {
+	// Entities go from all revisions, the latest included. No other node may ever have been in one.
+	Entities map[int64]bool
+	// Versions are earlier ones of files. The version before each, if any, has the same place.
+	Versions map[VersionID]bool
+}
+
+// VersionID names a version of a node.
+type VersionID struct{ Entity, Revision int64 }
+
+// rewrites reports whether kept revisions change.
+func (a *Also) rewrites() bool { return len(a.Entities)+len(a.Versions) > 0 }
+
+// stays reports whether an entity's version for the range [from, until) is kept.
 func (f *Forgetting) stays(entity, from, until int64) bool {
-	return !f.purged[entity] && f.keeps(from, until)
+	return !f.also.Entities[entity] && !f.also.Versions[VersionID{entity, from}] && f.keeps(from, until)
 }
 
 // keeps reports whether a kept revision is in the range [from, until).
@@ -54,22 +68,20 @@ func (f *Forgetting) keeps(from, until int64) bool {
 }
 
 // Forgetting computes what would be removed if only these revisions were kept:
-// ascending, each a transaction's and readable, the last one among them.
-// Purged entities go from all
-// revisions, the latest included; no other node may ever have been in one. It fails while rows that
+// ascending, each a transaction's and readable, the last one among them. It fails while rows that
 // say what is in use are damaged.
-func (v *View) Forgetting(keep []int64, except Exceptions, purged map[int64]bool) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, affected: make(map[int64]bool), purged: purged, ofPurged: make(map[int64]bool), changes: make(map[int64]map[int64][]Fact)}
+func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
+	f := &Forgetting{keep: keep, affected: make(map[int64]bool), also: also, ofPurged: make(map[int64]bool), changes: make(map[int64]map[int64][]Fact)}
 	if err := v.findGaps(f); err != nil {
 		return f, err
 	}
 	candidates := make(map[int64]bool) // payloads
-	if f.gaps != nil || len(purged) > 0 {
+	if f.gaps != nil || also.rewrites() {
 		if err := v.findVersions(f, candidates); err != nil {
 			return nil, err
 		}
 	}
-	for entity := range purged {
+	for entity := range also.Entities {
 		n, live, err := v.Node(entity)
 		if err != nil {
 			return nil, err
@@ -160,7 +172,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			if old.File {
 				payloads[old.Payload] = true
 			}
-			if old.File && f.purged[old.Entity] {
+			if old.File && f.also.Entities[old.Entity] {
 				f.ofPurged[old.Payload] = true
 			}
 			return true, nil
@@ -192,7 +204,7 @@ func (v *View) findUnnamed(payloads map[int64]bool) error {
 // namedStill reports whether a node or a kept version references a payload.
 func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
 	err = v.conn.query(`SELECT entity FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = !f.purged[s.ColumnInt64(0)]
+		named = !f.also.Entities[s.ColumnInt64(0)]
 		return !named, nil
 	}, payload)
 	if err != nil || named {

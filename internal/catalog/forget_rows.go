@@ -13,12 +13,12 @@ import (
 // a version extends to the next kept one, and a transaction's record has the facts that
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if len(f.purged) > 0 || f.gaps == nil && len(f.Payloads) > 0 { // no gap tells of these
+	if f.also.rewrites() || f.gaps == nil && len(f.Payloads) > 0 { // no gap tells of these
 		if err := t.removeRow(kindUnnamed, 1); err != nil {
 			return err
 		}
 	}
-	if f.gaps == nil && len(f.purged) == 0 {
+	if f.gaps == nil && !f.also.rewrites() {
 		return t.dropRows(f)
 	}
 	if err := t.SetSetting(settingForgot, "yes"); err != nil {
@@ -29,7 +29,7 @@ func (t *Tx) Forget(f *Forgetting) error {
 		switch {
 		case entity == Root:
 			err = t.forgetNotes(f)
-		case f.purged[entity]:
+		case f.also.Entities[entity]:
 			err = t.purge(entity)
 		default:
 			err = t.forgetVersions(f, entity)
@@ -122,7 +122,7 @@ func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
 		starts = append(starts, end)
 	}
 	for _, old := range slices.Backward(all) {
-		if !f.keeps(old.Revision, old.Until) {
+		if !f.stays(entity, old.Revision, old.Until) {
 			err = t.conn.exec(`DELETE FROM version WHERE entity = ? AND revision = ?`, entity, old.Revision)
 		} else {
 			if old.Until != end || old.Removed != removed {
@@ -136,10 +136,11 @@ func (t *Tx) forgetVersions(f *Forgetting, entity int64) error {
 		}
 	}
 	slices.Reverse(starts)
+	shown := len(starts)
 	if !live && len(starts) > 0 {
 		starts = append(starts, all[len(all)-1].Until)
 	}
-	return t.forgetAttributes(f, entity, starts)
+	return t.forgetAttributes(entity, starts, shown)
 }
 
 // moveEnd changes the revision at which a version ends.
@@ -167,8 +168,8 @@ func (t *Tx) attributes(entity int64) (all []AttributeRow, err error) {
 
 // forgetAttributes does to a node's attributes what was done to its versions: they
 // begin and end with a kept version. Starts are where these begin, and where the last
-// one ends if the node was removed.
-func (t *Tx) forgetAttributes(f *Forgetting, entity int64, starts []int64) error {
+// one ends if the node was removed; so many of them begin a version.
+func (t *Tx) forgetAttributes(entity int64, starts []int64, versions int) error {
 	all, err := t.attributes(entity)
 	if err != nil {
 		return err
@@ -181,7 +182,7 @@ func (t *Tx) forgetAttributes(f *Forgetting, entity int64, starts []int64) error
 		return starts[i]
 	}
 	for _, a := range slices.Backward(all) { // the last first, so that no two have one revision
-		if !f.keeps(a.Revision, a.Until) {
+		if i, _ := slices.BinarySearch(starts, a.Revision); i >= versions || starts[i] >= a.Until { // no kept version has it
 			if err := t.dropAttribute(entity, &a); err != nil {
 				return err
 			}

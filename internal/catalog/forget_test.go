@@ -166,7 +166,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			}
 			var f *Forgetting
 			write(t, c, func(tx *Tx) (err error) {
-				if f, err = tx.Forgetting(keep, Exceptions{}, nil); err == nil {
+				if f, err = tx.Forgetting(keep, Exceptions{}, Also{}); err == nil {
 					err = tx.Forget(f)
 				}
 				return err

@@ -23,6 +23,8 @@ type ForgetOptions struct {
 	Revisions []int64
 	// Purge, if not nil, selects the paths that go from every revision.
 	Purge func(path string, directory bool) bool
+	// Versions go from every revision.
+	Versions map[catalog.VersionID]bool
 	// Grace keeps the revisions that were the latest within this time.
 	Grace time.Duration
 
@@ -137,7 +139,12 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 		}
 		purged = r.Purge.Entities
 	}
-	if err = f.findGone(v, keep, purged); err != nil {
+	if len(f.options.Versions) > 0 {
+		if err := tree.CheckDrop(v, f.options.Versions); err != nil {
+			return err
+		}
+	}
+	if err = f.findGone(v, keep, catalog.Also{Entities: purged, Versions: f.options.Versions}); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
@@ -146,7 +153,7 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 }
 
 // findGone finds what goes when only some revisions are kept, sparing the payloads in use.
-func (f *forgetting) findGone(v *catalog.View, keep []int64, purged map[int64]bool) error {
+func (f *forgetting) findGone(v *catalog.View, keep []int64, also catalog.Also) error {
 	held, waiting, err := f.engine.awaited(v)
 	if err != nil {
 		return err
@@ -177,7 +184,7 @@ func (f *forgetting) findGone(v *catalog.View, keep []int64, purged map[int64]bo
 			f.temporary[d] = false
 		}
 	}
-	if f.report.Gone, err = v.Forgetting(keep, except, purged); err != nil {
+	if f.report.Gone, err = v.Forgetting(keep, except, also); err != nil {
 		return err
 	}
 	for i := range f.report.Gone.Payloads {

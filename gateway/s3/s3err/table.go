@@ -94,6 +94,7 @@ const (
 	MethodNotAllowed
 	NotImplemented
 	BehindNotImplemented
+	// Deprecated: no request is answered with it.
 	RefusedByPolicy
 	EncodingInvalid
 	LimitInvalid
@@ -186,6 +187,9 @@ const (
 	TooManyUploads
 	BehindTooSlow
 	NoSpace
+
+	LifecycleInvalid
+	LifecycleUnsupported
 
 	end // of the table
 )
@@ -374,5 +378,8 @@ func (r Row) entry() entry {
 		TooManyUploads:  {"SlowDown", http.StatusServiceUnavailable, "There are more multipart uploads in progress than this endpoint keeps. Please complete or abort some."},
 		BehindTooSlow:   {"SlowDown", http.StatusServiceUnavailable, "The store behind this endpoint is too slow. Please reduce your request rate."},
 		NoSpace:         {"InsufficientStorage", http.StatusInsufficientStorage, "There is no space left in the store."},
+
+		LifecycleInvalid:     {"InvalidArgument", http.StatusBadRequest, "The lifecycle configuration is not valid. %s"},
+		LifecycleUnsupported: {"NotImplemented", http.StatusNotImplemented, "This endpoint does not implement %s for a bucket's lifecycle."},
 	}[r]
 }

@@ -86,7 +86,7 @@ func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 		})
 	})
 	for name := range verbs {
-		if !used[name] {
+		if !used[name] && name != "RefusedByPolicy" { // it stays for programs that name it
 			t.Errorf("no one uses the row %s", name)
 		}
 	}

@@ -25,7 +25,8 @@ type Session struct {
 
 // Revision names a state of a database.
 type Revision interface {
-	View(*stardust.DB) (*stardust.Snapshot, error)
+	// View calls notice if the state may not be the one that was meant.
+	View(db *stardust.DB, notice func(format string, args ...any)) (*stardust.Snapshot, error)
 }
 
 // Read opens a database for reading and calls fn with an unchanging view: the
@@ -36,11 +37,12 @@ func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Se
 		return err
 	}
 	defer db.Close()
-	find := (*stardust.DB).Snapshot
+	var view *stardust.Snapshot
 	if at != nil {
-		find = at.View
+		view, err = at.View(db.DB, o.Notice)
+	} else {
+		view, err = db.Snapshot()
 	}
-	view, err := find(db.DB)
 	if err != nil {
 		return err
 	}

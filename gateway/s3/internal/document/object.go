@@ -57,6 +57,7 @@ type DeleteResult struct {
 // Deleted is an object that is gone.
 type Deleted struct {
 	Key                   string
+	VersionID             string `xml:"VersionId,omitempty"`
 	DeleteMarker          bool   `xml:",omitempty"`
 	DeleteMarkerVersionID string `xml:"DeleteMarkerVersionId,omitempty"`
 }

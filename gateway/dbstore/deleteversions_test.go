@@ -1,0 +1,205 @@
+package dbstore_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/gateway/dbstore"
+	"github.com/stardustdb/stardust/gateway/s3"
+)
+
+func deleteVersion(t *testing.T, c *awss3.Client, key, id string) error {
+	t.Helper()
+	_, err := c.DeleteObject(t.Context(), &awss3.DeleteObjectInput{Bucket: aws.String("data"), Key: &key, VersionId: &id})
+	return err
+}
+
+func checkWhole(t *testing.T, db *stardust.DB) stardust.Info {
+	t.Helper()
+	report, err := db.Check(t.Context(), nil)
+	info, _ := db.Info()
+	if err != nil || report.Damaged > 0 {
+		t.Fatalf("%v, %v", report.Problems, err)
+	}
+	return info
+}
+
+// Versions go in any order, and the others keep their ids, content and metadata.
+func TestVersionsAreDeletedOneByOne(t *testing.T) {
+	type version struct{ id, content string }
+	for seed := range uint64(4) {
+		random, db := rand.New(rand.NewPCG(seed, 4)), openDB(t)
+		makeBucket(t, db, "data")
+		c := serve(t, db, s3.Options{})
+		var left []version // the latest first
+		for i := range 5 {
+			content := fmt.Sprint("content ", i)
+			out, err := c.PutObject(t.Context(), &awss3.PutObjectInput{
+				Bucket: aws.String("data"), Key: aws.String("d/k"), Body: strings.NewReader(content), ContentType: aws.String(content),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			left = slices.Insert(left, 0, version{*out.VersionId, content})
+		}
+		for len(left) > 0 {
+			i := random.IntN(len(left))
+			going := left[i].id
+			if random.IntN(3) == 0 { // deleting a marker brings the object back
+				going = deleteKey(t, c, "d/k", false)
+			} else {
+				left = slices.Delete(left, i, i+1)
+			}
+			for range 2 { // the second finds nothing
+				if err := deleteVersion(t, c, "d/k", going); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var want []string
+			for j, v := range left {
+				want = append(want, fmt.Sprint("d/k version ", v.id, " ", j == 0))
+				in := &awss3.GetObjectInput{Bucket: aws.String("data"), Key: aws.String("d/k"), VersionId: &v.id}
+				head, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: in.Bucket, Key: in.Key, VersionId: in.VersionId})
+				if got := get(t, c, in); err != nil || got != v.content || *head.ContentType != v.content || *head.ETag != md5ETag(got) {
+					t.Fatalf("seed %d: version %s is %q, %v", seed, v.id, got, err)
+				}
+			}
+			if got, info := listVersions(t, c, "", "", 1), checkWhole(t, db); !slices.Equal(got, want) || info.Payloads != int64(len(left)) {
+				t.Fatalf("seed %d, without %s: %d payloads and\n%q\nwant\n%q", seed, going, info.Payloads, got, want)
+			}
+		}
+	}
+}
+
+// As boto3's bucket.object_versions.delete() and bucket.delete() do.
+func TestAVersionedBucketIsEmptiedAndDeleted(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	for i := range 12 {
+		if put(t, c, fmt.Sprint("a/b/", i%3), fmt.Sprint(i)); i%5 == 1 {
+			deleteKey(t, c, fmt.Sprint("a/b/", i%3), false)
+		}
+	}
+	var all types.Delete
+	for _, line := range listVersions(t, c, "", "", 1000) {
+		words := strings.Fields(line)
+		all.Objects = append(all.Objects, types.ObjectIdentifier{Key: &words[0], VersionId: &words[2]})
+	}
+	out, err := c.DeleteObjects(t.Context(), &awss3.DeleteObjectsInput{Bucket: aws.String("data"), Delete: &all})
+	if err != nil || len(out.Deleted) != 15 || len(out.Errors) > 0 {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	if left, info := listVersions(t, c, "", "", 1000), checkWhole(t, db); left != nil || info.StoredBytes != 0 {
+		t.Errorf("%d bytes and %q are left", info.StoredBytes, left)
+	}
+	if _, err := c.DeleteBucket(t.Context(), &awss3.DeleteBucketInput{Bucket: aws.String("data")}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTagsAndPushesKeepVersions(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	untagged, tagged := *put(t, c, "k", "one").VersionId, *put(t, c, "k", "two").VersionId
+	if err := db.SetTag(t.Context(), "keep", checkWhole(t, db).LastRevision); err != nil {
+		t.Fatal(err)
+	}
+	refused := func(what, id string) {
+		t.Helper()
+		before := listVersions(t, c, "", "", 1)
+		if err := deleteVersion(t, c, "k", id); codeOf(err) != "AccessDenied" || !slices.Equal(before, listVersions(t, c, "", "", 1)) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	refused("current and tagged", tagged)
+	put(t, c, "k", "three")
+	refused("tagged", tagged)
+	if err := bucketdb.RecordPush(db, "s3://elsewhere"); err != nil {
+		t.Fatal(err)
+	}
+	refused("pushed", untagged)
+}
+
+func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	var days atomic.Int32 // by which the clock of an expiry is ahead
+	handler, err := dbstore.NewHandler(db, s3.Options{
+		Credentials: map[string]string{"access": "secret"}, Now: func() time.Time { return time.Now().AddDate(0, 0, int(days.Load())) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer handler.Close(context.Background()) //nolint:errcheck,usetesting // it has no uploads of its own
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	c, bucket := client(server.URL, "access"), aws.String("data")
+	set := func(rules ...types.LifecycleRule) error {
+		_, err := c.PutBucketLifecycleConfiguration(t.Context(), &awss3.PutBucketLifecycleConfigurationInput{
+			Bucket: bucket, LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: rules},
+		})
+		return err
+	}
+	old := types.LifecycleRule{
+		ID: aws.String("old"), Status: "Enabled", Filter: &types.LifecycleRuleFilter{},
+		NoncurrentVersionExpiration: &types.NoncurrentVersionExpiration{NoncurrentDays: aws.Int32(2), NewerNoncurrentVersions: aws.Int32(1)},
+	}
+	logs := types.LifecycleRule{Status: "Enabled", Filter: &types.LifecycleRuleFilter{Prefix: aws.String("log")}, Expiration: &types.LifecycleExpiration{Days: aws.Int32(9)}}
+	byTag, atOnce := logs, logs
+	byTag.Filter = &types.LifecycleRuleFilter{Tag: &types.Tag{Key: aws.String("k"), Value: aws.String("v")}}
+	atOnce.Expiration = &types.LifecycleExpiration{Days: aws.Int32(0)}
+	if got := []string{codeOf(set(old, old)), codeOf(set(byTag)), codeOf(set(atOnce))}; !slices.Equal(got, []string{"InvalidArgument", "NotImplemented", "InvalidArgument"}) {
+		t.Errorf("bad rules: %q", got)
+	}
+	if err := set(old, logs); err != nil {
+		t.Fatal(err)
+	}
+	got, err := c.GetBucketLifecycleConfiguration(t.Context(), &awss3.GetBucketLifecycleConfigurationInput{Bucket: bucket})
+	if err != nil || len(got.Rules) != 2 || *got.Rules[1].Filter.Prefix != "log" || *got.Rules[1].ID == "" {
+		t.Fatalf("%+v, %v", got, err)
+	}
+	for i := range 4 {
+		put(t, c, "file", fmt.Sprint(i))
+	}
+	put(t, c, "log", "line")
+	expire := func(after int32, want string) {
+		t.Helper()
+		days.Store(after)
+		err := handler.Expire(t.Context())
+		days.Store(0)
+		var left []string
+		for _, line := range listVersions(t, c, "", "", 1) {
+			left = append(left, strings.Join(strings.Fields(line)[:2], " "))
+		}
+		if got := strings.Join(left, ","); err != nil || got != want {
+			t.Errorf("after %d days: %s, %v", after, got, err)
+		}
+	}
+	expire(1, "file version,file version,file version,file version,log version")
+	expire(3, "file version,file version,log version")
+	expire(10, "file version,file version,log marker,log version")
+	if info := checkWhole(t, db); info.Payloads != 3 {
+		t.Errorf("%d payloads", info.Payloads)
+	}
+	if _, err := c.DeleteBucketLifecycle(t.Context(), &awss3.DeleteBucketLifecycleInput{Bucket: bucket}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.GetBucketLifecycleConfiguration(t.Context(), &awss3.GetBucketLifecycleConfigurationInput{Bucket: bucket}); codeOf(err) != "NoSuchLifecycleConfiguration" {
+		t.Errorf("after its deletion: %v", err)
+	}
+}
