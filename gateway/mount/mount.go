@@ -52,7 +52,6 @@ type Options struct {
 type Mount struct {
 	shared *shared
 	mount  *fusemount.Mount
-	stop   func() // ends the write-back, and waits for it
 }
 
 // New mounts a database on a directory. It returns once programs can use it. The
@@ -99,14 +98,15 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if top.writable {
 		running.Go(func() { s.writeBack(ctx, cmp.Or(options.WriteBack, defaultWriteBack)) })
 	}
-	return &Mount{s, m, func() { cancel(); running.Wait() }}, nil
+	s.stopWriteBack = func() { cancel(); running.Wait() }
+	return &Mount{s, m}, nil
 }
 
 // Wait returns once the directory is unmounted, by Unmount or by the system's umount,
 // and everything that can be committed has been. The error reports any failed commits.
 func (m *Mount) Wait() error {
 	m.mount.Wait()
-	m.stop()
+	m.shared.stopWriteBack()
 	return m.shared.commitAll()
 }
 
@@ -122,7 +122,7 @@ func (m *Mount) Unmount() error {
 	if err := m.mount.Unmount(); err != nil {
 		return errors.Join(first, err)
 	}
-	m.stop()
+	m.shared.stopWriteBack()
 	// What failed is tried again, and programs may have written since.
 	return m.shared.commitAll()
 }
@@ -136,6 +136,8 @@ type shared struct {
 	now      func() time.Time
 	started  time.Time // used for unknown timestamps
 	log      *slog.Logger
+
+	stopWriteBack func() // waits for it to end
 
 	times   committed.Times
 	changes atomic.Int64 // commits of this mount
