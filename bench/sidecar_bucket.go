@@ -87,7 +87,9 @@ func (f *farBucket) ReadAt(p []byte, off int64) (int, error) {
 	f.free = f.free.Add(time.Duration(float64(len(p)) / farRate * float64(time.Second)))
 	wait := time.Until(f.free)
 	f.mu.Unlock()
-	time.Sleep(wait)
+	if wait > 0 {
+		<-time.After(wait)
+	}
 	return len(p), nil
 }
 
@@ -95,7 +97,7 @@ func (f *farBucket) ReadAt(p []byte, off int64) (int, error) {
 func (f *farBucket) settled() int64 {
 	for {
 		sent := f.sent.Load()
-		if time.Sleep(15 * farLatency); f.sent.Load() == sent {
+		if <-time.After(15 * farLatency); f.sent.Load() == sent {
 			return sent
 		}
 	}

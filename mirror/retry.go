@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -45,7 +46,8 @@ func (r *retrier) delay(ctx context.Context, n *int, err error) (time.Duration, 
 		return 0, ended
 	}
 	tooMany := local.IsTooManyFiles(err)
-	if !tooMany && !objectstore.IsTransient(err) || objectstore.IsNonRetryable(err) {
+	renewable := errors.Is(err, objectstore.ErrUnauthenticated) && *n < credentialRetries && r.max.Allow(*n)
+	if !tooMany && !renewable && !objectstore.IsTransient(err) || objectstore.IsNonRetryable(err) {
 		return 0, err
 	}
 	if !r.max.Allow(*n) {
@@ -63,3 +65,7 @@ func (r *retrier) delay(ctx context.Context, n *int, err error) (time.Duration, 
 
 // fileShare is how many idle files are closed when the remote runs out of descriptors.
 const fileShare = 8
+
+// credentialRetries is how often a call with refused credentials is repeated: a token may have
+// expired on the way, and the next call has a new one. Wrong ones must still be reported.
+const credentialRetries = 2

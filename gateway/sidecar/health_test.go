@@ -130,7 +130,7 @@ func TestOnAFullDiskASidecarIsReadyAndQuiet(t *testing.T) {
 		s.start()
 		s.wantState(time.Second, 200, "degraded", "no space")
 		for range 240 {
-			time.Sleep(time.Second / 4)
+			pass(time.Second / 4)
 			s.read(latestManifest)
 		}
 		s.read(s.ssts[0])
@@ -186,7 +186,7 @@ func TestRepeatedWarningsAreCountedAndNotLogged(t *testing.T) {
 		for range 61 {
 			logger.Warn("again")
 			logger.Info("always")
-			time.Sleep(time.Second)
+			pass(time.Second)
 		}
 		if log := s.log.String(); strings.Count(log, "again") != logBurst+1 || strings.Count(log, "always") != 61 || !strings.Contains(log, "omitted=57") {
 			s.Error(log)

@@ -52,7 +52,7 @@ func TestEncryptionThatTheUpstreamWouldIgnoreIsRefusedAndLogged(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.start()
 		got := s.call(http.MethodPut, "/mirror/k", http.Header{"X-Amz-Server-Side-Encryption": {"AES256"}}, nil)
-		if time.Sleep(time.Second); got.status != http.StatusNotImplemented || !strings.Contains(s.log.String(), "NotImplemented") {
+		if pass(time.Second); got.status != http.StatusNotImplemented || !strings.Contains(s.log.String(), "NotImplemented") {
 			s.Errorf("%v\n%s", got, &s.log)
 		}
 	})

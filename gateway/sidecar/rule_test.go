@@ -136,7 +136,7 @@ func runClient(c *caller, steps []request) (replies []reply) {
 		c.impatient = !strings.HasSuffix(step.key, ".manifest") // which only SlateDB reads
 		var got reply
 		for try := 0; try < 5 && (got.status == 0 || got.status >= 500); try++ {
-			time.Sleep(time.Duration(try) * 100 * time.Millisecond)
+			pass(time.Duration(try) * 100 * time.Millisecond)
 			got = c.call(step.method, "/mirror/"+step.key, step.header, step.body)
 		}
 		if got.status >= 400 {

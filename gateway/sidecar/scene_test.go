@@ -105,7 +105,7 @@ func (s *scene) write(key string, size int) {
 // wantState waits, and then checks the code and the first line of /readyz, and that it has a text.
 func (s *scene) wantState(after time.Duration, code int, state, text string) {
 	s.Helper()
-	time.Sleep(after)
+	pass(after)
 	got := s.call(http.MethodGet, "/readyz", nil, nil)
 	if got.status != code || !strings.HasPrefix(got.body, state+"\n") || !strings.Contains(got.body, text) {
 		s.Fatalf("/readyz: %d %q, want %d %s with %q", got.status, got.body, code, state, text)
@@ -211,3 +211,6 @@ func (p *pipes) Accept() (net.Conn, error) {
 
 func (p *pipes) Close() error   { close(p.closed); return nil }
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+// pass lets simulated time pass.
+func pass(d time.Duration) { <-time.After(d) }
