@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -11,37 +10,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 )
-
-// importTree compares an import of a source tree with peers that store the same tree.
-func importTree(b *bench) error {
-	source, err := b.sourceTree()
-	if err != nil {
-		return err
-	}
-	size, err := treeSize(source)
-	if err != nil {
-		return err
-	}
-	for _, p := range []peer{restic, borg} {
-		if !b.installed(p) {
-			continue
-		}
-		ours, theirs, err := b.storeInTurns(p, source)
-		if err != nil {
-			return err
-		}
-		what := fmt.Sprintf("import of %s, %s", b.treeName(), p.terms())
-		b.add(row{
-			what: what + ", time of " + p.name, ratio: median(ratios(ours.wall, theirs.wall)), bar: 1, atMost: true,
-			details: fmt.Sprintf("%.2f s and %.2f s for %s", median(ours.wall), median(theirs.wall), bytesText(int64(size))),
-		})
-		b.add(row{
-			what: what + ", CPU of " + p.name, ratio: median(ratios(ours.cpu, theirs.cpu)), bar: 1, atMost: true,
-			details: fmt.Sprintf("%.2f s and %.2f s", median(ours.cpu), median(theirs.cpu)),
-		})
-	}
-	return nil
-}
 
 // sourceTree returns the directory of the source tree.
 func (b *bench) sourceTree() (string, error) {

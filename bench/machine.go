@@ -25,7 +25,7 @@ func (b *bench) conditions(args []string, took time.Duration) string {
 			cmp.Or(cpuid.CPU.BrandName, "an unnamed processor"), runtime.NumCPU(), hashing,
 			cmp.Or(b.output("uname", "-sr"), runtime.GOOS), runtime.GOARCH, disk, runtime.Version()) +
 		fmt.Sprintf("- Peers: %s; %s.\n", b.version("restic", "version"), b.version("borg", "--version")) +
-		fmt.Sprintf("- Sizes: payloads of %s, %d objects, clones of %d files; rounds: %d. The run took %v.\n",
+		fmt.Sprintf("- Sizes: payloads of %s, %d objects, clones and backups of %d files; rounds: %d. The run took %v.\n",
 			bytesText(b.size), b.objects, b.files, b.rounds, took.Round(time.Second))
 }
 

@@ -51,7 +51,7 @@ type bench struct {
 	rounds int
 	// objects is how many objects, files or commits the cases of many have.
 	objects int
-	files   int    // of a clone
+	files   int    // of a clone or a backup
 	tree    string // the source tree; empty means Go's
 	rows    []row
 }
@@ -63,8 +63,8 @@ func run() error {
 	dir := flag.String("dir", "", "a directory on the disk to measure (default: a temporary one)")
 	flag.IntVar(&b.rounds, "rounds", 3, "rounds of each case; the median ratio counts")
 	flag.IntVar(&b.objects, "objects", 100_000, "objects, files or commits in the cases of many")
-	flag.IntVar(&b.files, "files", 20_000, "files of bucket-clone")
-	flag.StringVar(&b.tree, "tree", "", "the source tree to import and mount (default: Go's own)")
+	flag.IntVar(&b.files, "files", 20_000, "files of bucket-clone, and small files of backup")
+	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
 	page := flag.String("page", "", "write the results into this Markdown file, between its markers")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
@@ -84,6 +84,9 @@ func run() error {
 		if _, _, err := splitPage(*page); err != nil {
 			return err
 		}
+	}
+	if *dir, err = filepath.Abs(cmp.Or(*dir, os.TempDir())); err != nil { // programs run in other directories
+		return err
 	}
 	if b.top, err = os.MkdirTemp(*dir, "stardust-bench-"); err != nil {
 		return err
@@ -177,7 +180,7 @@ func cases() []benchCase {
 		{"payload-read", read},
 		{"compression", compression},
 		{"encryption", encryption},
-		{"import", importTree},
+		{"backup", backup},
 		{"unchanged", unchanged},
 		{"small-files", smallFiles},
 		{"directory", directory},

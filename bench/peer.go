@@ -22,7 +22,7 @@ var (
 		name: "borg",
 		init: func(r string) []string { return []string{"init", "--encryption=none", r} },
 		add: func(r, source string) []string {
-			return []string{"create", "--compression=auto,zstd,1", r + "::a", source}
+			return []string{"create", borgCompression, r + "::a", source}
 		},
 		env: []string{"BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes"},
 	}
@@ -34,7 +34,10 @@ var (
 	}
 )
 
-const passphrase = "the passphrase of the benchmarks"
+const (
+	passphrase      = "the passphrase of the benchmarks"
+	borgCompression = "--compression=auto,zstd,1"
+)
 
 // ourSide returns Stardust's import as a peer that encrypts if p does.
 func (p peer) ourSide() peer {
@@ -100,7 +103,7 @@ func (r *repository) create() (err error) {
 
 func (r *repository) command(args []string) *exec.Cmd {
 	cmd := r.b.command(r.program, args...)
-	cmd.Env = append(append(os.Environ(), "HOME="+r.home, "XDG_CACHE_HOME="+r.home), r.peer.env...)
+	cmd.Env = append(append(os.Environ(), "HOME="+r.home, "XDG_CACHE_HOME="+r.home, "XDG_CONFIG_HOME="+r.home), r.peer.env...)
 	return cmd
 }
 

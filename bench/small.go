@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// smallFiles compares the space that small files take with that in restic's repository.
+// smallFiles measures the space that small files take.
 func smallFiles(b *bench) error {
 	dir := filepath.Join(b.dir, "small")
 	defer os.RemoveAll(dir)
@@ -26,23 +26,6 @@ func smallFiles(b *bench) error {
 	b.add(row{
 		what: "small files, bytes each", ratio: ours / float64(b.objects), bar: 300, atMost: true,
 		details: fmt.Sprintf("%.1f MB for %d files of %s", ours/1e6, b.objects, bytesText(report.Bytes)),
-	})
-	if !b.installed(restic) {
-		return nil
-	}
-	var sizes [2]float64
-	for i, p := range []peer{restic.ourSide(), restic} {
-		r, err := b.store(p, source)
-		if err != nil {
-			return err
-		}
-		if sizes[i], err = treeSize(r.path); err != nil {
-			return err
-		}
-	}
-	b.add(row{
-		what: "small files, " + restic.terms() + ", space of restic", ratio: sizes[0] / sizes[1],
-		details: fmt.Sprintf("%.1f and %.1f MB", sizes[0]/1e6, sizes[1]/1e6),
 	})
 	return nil
 }

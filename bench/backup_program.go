@@ -1,0 +1,111 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+)
+
+// backupProgram is a peer with all that the case backup asks of it. Each encrypts, and
+// compresses with zstd.
+type backupProgram struct {
+	peer
+	optional bool     // no package has it, so nothing is said if it is missing
+	setup    []string // follows init, if not nil
+	again    func(repository, source string) []string
+	check    func(repository string) []string
+	restore  func(repository, source string) []string // into the working directory
+
+	stored *repository
+	peak   int64 // the most memory of its commands so far, in bytes; zero if unknown
+}
+
+func backupPrograms() []*backupProgram {
+	ours := restic.ourSide()
+	encryptedBorg := borg
+	encryptedBorg.encrypted, encryptedBorg.env = true, []string{"BORG_PASSPHRASE=" + passphrase}
+	encryptedBorg.init = func(r string) []string { return []string{"init", "--encryption=repokey", r} }
+	kopia := peer{
+		name: "kopia", encrypted: true,
+		init: func(r string) []string { return []string{"repository", "create", "filesystem", "--path", r} },
+		add:  func(_, source string) []string { return []string{"snapshot", "create", source} },
+		env:  []string{"KOPIA_PASSWORD=" + passphrase, "KOPIA_CHECK_FOR_UPDATES=false"},
+	}
+	return []*backupProgram{{
+		peer: ours, again: ours.add,
+		check:   func(r string) []string { return []string{"check", r} },
+		restore: func(r, _ string) []string { return []string{"export", r, "."} },
+	}, {
+		peer: restic, again: restic.add,
+		check:   func(r string) []string { return []string{"-q", "-r", r, "check", "--read-data"} },
+		restore: func(r, _ string) []string { return []string{"-q", "-r", r, "restore", "latest", "--target", "."} },
+	}, {
+		peer: encryptedBorg,
+		again: func(r, source string) []string {
+			return []string{"create", borgCompression, r + "::{now:%s.%f}", source}
+		},
+		check:   func(r string) []string { return []string{"check", "--verify-data", r} },
+		restore: func(r, _ string) []string { return []string{"extract", r + "::a"} },
+	}, {
+		peer: kopia, again: kopia.add, optional: true,
+		setup:   []string{"policy", "set", "--global", "--compression=zstd"},
+		check:   func(string) []string { return []string{"snapshot", "verify", "--verify-files-percent=100"} },
+		restore: func(_, source string) []string { return []string{"restore", "--snapshot-time=latest", source, "."} },
+	}}
+}
+
+// prepare makes an empty repository, and a copy to begin each round with: making one takes seconds.
+func (p *backupProgram) prepare(b *bench) error {
+	p.stored = &repository{b: b, peer: p.peer}
+	err := p.stored.create()
+	if err == nil && p.setup != nil {
+		err = p.stored.run(p.setup)
+	}
+	if err != nil {
+		return err
+	}
+	return os.CopyFS(p.stored.home+".empty", os.DirFS(p.stored.home))
+}
+
+// empty puts the repository and its caches back as prepare left them.
+func (p *backupProgram) empty() error {
+	return errors.Join(os.RemoveAll(p.stored.home), os.CopyFS(p.stored.home, os.DirFS(p.stored.home+".empty")))
+}
+
+// runs returns work that runs the program in a directory, and notes its memory.
+func (p *backupProgram) runs(dir string, args []string) func() error {
+	return func() error {
+		cmd := p.stored.command(args)
+		var output bytes.Buffer
+		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &output, &output
+		if err := cmd.Start(); err != nil {
+			return err
+		}
+		done := make(chan error, 1)
+		go func() { done <- cmd.Wait() }()
+		for tick := time.Tick(20 * time.Millisecond); ; {
+			select {
+			case <-tick:
+				p.peak = max(p.peak, peakOf(cmd.Process.Pid))
+			case err := <-done:
+				if err != nil {
+					err = fmt.Errorf("%s: %w\n%s", cmd, err, &output)
+				}
+				return err
+			}
+		}
+	}
+}
+
+// peakOf returns the most bytes that a running process has had resident, or zero. What wait
+// reports would include the memory of this process.
+func peakOf(pid int) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, _ = fmt.Sscan(rest, &kib) // likewise
+	return kib << 10
+}
