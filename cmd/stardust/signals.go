@@ -15,8 +15,13 @@ const sameSignal = 250 * time.Millisecond
 // effect, unless it only repeats the first. The caller calls stop.
 func stopOnSignal(ctx context.Context, signals ...os.Signal) (_ context.Context, stop func()) {
 	ctx, restore := signal.NotifyContext(ctx, signals...)
+	return ctx, restoreLater(ctx, restore)
+}
+
+// restoreLater calls restore sameSignal after ctx ends, or at stop if that comes before ctx's end.
+func restoreLater(ctx context.Context, restore func()) (stop func()) {
 	disarm := context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, restore) })
-	return ctx, func() {
+	return func() {
 		if disarm() {
 			restore()
 		}
