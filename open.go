@@ -42,6 +42,20 @@ func Open(path string, options *Options) (*DB, error) {
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
+	if db, err := openAsGuest(path, o); db != nil || err != nil {
+		return db, err
+	}
+	db, err := openDatabase(path, o)
+	if errors.Is(err, container.ErrLocked) { // the writer may have begun to accept guests meanwhile
+		if db, err := openAsGuest(path, o); db != nil || err != nil {
+			return db, err
+		}
+	}
+	return db, err
+}
+
+func openDatabase(path string, o Options) (*DB, error) {
+	const op = "open"
 	c, err := openContainer(path, &o)
 	if err != nil {
 		return nil, withOp(op, openError(path, err))

@@ -48,6 +48,11 @@ type Options struct {
 	// LockTimeout is how long to wait for another writer to close the file.
 	// Zero does not wait.
 	LockTimeout time.Duration
+	// Guest writes through the process that has the file open for writing, if that accepts
+	// guests (see [DB.AcceptGuests]) and Compression is empty. A guest can change the tree,
+	// tag, forget and compact; it cannot change keys, hold writes or pull. Its writes return
+	// StatusUnavailable once that process has ended.
+	Guest bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
 	// Now is the clock for transactions' informational timestamps. Nil means time.Now.

@@ -44,7 +44,7 @@ func runHeal(ctx context.Context, e *env, file, from string) error {
 		return err
 	}
 	e.AcceptMissingContent = true
-	return e.Write(ctx, file, false, func(s *open.Session) error {
+	return e.WriteAlone(ctx, file, false, func(s *open.Session) error {
 		if !info.IsDir() {
 			return e.ReadBeside(ctx, from, func(other *stardust.DB) error {
 				return heal(ctx, e, s.DB, from, stardust.HealOptions{Database: other})

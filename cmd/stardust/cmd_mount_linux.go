@@ -82,7 +82,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 		}
 		return errors.Join(show(db.DB, nil, true), db.Close())
 	}
-	return e.Write(ctx, file, true, func(s *open.Session) error {
+	return e.WriteAlone(ctx, file, true, func(s *open.Session) error {
 		defer e.Hold(ctx, s.DB)()
 		return show(s.DB, nil, false)
 	})

@@ -34,7 +34,7 @@ have diverged, nothing is changed and the error says where they diverged.
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
+			err := e.WriteAlone(ctx, args[0], false, func(s *open.Session) error {
 				from, err := otherPlace(ctx, s.DB, args)
 				if err != nil {
 					return err

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
@@ -41,6 +42,7 @@ type watching struct {
 	last     fs.FileInfo
 	revision int64
 	expiry   expiry
+	stopping context.Context //nolint:containedctx // ends with a signal, which a batch's does not
 }
 
 func newWatchCommand(e *env) *cobra.Command {
@@ -92,7 +94,7 @@ func (w *watching) turn(args int) {
 }
 
 func (w *watching) watch(ctx context.Context, e *env) error {
-	w.quiet = e.Quiet
+	w.quiet, w.stopping = e.Quiet, ctx
 	if err := w.check(); err != nil {
 		return err
 	}
@@ -203,6 +205,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		}
 	}
 	err = e.Write(ctx, w.file, w.last == nil, func(s *open.Session) error {
+		dismiss := e.AcceptGuests(ctx, s.DB)
 		entity, err := makeTarget(s, w.into, root)
 		if err != nil {
 			return err
@@ -235,13 +238,13 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		if err == nil && (b.All || report.Revision != before.Revision()) {
 			w.say(e, report, len(again))
 		}
-		if err == nil {
+		if dismiss(w.stopping); err == nil {
 			w.expiry.apply(ctx, e, s.DB)
 		}
 		return err
 	})
 	var busy *stardust.Error
-	if errors.As(err, &busy) && busy.Code == stardust.CodeInUse {
+	if errors.As(err, &busy) && busy.Code == stardust.CodeInUse || errors.Is(err, holder.ErrEnded) {
 		e.Notice("%s; trying again", ui.Explain(err))
 		return nil, fmt.Errorf("%w: %w", watch.ErrLater, err)
 	}

@@ -19,6 +19,8 @@ type Tx struct {
 	rows [kindUnnamed + 1]int64
 	// added counts the stored bytes of the chunks that this Tx inserted.
 	added int64
+	// counted has the chunks that CountChunk added to that.
+	counted map[digest.Digest]bool
 	// published holds some of the payloads inserted by this Tx.
 	published map[digest.Digest]Payload
 }
@@ -36,6 +38,22 @@ func (t *Tx) version() (version int64, err error) {
 
 // AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
 func (t *Tx) AddedBytes() int64 { return t.added }
+
+// CountChunk adds a chunk that another process will insert to AddedBytes, unless it has a row
+// or was counted.
+func (t *Tx) CountChunk(d digest.Digest, stored int64) error {
+	if stored == 0 || t.counted[d] {
+		return nil
+	}
+	if _, found, err := t.ChunkByDigest(d); err != nil || found {
+		return err
+	}
+	if t.counted == nil {
+		t.counted = make(map[digest.Digest]bool)
+	}
+	t.counted[d], t.added = true, t.added+stored
+	return nil
+}
 
 // raise brings tables of an older version to a version.
 func (t *Tx) raise(to int64, set string) error {

@@ -12,6 +12,10 @@ import (
 // commitGroup writes a group durably and tells each caller the outcome of its
 // write.
 func (q *Queue) commitGroup(group []*request) {
+	if q.holder != nil {
+		q.proposeAll(group)
+		return
+	}
 	pending := runAlone(q.admit(group))
 	if len(pending) == 0 {
 		return
@@ -114,7 +118,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.revision, next = p.replayed, p.next
 				continue
 			}
-			at := now
+			at := cmp.Or(p.time, now)
 			if r.run != nil {
 				if err := r.run.sign(r, p, tx.AddedBytes()-bytes); err != nil {
 					return err

@@ -19,6 +19,7 @@ type Plan struct {
 	tx    *catalog.Tx
 	next  int64 // the next id of the one sequence of entities and transactions
 	facts []catalog.Fact
+	time  time.Time // of an adopted commit; zero means the present
 	// replayed is the last transaction that was made elsewhere, or zero.
 	replayed int64
 	// left are the nodes that earlier previews took from the place where the tables have them.

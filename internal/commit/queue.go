@@ -35,6 +35,8 @@ type Queue struct {
 	// upstream decides about commits, when there is one; only the committing
 	// goroutine uses it.
 	upstream Upstream
+	// holder commits in place of this queue; nil unless it is a guest's.
+	holder Holder
 
 	// next is the next id of the one sequence of entities and transactions;
 	// only the committing goroutine uses it.
@@ -77,13 +79,14 @@ type request struct {
 // that publish some. now gives the transactions' times. last is the greatest id
 // of an entity or transaction. The caller ends it with Close.
 func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, last int64) *Queue {
-	q := &Queue{
-		catalog: c, syncChunks: syncChunks, now: now, next: last + 1,
-		requests: make(chan *request, maxGroup),
-		stop:     make(chan struct{}), done: make(chan struct{}),
-	}
+	q := newQueue(c)
+	q.syncChunks, q.now, q.next = syncChunks, now, last+1
 	go q.run()
 	return q
+}
+
+func newQueue(c *catalog.Catalog) *Queue {
+	return &Queue{catalog: c, requests: make(chan *request, maxGroup), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
 // Close stops the queue after finishing the queued writes; later ones get ErrClosed. It

@@ -57,6 +57,21 @@ func (l *locks) set(at int64, exclusive bool) error {
 	}
 }
 
+// find returns where somebody else's exclusive lock of a single byte is, among n bytes.
+func (l *locks) find(from, n int64) (at int64, found bool) {
+	for {
+		query := unix.Flock_t{Type: unix.F_RDLCK, Start: from, Len: n}
+		if err := unix.FcntlFlock(l.file.Fd(), getLock, &query); !errors.Is(err, unix.EINTR) {
+			return query.Start, err == nil && query.Type == unix.F_WRLCK && query.Len == 1
+		}
+	}
+}
+
+// release ends the lock of a byte. Should it fail, closing does the same.
+func (l *locks) release(at int64) {
+	_ = unix.FcntlFlock(l.file.Fd(), setLock, &unix.Flock_t{Type: unix.F_UNLCK, Start: at, Len: 1})
+}
+
 // releaseAll ends every lock of the descriptor. Should it fail, closing does the same.
 func (l *locks) releaseAll() {
 	_ = unix.FcntlFlock(l.file.Fd(), setLock, &unix.Flock_t{Type: unix.F_UNLCK})

@@ -13,6 +13,10 @@ func (l *locks) taken(int64) (bool, error) { return false, ErrUnsupported }
 
 func (l *locks) free(int64, int64) error { return ErrUnsupported }
 
+func (l *locks) find(int64, int64) (int64, bool) { return 0, false }
+
+func (l *locks) release(int64) {}
+
 func (l *locks) releaseAll() {}
 
 func fileNumbers(fs.FileInfo) [2]uint64 { return [2]uint64{} }

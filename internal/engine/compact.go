@@ -28,6 +28,9 @@ type CompactReport struct {
 // Unless it is quick, it also erases what is left of forgotten content and rows. Progress
 // may be nil.
 func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
+	if e.guest != nil {
+		return e.guest.compact(ctx, quick, progress)
+	}
 	c := compaction{engine: e, erase: !quick, progress: progress, punched: make(map[container.Extent]bool)}
 	err := c.run(ctx)
 	return c.report, err

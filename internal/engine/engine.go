@@ -38,6 +38,7 @@ type Engine struct {
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
 
+	guest     *guest // nil unless another process holds the file
 	inUse     inUse
 	compacted atomic.Bool // Expire has nothing to give back
 }
@@ -105,6 +106,9 @@ func (e *Engine) start(ctx context.Context) error {
 func (e *Engine) Close() error {
 	if e.Queue != nil {
 		e.Queue.Close()
+	}
+	if e.guest != nil {
+		e.guest.conn.Close()
 	}
 	return errors.Join(e.Catalog.Close(), e.close())
 }

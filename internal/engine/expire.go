@@ -29,6 +29,9 @@ func (e *Engine) Activity(ctx context.Context) (a Activity, err error) {
 // Expire is a forget that nobody watches, and a quick compaction if that freed anything. It
 // reports whether it left something that is still in use.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (left bool, err error) {
+	if e.guest != nil {
+		return false, nil // that is the holder's job
+	}
 	if err := e.checkUnattached(ctx); err != nil {
 		return false, err
 	}
@@ -51,9 +54,6 @@ func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (left bool, err er
 		var report *ForgetReport
 		if report, err = e.Forget(ctx, o); err == nil {
 			left = left || len(report.Gone.Spared) > 0
-			if report.Gone.Transactions+report.Gone.Versions > 0 || len(report.Gone.Payloads) > 0 {
-				e.compacted.Store(false)
-			}
 		}
 	}
 	if e.compacted.Load() {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"maps"
 	"strconv"
 	"time"
 
@@ -66,6 +67,10 @@ type forgetting struct {
 	engine  *Engine
 	options ForgetOptions
 	report  ForgetReport
+	keep    []int64 // the revisions that stay
+	also    catalog.Also
+	// spared has the rows of payloads that the clients of a guest's holder need.
+	spared map[int64]digest.Digest
 	// temporary has the payloads whose mark changes.
 	temporary map[digest.Digest]bool
 }
@@ -75,22 +80,31 @@ func (f *forgetting) run(ctx context.Context) error {
 	if err := f.engine.Catalog.Sound(ctx); err != nil {
 		return err
 	}
+	if f.engine.guest != nil {
+		return f.runAsGuest(ctx)
+	}
 	// Determine the free space first, so that nothing freed now is reused before the
 	// next open: file copies and other processes may still read it.
 	if err := f.engine.Heap.Learn(); err != nil {
 		return err
 	}
 	_, err := f.engine.Queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		if err := f.look(&p.Tx().View); err != nil {
+		if err := f.plan(p); err != nil {
 			return err
-		}
-		if purge := f.report.Purge; purge != nil {
-			p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
 		}
 		return f.remove(p.Tx())
 	}})
 	if err == nil {
 		f.retire()
+	}
+	return err
+}
+
+// plan determines what to remove, and plans the revision of a purge.
+func (f *forgetting) plan(p *commit.Plan) error {
+	err := f.look(&p.Tx().View)
+	if purge := f.report.Purge; err == nil && purge != nil {
+		p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
 	}
 	return err
 }
@@ -117,34 +131,35 @@ func (f *forgetting) retire() {
 		}
 	}
 	f.engine.Heap.Retire(gone)
+	if g := f.report.Gone; g.Transactions+g.Versions > 0 || len(g.Payloads) > 0 {
+		f.engine.compacted.Store(false)
+	}
 }
 
 // look determines what to remove, and reports it.
 func (f *forgetting) look(v *catalog.View) (err error) {
-	f.report = ForgetReport{}
+	f.report, f.keep = ForgetReport{}, nil
 	r := &f.report
 	if r.Revisions, err = choose(v, &f.options, f.engine.options.Now()); err != nil {
 		return err
 	}
-	var keep []int64
 	for _, revision := range r.Revisions {
 		if revision.Reasons != nil {
-			keep = append(keep, revision.ID)
+			f.keep = append(f.keep, revision.ID)
 		}
 	}
-	var purged map[int64]bool
 	if f.options.Purge != nil {
 		if r.Purge, err = tree.FindPurge(v, f.options.Purge); err != nil {
 			return err
 		}
-		purged = r.Purge.Entities
+		f.also.Entities = r.Purge.Entities
 	}
-	if len(f.options.Versions) > 0 {
-		if err := tree.CheckDrop(v, f.options.Versions); err != nil {
+	if f.also.Versions = f.options.Versions; len(f.also.Versions) > 0 {
+		if err := tree.CheckDrop(v, f.also.Versions); err != nil {
 			return err
 		}
 	}
-	if err = f.findGone(v, keep, catalog.Also{Entities: purged, Versions: f.options.Versions}); err != nil {
+	if err = f.findGone(v); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
@@ -153,11 +168,12 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 }
 
 // findGone finds what goes when only some revisions are kept, sparing the payloads in use.
-func (f *forgetting) findGone(v *catalog.View, keep []int64, also catalog.Also) error {
+func (f *forgetting) findGone(v *catalog.View) error {
 	held, waiting, err := f.engine.awaited(v)
 	if err != nil {
 		return err
 	}
+	maps.Copy(waiting, f.spared)
 	except := catalog.Exceptions{Unnamed: f.options.Unnamed, Spare: func(row int64) bool {
 		_, isHeld := held[row]
 		_, waits := waiting[row]
@@ -184,7 +200,7 @@ func (f *forgetting) findGone(v *catalog.View, keep []int64, also catalog.Also) 
 			f.temporary[d] = false
 		}
 	}
-	if f.report.Gone, err = v.Forgetting(keep, except, also); err != nil {
+	if f.report.Gone, err = v.Forgetting(f.keep, except, f.also); err != nil {
 		return err
 	}
 	for i := range f.report.Gone.Payloads {

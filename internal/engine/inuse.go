@@ -50,6 +50,9 @@ func (e *Engine) Serve() (end func()) {
 
 // Pin keeps a revision from expiring until unpin is called, once.
 func (e *Engine) Pin(revision int64) (unpin func()) {
+	if e.guest != nil {
+		return e.guest.pin(revision)
+	}
 	u := &e.inUse
 	count := func(n int) {
 		u.mu.Lock()
@@ -113,6 +116,9 @@ func (s *Scratch) Release() {
 // notePublished records why a payload is about to be published without a name. Content that
 // anybody else has published is not temporary.
 func (e *Engine) notePublished(ctx context.Context, p *commit.Plan, d digest.Digest) error {
+	if e.guest != nil {
+		return nil // its holder does
+	}
 	u := &e.inUse
 	s, _ := ctx.Value(scratchKey{}).(*Scratch)
 	temporary := s != nil && s.use == u

@@ -36,6 +36,7 @@ type Draft struct {
 	surplus   []heap.Location // records that the last Publish did not need
 	doubt     bool            // only the next open will show whether it was published
 	ended     bool
+	number    uint64 // by which a holder knows it
 
 	mu       sync.Mutex
 	order    []uint32 // the payload's chunks as positions in chunks
@@ -60,7 +61,7 @@ type draftChunk struct {
 func (c *draftChunk) fresh() bool { return c.size > 0 && c.stored.state != intact }
 
 func newDraft(s *Store) *Draft {
-	return &Draft{store: s, known: make(map[digest.Digest]uint32)}
+	return &Draft{store: s, number: s.drafts.Add(1), known: make(map[digest.Digest]uint32)}
 }
 
 // Digest returns the payload's digest.
@@ -128,6 +129,9 @@ func (d *Draft) addStored(row *catalog.Chunk) error {
 
 // keep gives a chunk a new record, unless the file has an intact one.
 func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+	if d.store.holder != nil {
+		return d.keepAtHolder(name, data)
+	}
 	c = draftChunk{digest: name, size: int64(len(data))}
 	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
 		c.location, err = d.store.heap.Append(name, data)
@@ -159,6 +163,9 @@ func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool, err er
 // Publish writes the rows of the draft's chunks and payload. It may run more than
 // once, when a commit is tried again: the last run counts.
 func (d *Draft) Publish(tx *catalog.Tx) error {
+	if d.store.holder != nil {
+		return d.publishAtHolder(tx)
+	}
 	err := d.publish(tx)
 	if errors.Is(err, ErrGone) {
 		if err = d.recover(&tx.View); err == nil {
@@ -249,6 +256,9 @@ func (d *Draft) Doubt() { d.doubt = true }
 func (d *Draft) Abandon() {
 	if d.ended {
 		return
+	}
+	if d.store.holder != nil {
+		d.store.holder.Abandon(d.number)
 	}
 	var records []heap.Location
 	if !d.doubt {

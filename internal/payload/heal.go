@@ -14,6 +14,9 @@ import (
 // added. buffer has chunk.Max bytes, or is nil to take memory when it is needed.
 func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 	s := d.store
+	if s.holder != nil {
+		return d.completeAtHolder()
+	}
 	if d.published.Size <= chunk.Min {
 		return nil
 	}

@@ -64,6 +64,9 @@ func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byt
 func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	j.whole.Write(data)
 	if len(j.short) == 0 && len(data) >= chunk.Min {
+		if j.draft.store.holder != nil { // which knows only the chunks that it was sent
+			return j.draft.add(ctx, j.draft.reserve(), c.Digest, data)
+		}
 		return j.draft.addStored(c)
 	}
 	if missing := chunk.Min - len(j.short); len(data) >= missing {

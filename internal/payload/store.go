@@ -30,6 +30,8 @@ type Store struct {
 	departed   departed
 	relied     relied
 	upstream   atomic.Pointer[attached]
+	holder     Holder        // nil unless this process is a guest
+	drafts     atomic.Uint64 // the last one's number
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to

@@ -99,3 +99,6 @@ func (k *Keys) Veil(salt, p []byte) {
 	k.veil.Encrypt(mask[:], salt[:VeilSize])
 	subtle.XORBytes(p, p, mask[:])
 }
+
+// Proofs returns the key with which processes show each other that they have k.
+func (k Key) Proofs(identity [16]byte) []byte { return k.derive(identity[:], "proofs") }

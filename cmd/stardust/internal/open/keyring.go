@@ -41,7 +41,7 @@ func (o *Opener) WithKeyring(ctx context.Context, text string, write bool, fn fu
 			o.Notice("only the file's keys change; for those of the bucket, name its URL instead of the file")
 		}
 		if write {
-			return o.Write(ctx, text, false, use)
+			return o.WriteAlone(ctx, text, false, use)
 		}
 		return o.Read(ctx, text, nil, use)
 	}

@@ -66,11 +66,21 @@ func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Sessio
 }
 
 // Write opens a database for writing and calls fn with its latest state. Only
-// with create does it make a missing file, and says so.
-func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*Session) error) (err error) {
+// with create does it make a missing file, and says so. If a server or a mount holds the
+// file, it writes through that.
+func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*Session) error) error {
+	return o.write(ctx, file, create, o.Upstream == "", fn)
+}
+
+// WriteAlone is Write for a command that must hold the file itself.
+func (o *Opener) WriteAlone(ctx context.Context, file string, create bool, fn func(*Session) error) error {
+	return o.write(ctx, file, create, false, fn)
+}
+
+func (o *Opener) write(ctx context.Context, file string, create, guest bool, fn func(*Session) error) (err error) {
 	_, missing := os.Stat(file)
 	options := o.Options(false)
-	options.MustExist = !create
+	options.MustExist, options.Guest = !create, guest
 	db, err := o.openToWrite(ctx, file, options)
 	if err != nil {
 		return err

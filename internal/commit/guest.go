@@ -1,0 +1,96 @@
+package commit
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// firstPatience is how long a holder's writes wait for a guest's plan. It doubles for a plan
+// that was late.
+const firstPatience = 2 * time.Second
+
+// ErrLate says that a holder went on without a guest's plan.
+var ErrLate = errors.New("the turn has ended")
+
+// Proposal is the outcome of a plan that ran in another process.
+type Proposal struct {
+	First, Next int64 // the next id before and after it
+	Facts       []catalog.Fact
+	Time        time.Time // zero means the present
+	Chunks      bool      // see Write
+	Local       bool
+}
+
+// Holder commits for a process that has the file open for reading only.
+type Holder interface {
+	// Turn calls plan while nothing else is written, for at most patience, and commits what
+	// it proposes. It returns the revision, plan's error, or ErrLate.
+	Turn(ctx context.Context, patience time.Duration, plan func() (*Proposal, error)) (int64, error)
+}
+
+// StartGuest begins a queue whose plans read the tables here, and are committed by a holder.
+// They cannot write to their Tx.
+func StartGuest(c *catalog.Catalog, h Holder) *Queue {
+	q := newQueue(c)
+	q.holder = h
+	go q.run()
+	return q
+}
+
+// proposeAll is commitGroup for a guest.
+func (q *Queue) proposeAll(group []*request) {
+	for _, r := range group {
+		if r.alone != nil || r.always {
+			r.fail(tree.Refuse(tree.Invalid, "only the process that holds the database can do this"))
+			continue
+		}
+		r.err = ErrLate
+		for patience := firstPatience; errors.Is(r.err, ErrLate); patience *= 2 {
+			r.revision, r.err = q.holder.Turn(r.ctx, patience, func() (*Proposal, error) { return q.propose(r) })
+		}
+		close(r.finished)
+	}
+}
+
+func (q *Queue) propose(r *request) (*Proposal, error) {
+	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local}
+	return proposal, q.catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
+		last, err := v.LastRevision()
+		if err != nil {
+			return err
+		}
+		p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1}
+		if err = r.Plan(p); err == nil && r.run != nil {
+			proposal.Time, err = r.run.time, r.run.sign(r, p, p.tx.AddedBytes())
+		}
+		proposal.First, proposal.Next, proposal.Facts = last+1, p.next, p.facts
+		return err
+	})
+}
+
+// Lend calls fn while all earlier writes are committed and no other runs, so that another
+// process can plan one. Only the function that fn is given can commit meanwhile.
+func (q *Queue) Lend(ctx context.Context, fn func(commit func(Write) (int64, error)) error) error {
+	_, err := q.commit(&request{ctx: ctx, alone: func() error {
+		return fn(func(w Write) (int64, error) {
+			r := &request{Write: w, ctx: ctx, finished: make(chan struct{})}
+			q.commitGroup([]*request{r})
+			return r.revision, r.err
+		})
+	}})
+	return err
+}
+
+// Adopt makes a proposal the plan, which plans nothing else. It refuses one that was made
+// for another state.
+func (p *Plan) Adopt(proposal *Proposal) error {
+	if proposal.First != p.next {
+		return tree.Refuse(tree.Stale, "the write was planned after revision %d, but the latest is %d", proposal.First-1, p.next-1)
+	}
+	p.next, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
+	return nil
+}

@@ -1,0 +1,49 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
+)
+
+func TestAStalledGuestLosesItsTurn(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	open := func(readOnly bool) *Engine {
+		c, err := container.Open(path, container.Options{Create: true, ReadOnly: readOnly, Tentative: true})
+		must(err)
+		e, err := Open(c, Options{ReadOnly: readOnly, MemoryBudget: 32 << 20, Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+		must(err)
+		t.Cleanup(func() { must(e.Close()) })
+		return e
+	}
+	host := open(false)
+	server, err := host.AcceptGuests(func(err error) error { return err })
+	must(err)
+	t.Cleanup(func() { server.Shutdown(context.Background()) })
+	e := open(true)
+	must(e.Join())
+	note := commit.Write{Plan: func(p *commit.Plan) error { p.Note("note", []byte("1")); return nil }}
+	var own int64
+	_, err = e.guest.Turn(t.Context(), time.Millisecond, func() (_ *commit.Proposal, err error) {
+		own, err = host.Queue.Commit(t.Context(), note) // waits for the turn's end
+		return new(commit.Proposal), err
+	})
+	if !errors.Is(err, commit.ErrLate) {
+		t.Fatalf("the stalled turn: %v", err)
+	}
+	if revision, err := e.Queue.Commit(t.Context(), note); err != nil || revision != own+1 {
+		t.Errorf("after revision %d, the guest made %d, %v", own, revision, err)
+	}
+}

@@ -1,0 +1,154 @@
+package holder
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"net"
+	"sync"
+)
+
+// ErrEnded says that the other process has ended, or closed the connection.
+var ErrEnded = errors.New("the other process has ended")
+
+// frame is what is sent: a message of a call, or its guest's wish to cancel it.
+type frame[M any] struct {
+	Call          uint64
+	First, Cancel bool
+	Message       *M
+}
+
+// Conn carries calls with messages of type M. Its methods may be called concurrently.
+type Conn[M any] struct {
+	conn  net.Conn
+	work  sync.WaitGroup
+	ended chan struct{}
+
+	sending sync.Mutex
+	encoder *gob.Encoder
+
+	mu    sync.Mutex
+	calls map[uint64]*Call[M]
+	last  uint64
+}
+
+// Call is an exchange of messages that a guest begins. At most two of them wait for Receive;
+// more hold up the connection's other calls.
+type Call[M any] struct {
+	conn   *Conn[M]
+	id     uint64
+	inbox  chan *M
+	closed chan struct{}
+	cancel context.CancelFunc // of the holder's handler
+}
+
+// Handler answers a call. Its context ends when the guest cancels the call or is gone.
+type Handler[M any] func(ctx context.Context, call *Call[M], first *M)
+
+func newConn[M any](conn net.Conn) *Conn[M] {
+	return &Conn[M]{conn: conn, ended: make(chan struct{}), encoder: gob.NewEncoder(conn), calls: make(map[uint64]*Call[M])}
+}
+
+// Close ends all calls.
+func (c *Conn[M]) Close() {
+	_ = c.conn.Close() // nothing is buffered
+	c.work.Wait()
+}
+
+// receive hands frames to their calls until the connection ends. A guest has no handler.
+func (c *Conn[M]) receive(handle Handler[M]) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer close(c.ended)
+	for decoder := gob.NewDecoder(c.conn); ; {
+		var f frame[M]
+		if decoder.Decode(&f) != nil {
+			return
+		}
+		c.mu.Lock()
+		call := c.calls[f.Call]
+		c.mu.Unlock()
+		switch {
+		case f.First && f.Message != nil && handle != nil:
+			c.answer(ctx, &f, handle)
+		case call == nil: // it is over
+		case f.Cancel && call.cancel != nil:
+			call.cancel()
+		case f.Message != nil:
+			select {
+			case call.inbox <- f.Message:
+			case <-call.closed:
+			}
+		}
+	}
+}
+
+func (c *Conn[M]) answer(ctx context.Context, f *frame[M], handle Handler[M]) {
+	call := c.open(f.Call)
+	ctx, call.cancel = context.WithCancel(ctx)
+	c.work.Go(func() {
+		defer call.cancel()
+		defer call.Close()
+		handle(ctx, call, f.Message)
+	})
+}
+
+// open registers a call; zero takes the next id.
+func (c *Conn[M]) open(id uint64) *Call[M] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if id == 0 {
+		c.last++
+		id = c.last
+	}
+	call := &Call[M]{conn: c, id: id, inbox: make(chan *M, 2), closed: make(chan struct{})}
+	c.calls[id] = call
+	return call
+}
+
+// send ends the connection if it fails, which Receive then reports.
+func (c *Conn[M]) send(f frame[M]) {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	if c.encoder.Encode(f) != nil {
+		_ = c.conn.Close() // it is broken
+	}
+}
+
+// Call begins a call, which the caller closes.
+func (c *Conn[M]) Call(first *M) *Call[M] {
+	call := c.open(0)
+	c.send(frame[M]{Call: call.id, First: true, Message: first})
+	return call
+}
+
+// Send sends another message. It waits while the other process does not read.
+func (c *Call[M]) Send(m *M) { c.conn.send(frame[M]{Call: c.id, Message: m}) }
+
+// Cancel ends the context of the call's handler, which may still answer.
+func (c *Call[M]) Cancel() { c.conn.send(frame[M]{Call: c.id, Cancel: true}) }
+
+// Receive returns the next message, ctx's error, or ErrEnded.
+func (c *Call[M]) Receive(ctx context.Context) (*M, error) {
+	select {
+	case m := <-c.inbox:
+		return m, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-c.conn.ended:
+	}
+	select {
+	case m := <-c.inbox:
+		return m, nil
+	default:
+		return nil, ErrEnded
+	}
+}
+
+// Close drops the call's further messages. It may be called once.
+func (c *Call[M]) Close() {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	delete(c.conn.calls, c.id)
+	close(c.closed)
+}

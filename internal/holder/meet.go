@@ -1,0 +1,152 @@
+package holder
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/container"
+)
+
+// meetTimeout bounds the exchange of proofs.
+const meetTimeout = 5 * time.Second
+
+// ErrNoHolder says that no process accepts this one as a guest.
+var ErrNoHolder = errors.New("no holder accepts this process as a guest")
+
+// File is the database's file, as [container.Container] has it.
+type File interface {
+	Announce(address int64) (withdraw func(), err error)
+	Announced() (address int64, found bool)
+	Prove(challenge []byte) (end func(), err error)
+	Proved(challenge []byte) bool
+}
+
+// socketName returns a short name whatever the file's path. Linux has names outside the
+// file system, which end with their process.
+func socketName(address int64) string {
+	if runtime.GOOS == "linux" {
+		return fmt.Sprintf("@stardust-%014x", address)
+	}
+	return fmt.Sprintf("/tmp/stardust-%014x.socket", address)
+}
+
+// listen binds a random name, and only then announces it, so that nobody else can have it.
+func listen(file File) (l net.Listener, address int64, withdraw func(), err error) {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.Addresses))
+	name := socketName(address)
+	if l, err = new(net.ListenConfig).Listen(context.Background(), "unix", name); err != nil {
+		return nil, 0, nil, err
+	}
+	if name[0] != '@' {
+		err = os.Chmod(name, 0o666) // the proofs decide who gets in
+	}
+	if err == nil {
+		withdraw, err = file.Announce(address)
+	}
+	if err != nil {
+		return nil, 0, nil, errors.Join(err, l.Close())
+	}
+	return l, address, withdraw, nil
+}
+
+// meeting is the exchange of proofs on a new connection.
+type meeting struct {
+	conn    net.Conn
+	file    File
+	address int64
+	version int // of the messages; with another, no proof fits
+}
+
+// The roles are part of a challenge, so that neither side can hand the other its own.
+const (
+	asGuest  = "guest"
+	asHolder = "holder"
+)
+
+// run does two steps in order, unless that takes too long.
+func (m meeting) run(first, second func() error) error {
+	late := time.AfterFunc(meetTimeout, func() { _ = m.conn.Close() }) // the step reports it
+	defer late.Stop()
+	if err := first(); err != nil {
+		return err
+	}
+	return second()
+}
+
+// admit is the holder's side. A stranger gets no proof.
+func (m meeting) admit() error {
+	return m.run(func() error { return m.ask(asGuest) }, func() error { return m.answer(asHolder) })
+}
+
+// enter is the guest's side.
+func (m meeting) enter() error {
+	return m.run(func() error { return m.answer(asGuest) }, func() error { return m.ask(asHolder) })
+}
+
+func (m meeting) challenge(role string, nonce [16]byte) []byte {
+	return fmt.Appendf(nil, "%s %d %x %x", role, m.version, m.address, nonce)
+}
+
+// ask has the other side prove itself.
+func (m meeting) ask(role string) error {
+	var nonce [16]byte
+	_, _ = rand.Read(nonce[:]) // it never fails
+	if _, err := m.conn.Write(nonce[:]); err != nil {
+		return err
+	}
+	if _, err := io.ReadFull(m.conn, make([]byte, 1)); err != nil {
+		return err
+	}
+	if !m.file.Proved(m.challenge(role, nonce)) {
+		return fmt.Errorf("the %s gave no proof", role)
+	}
+	_, err := m.conn.Write([]byte{0})
+	return err
+}
+
+// answer proves this side.
+func (m meeting) answer(role string) error {
+	var nonce [16]byte
+	if _, err := io.ReadFull(m.conn, nonce[:]); err != nil {
+		return err
+	}
+	end, err := m.file.Prove(m.challenge(role, nonce))
+	if err != nil {
+		return err
+	}
+	defer end()
+	if _, err := m.conn.Write([]byte{0}); err != nil {
+		return err
+	}
+	_, err = io.ReadFull(m.conn, make([]byte, 1))
+	return err
+}
+
+// Dial connects to the file's holder, if that has the same version of the messages. Every
+// error wraps ErrNoHolder.
+func Dial[M any](file File, version int) (*Conn[M], error) {
+	address, found := file.Announced()
+	if !found {
+		return nil, ErrNoHolder
+	}
+	conn, err := (&net.Dialer{Timeout: meetTimeout}).Dial("unix", socketName(address))
+	if err != nil {
+		return nil, errors.Join(ErrNoHolder, err)
+	}
+	if err := (meeting{conn, file, address, version}).enter(); err != nil {
+		return nil, errors.Join(ErrNoHolder, err, conn.Close())
+	}
+	c := newConn[M](conn)
+	c.work.Go(func() { c.receive(nil) })
+	return c, nil
+}
