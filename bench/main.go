@@ -54,6 +54,8 @@ type bench struct {
 	files   int    // of a clone or a backup
 	tree    string // the source tree; empty means Go's
 	rows    []row
+
+	soakTime time.Duration
 }
 
 func run() error {
@@ -68,11 +70,16 @@ func run() error {
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
 	page := flag.String("page", "", "write the results into this Markdown file, between its markers")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
+	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.Parse()
 	if min(b.rounds, b.objects, b.files) < 1 {
 		return errors.New("-rounds, -objects and -files must be at least 1")
 	}
-	chosen := slices.DeleteFunc(cases(), func(c benchCase) bool { return !strings.Contains(c.name, *only) })
+	all := cases()
+	if strings.HasPrefix(*only, "soak") {
+		all = soakCases()
+	}
+	chosen := slices.DeleteFunc(all, func(c benchCase) bool { return !strings.Contains(c.name, *only) })
 	if len(chosen) == 0 {
 		return errors.New("no case has that name")
 	}
