@@ -46,7 +46,6 @@ extended attributes). Metadata that cannot be applied is reported.`,
 			if err := flags.check(); err != nil {
 				return err
 			}
-			defer collectLessOften()()
 			path := ""
 			if len(args) == 3 {
 				path = cleanPath(args[1])
@@ -105,6 +104,7 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	if err != nil {
 		return err
 	}
+	defer collectLessOften()()
 	b := e.NewBar("export", 0)
 	summed := sum(ctx, s, r.Entity, b)
 	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problem(b)

@@ -147,7 +147,6 @@ func (im *importing) runAll(ctx context.Context, e *env, file string, sources []
 		}
 		defer source.root.Close()
 	}
-	defer collectLessOften()()
 	r := &importRun{importing: im, e: e, sources: sources}
 	var err error
 	if im.dryRun {

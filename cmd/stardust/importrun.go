@@ -37,6 +37,7 @@ func (r *importRun) store(ctx context.Context, s *open.Session) error {
 			return err
 		}
 	}
+	defer collectLessOften()()
 	before, err := s.DB.Snapshot()
 	if err != nil {
 		return err
