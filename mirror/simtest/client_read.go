@@ -77,6 +77,9 @@ func (s *simulation) mustHit(o *op) func(l *life) bool {
 func (s *simulation) checkResult(ctx context.Context, l *life, o *op, result *objectstore.GetResult) error {
 	path := o.path()
 	want := s.content(path)
+	if s.config.beyond && o.read == mirror.ReadThrough && l.lies > 0 && result.Body != nil && result.Meta.Size != int64(len(want)) {
+		return s.checkMisannounced(ctx, l, o, result)
+	}
 	start, end, err := o.part.Resolve(int64(len(want)))
 	if err != nil {
 		s.failf("a read of %v of %q succeeded: %v", o.part, path, err)
@@ -100,6 +103,21 @@ func (s *simulation) checkResult(ctx context.Context, l *life, o *op, result *ob
 		return err
 	}
 	s.checkBytes(l, o, got, want[start:end])
+	return nil
+}
+
+// checkMisannounced checks a streamed miss that has passed on a wrong length from the remote, as a
+// direct read does: a whole body must fail, and a range must have the right bytes or fail.
+func (s *simulation) checkMisannounced(ctx context.Context, l *life, o *op, result *objectstore.GetResult) error {
+	got, err := s.readBody(ctx, l, o, result.Body)
+	if err = errors.Join(err, result.Body.Close()); err != nil {
+		return err
+	}
+	if want := s.content(o.path()); result.End == result.Meta.Size || result.End > int64(len(want)) {
+		s.failf("bytes: a read of %q ended well at a wrong length, %d for %d", o.path(), result.End, len(want))
+	} else {
+		s.checkBytes(l, o, got, want[result.Start:result.End])
+	}
 	return nil
 }
 
