@@ -95,11 +95,7 @@ func TestAServerAppliesThePolicyThatACommandSaves(t *testing.T) {
 	for i := range 3 {
 		fetch(t, server, http.MethodPut, "/dav/f", fmt.Sprint("version ", i))
 	}
-	for limit := time.Now().Add(time.Minute); !strings.Contains(succeeds(t, dir, "info db --json"), `"payloads":1,`); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("the old versions stay")
-		}
-	}
+	waitForOnePayload(t, dir, 9)
 }
 
 func TestAGuestNeedsItsOwnKey(t *testing.T) {
@@ -154,5 +150,29 @@ func TestKillsOfAHolderAndItsGuest(t *testing.T) {
 	succeeds(t, dir, "check db")
 	if names := succeeds(t, dir, "ls db"); names != "1\n2\n3\n4\n" {
 		t.Errorf("the database has %q", names)
+	}
+}
+
+func TestWatchAppliesThePolicy(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	saveFiles(t, dir, map[string]string{"in/f": "first"})
+	succeeds(t, dir, "import db in")
+	succeeds(t, dir, "forget db --keep-last 1 --save")
+	saveFiles(t, dir, map[string]string{"in/f": "the second"})
+	p := start(t, dir, "watch", "db", "in")
+	defer kill(p)
+	waitForOnePayload(t, dir, 10)
+}
+
+// waitForOnePayload waits until the database has nothing but one payload of a size.
+func waitForOnePayload(t *testing.T, dir string, size int) {
+	t.Helper()
+	want := fmt.Sprintf(`"payloads":1,"payloadBytes":%d,`, size)
+	for limit := time.Now().Add(time.Minute); !strings.Contains(succeeds(t, dir, "info db --json"), want); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(limit) {
+			t.Fatal("the old versions stay")
+		}
 	}
 }

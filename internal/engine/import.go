@@ -117,6 +117,7 @@ func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[
 			yield(transfer.Child{}, err)
 			return
 		}
+		defer t.engine.Pin(at)()
 		read := tree.Reader(func(fn func(*catalog.View) error) error { return t.engine.Catalog.Read(ctx, at, fn) })
 		for page, err := range read.Pages(directory, "", nil) {
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 )
 
-// meetTimeout bounds the exchange of proofs.
+// meetTimeout bounds each proof.
 const meetTimeout = 5 * time.Second
 
 // ErrNoHolder says that no process accepts this one as a guest.
@@ -73,24 +73,17 @@ const (
 	asHolder = "holder"
 )
 
-// run does two steps in order, unless that takes too long.
-func (m meeting) run(first, second func() error) error {
-	late := time.AfterFunc(meetTimeout, func() { _ = m.conn.Close() }) // the step reports it
-	defer late.Stop()
-	if err := first(); err != nil {
-		return err
-	}
-	return second()
-}
-
-// admit is the holder's side. A stranger gets no proof.
-func (m meeting) admit() error {
-	return m.run(func() error { return m.ask(asGuest) }, func() error { return m.answer(asHolder) })
+// limit ends the connection unless stop is called in time.
+func (m meeting) limit() (stop func() bool) {
+	return time.AfterFunc(meetTimeout, func() { _ = m.conn.Close() }).Stop // the next step reports it
 }
 
 // enter is the guest's side.
 func (m meeting) enter() error {
-	return m.run(func() error { return m.answer(asGuest) }, func() error { return m.ask(asHolder) })
+	if err := m.answer(asGuest); err != nil {
+		return err
+	}
+	return m.ask(asHolder)
 }
 
 func (m meeting) challenge(role string, nonce [16]byte) []byte {
@@ -99,6 +92,7 @@ func (m meeting) challenge(role string, nonce [16]byte) []byte {
 
 // ask has the other side prove itself.
 func (m meeting) ask(role string) error {
+	defer m.limit()()
 	var nonce [16]byte
 	_, _ = rand.Read(nonce[:]) // it never fails
 	if _, err := m.conn.Write(nonce[:]); err != nil {
@@ -116,6 +110,7 @@ func (m meeting) ask(role string) error {
 
 // answer proves this side.
 func (m meeting) answer(role string) error {
+	defer m.limit()()
 	var nonce [16]byte
 	if _, err := io.ReadFull(m.conn, nonce[:]); err != nil {
 		return err

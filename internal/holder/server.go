@@ -38,11 +38,13 @@ func Listen[M any](file File, version int, welcome func() (_ Handler[M], leave f
 	s := &Server{listener: listener, withdraw: withdraw, stop: stop}
 	s.work.Go(func() {
 		s.accept(ctx, func(conn net.Conn) {
-			if !s.arrive() {
+			m := meeting{conn, file, address, version}
+			// A stranger gets no proof, and cannot delay a shutdown.
+			if m.ask(asGuest) != nil || !s.arrive() {
 				return
 			}
 			defer s.depart()
-			if (meeting{conn, file, address, version}).admit() != nil {
+			if m.answer(asHolder) != nil {
 				return
 			}
 			handle, leave := welcome()
