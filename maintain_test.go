@@ -90,7 +90,7 @@ func (x *expiring) maintain() *logtest.Log {
 
 func (x *expiring) eventually(what string, done func() bool) {
 	x.Helper()
-	for limit := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
+	for limit := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) { //nolint:forbidigo // nothing announces an expiry
 		if time.Now().After(limit) {
 			x.Fatalf("never saw %s", what)
 		}

@@ -170,7 +170,7 @@ func TestWatchAppliesThePolicy(t *testing.T) {
 func waitForOnePayload(t *testing.T, dir string, size int) {
 	t.Helper()
 	want := fmt.Sprintf(`"payloads":1,"payloadBytes":%d,`, size)
-	for limit := time.Now().Add(time.Minute); !strings.Contains(succeeds(t, dir, "info db --json"), want); time.Sleep(200 * time.Millisecond) {
+	for limit := time.Now().Add(time.Minute); !strings.Contains(succeeds(t, dir, "info db --json"), want); time.Sleep(200 * time.Millisecond) { //nolint:forbidigo // nothing announces an expiry
 		if time.Now().After(limit) {
 			t.Fatal("the old versions stay")
 		}
