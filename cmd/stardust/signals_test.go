@@ -14,10 +14,10 @@ func TestARepeatedSignalIsStillCaught(t *testing.T) {
 		ctx, signal := context.WithCancel(t.Context())
 		defer restoreLater(ctx, func() { restored.Store(true) })()
 		signal()
-		if time.Sleep(100 * time.Millisecond); restored.Load() {
+		if <-time.After(100 * time.Millisecond); restored.Load() {
 			t.Error("a repetition would end the process")
 		}
-		if time.Sleep(time.Second); !restored.Load() {
+		if <-time.After(time.Second); !restored.Load() {
 			t.Error("a second signal would not end the process")
 		}
 	})
