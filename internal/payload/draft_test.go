@@ -11,16 +11,24 @@ import (
 )
 
 // TestPublishingLooksAtTheRowsThatAreThereThen stores a payload whose chunk is in
-// the file already, and publishes it where no row names the chunk any more.
+// the file already, and publishes it where no row names the chunk any more. That
+// takes a copy of the record, and fails without the record.
 func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
 	p, other := newPlace(t, 64<<20), newPlace(t, 64<<20)
 	data := noise.Bytes(1, 1000)
 	p.upload(t, data)
 	other.upload(t, noise.Bytes(2, 1000)) // takes the row that the first place had
-	d := p.draft(t, data)
+	d, late := p.draft(t, data), p.draft(t, data)
 	defer d.Abandon()
-	err := other.catalog.Write(t.Context(), d.Publish)
-	if !errors.Is(err, ErrGone) {
+	defer late.Abandon()
+	old := d.chunks[0].stored.row
+	if err := other.catalog.Write(t.Context(), d.Publish); err != nil || !d.chunks[0].fresh() || d.chunks[0].location.Offset == old.Offset {
+		t.Errorf("publish without the row: record at %d, %v", d.chunks[0].location.Offset, err)
+	}
+	if err := p.file.WriteAt(old.Offset, make([]byte, old.Stored)); err != nil {
+		t.Fatal(err)
+	}
+	if err := newPlace(t, 64<<20).catalog.Write(t.Context(), late.Publish); !errors.Is(err, ErrGone) {
 		t.Errorf("publish without the chunk: %v", err)
 	}
 }
