@@ -223,14 +223,16 @@ func (h *logFlags) versions(ctx context.Context, e *env, s *open.Session, path s
 		if versions[i].Since < h.from.number {
 			continue
 		}
-		if err := h.version(e, s, &versions[i]); err != nil {
+		replaced := i+1 < len(versions) && versions[i+1].Since == versions[i].Until
+		if err := h.version(e, s, &versions[i], replaced); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *logFlags) version(e *env, s *open.Session, v *history.Version) error {
+// version prints one. A file that another replaced, as in a save by rename, is not called removed.
+func (h *logFlags) version(e *env, s *open.Session, v *history.Version, replaced bool) error {
 	if h.json {
 		return e.PrintJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
 	}
@@ -239,7 +241,7 @@ func (h *logFlags) version(e *env, s *open.Session, v *history.Version) error {
 		size, digest = h.format(e, v.Size), v.Digest.String()[:12]
 	}
 	end := ""
-	if v.Removed {
+	if v.Removed && !replaced {
 		end = fmt.Sprintf("  (removed by revision %d)", v.Until)
 	}
 	e.Printf("revision %-8d %s  %12s  %-12s  %s%s\n", v.Since, revisionTimestamp(s, v.Since, v.Time), size, digest, e.Name(v.Path), end)

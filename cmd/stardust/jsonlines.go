@@ -11,8 +11,8 @@ func jsonFlag(cmd *cobra.Command, value *bool) {
 	cmd.Flags().BoolVar(value, "json", false, "print JSON, one document per line")
 }
 
-// node is a record with its path, as --json prints it: the members of the
-// objects spec's records, in their order, after the path.
+// node is a record with its path, as --json prints it: the path, and then the members of
+// a record in the order of docs/objects.md.
 type node struct {
 	Path     string              `json:"path"`
 	Entity   int64               `json:"entity"`
