@@ -196,10 +196,6 @@ func TestBadInputIsNamed(t *testing.T) {
 			b.remove(batchlog.Path(1))
 			return string(batchlog.Path(1))
 		}, ErrDamaged, "from a copy", all},
-		"something else in the log": {func(b *badBucket) string {
-			b.write("log/readme.txt", []byte("hello"))
-			return "log/readme.txt"
-		}, ErrDamaged, "", []string{"push", "pull", "clone", "fsck", "gc"}},
 		"a pack deleted": {func(b *badBucket) string { b.remove(b.packs[1]); return string(b.packs[1]) }, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck"}},
 		"a pack cut": {func(b *badBucket) string {
 			data := b.read(b.packs[1])

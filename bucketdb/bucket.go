@@ -95,9 +95,13 @@ func openOrCreate(ctx context.Context, store objectstore.Store) (*bucket, error)
 		if err != nil {
 			return nil, err
 		}
-		return nil, damage.Errorf("%s has %q but no %q: somebody deleted it", store, meta.Path, genesisPath)
+		if _, ok := batchlog.Number(meta.Path); ok {
+			return nil, damage.Errorf("%s has %q but no %q: somebody deleted it", store, meta.Path, genesisPath)
+		}
 	}
-	if err := objectstore.ProbeCreate(ctx, store, ""); err != nil {
+	if err := objectstore.ProbeCreate(ctx, store, ""); errors.Is(err, objectstore.ErrUnsupported) {
+		return nil, fmt.Errorf("%w; without them two writers could overwrite each other's commits. Use a store that has them, or copy a backup of the file there", err)
+	} else if err != nil {
 		return nil, err
 	}
 	var g batch.Genesis

@@ -158,14 +158,9 @@ func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		n, ok := batchlog.Number(meta.Path)
-		if !ok {
-			err = c.found(damage.Errorf("%q in %s is not the name of a batch", meta.Path, c.bucket.store))
+		if n, ok := batchlog.Number(meta.Path); ok {
+			last = max(last, n)
 		}
-		if err != nil {
-			return 0, err
-		}
-		last = max(last, n)
 	}
 	return last, nil
 }

@@ -50,7 +50,8 @@ type LiveOptions struct {
 	// Changed is called when other writers' commits arrive, with the latest revision,
 	// one call at a time.
 	Changed func(revision int64)
-	// Timeout is how long a write waits for the bucket; zero means a minute.
+	// Timeout is how long a write waits for the bucket; zero means a minute. Time in which the
+	// drivers for S3, Google and Azure move bytes does not count.
 	Timeout time.Duration
 	// Linger is how long a write waits for others to share its batch, so that fewer and
 	// larger batches are written. Writes that arrive while a batch is in flight always

@@ -20,6 +20,8 @@ type TrackOptions struct {
 	Changed func(revision int64)
 	// Problem is called for each failure that is tried again.
 	Problem func(error)
+	// Current is called each time that the file is found or made level with the bucket.
+	Current func()
 	// Sleep waits; nil means a real timer.
 	Sleep func(ctx context.Context, d time.Duration) error
 }
@@ -72,6 +74,8 @@ func (t *tracker) run(ctx context.Context) error {
 			if t.pull = nil; o.Problem != nil {
 				o.Problem(err)
 			}
+		} else if o.Current != nil {
+			o.Current()
 		}
 		wait = nextPoll(wait, o.Every, report.Batches > 0)
 		if err := o.Sleep(ctx, wait); err != nil {

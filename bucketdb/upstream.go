@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -17,8 +18,8 @@ import (
 // read from within it.
 func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	// Every caller of the group waits, each with a context of its own.
-	ctx, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
-	defer cancel()
+	ctx := silence.WithLimit(context.Background(), l.options.Timeout)
+	defer ctx.Stop()
 	if lost := l.witness.lost.Load(); lost != nil {
 		return notWritten(*lost)
 	}
@@ -42,6 +43,7 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 			return outcome(err)
 		}
 		l.content.place(tx, p.last)
+		ctx.Reset()
 	}
 	l.trip, l.lost = (3*l.trip+min(time.Since(began), longestTrip))/4, 0
 	l.reached(p.last)
@@ -124,11 +126,12 @@ func (l *live) NotHere(err error) error {
 
 // Follow implements commit.Upstream: it is a pull of the batches after the last.
 func (l *live) Follow(apply commit.ApplyFunc) error {
-	ctx, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
-	defer cancel()
+	ctx := silence.WithLimit(context.Background(), l.options.Timeout)
+	defer ctx.Stop()
 	f, err := l.follower(ctx, apply)
 	for came := true; came && err == nil; {
 		came, err = f.next(ctx)
+		ctx.Reset()
 	}
 	if f != nil {
 		f.told()

@@ -45,6 +45,14 @@ func TestProbeFindsCreatesThatAreNotHonored(t *testing.T) {
 	if err := objectstore.ProbeCreate(t.Context(), denied, ""); !errors.Is(err, objectstore.ErrPermissionDenied) {
 		t.Error(err)
 	}
+	for fault, want := range map[storetest.Fault]error{{After: io.ErrUnexpectedEOF}: nil, {Before: objectstore.ErrUnsupported}: objectstore.ErrUnsupported} {
+		s := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
+			return map[string]storetest.Fault{objectstore.OpPut: fault}[op]
+		}})
+		if err := objectstore.ProbeCreate(t.Context(), s, ""); !errors.Is(err, want) || err != nil && strings.Contains(err.Error(), "\n") {
+			t.Errorf("%+v: %v", fault, err)
+		}
+	}
 	for meta, err := range inner.List(t.Context(), nil) {
 		t.Errorf("the probe left %q, %v", meta.Path, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -63,15 +64,23 @@ func ProbeCreate(ctx context.Context, store Store, prefix Path) (err error) {
 		}
 	}
 	switch {
+	case errors.Is(failed, ErrUnsupported):
+		return unsupported("the store refuses them (%v)", errs[slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrUnsupported) })])
 	case failed != nil:
 		return failed
 	case len(winners) > 1:
 		return unsupported("%d of %d racing ones succeeded", len(winners), probeRacers)
-	case len(winners) == 0:
-		return errors.Join(errs...)
 	}
 	data, _, err := ReadAll(ctx, store, path)
-	if err != nil {
+	switch {
+	case len(winners) == 0 && err != nil:
+		return errors.Join(errs...)
+	case len(winners) == 0: // the winner's answer was lost, and the others were refused
+		if !slices.ContainsFunc(errs, func(err error) bool { return errors.Is(err, ErrAlreadyExists) }) {
+			return errors.Join(errs...)
+		}
+		return nil
+	case err != nil:
 		return err
 	}
 	if string(data) != string(probeBody(winners[0])) {

@@ -20,8 +20,8 @@ func newPullCommand(e *env) *cobra.Command {
 		Use:   "pull FILE [FROM]",
 		Short: "Fetch new commits into a database",
 		Long: `Update FILE with new data from the database at FROM: a bucket URL, a directory, or a
-database file. FROM defaults to FILE's origin. Every chunk and every file's content
-is verified.
+database file. FROM defaults to FILE's origin, or else to the one place that it was
+pushed to. Every chunk and every file's content is verified.
 
 An interrupted pull keeps its progress, and the next one resumes. If the histories
 have diverged, nothing is changed and the error says where they diverged.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,8 +24,8 @@ func newPushCommand(e *env) *cobra.Command {
 		Use:   "push FILE [TO]",
 		Short: "Send new commits to a bucket or another file",
 		Long: `Send new data to the database at TO: a URL such as s3://bucket/path, a directory, or
-a database file. TO defaults to FILE's origin. The first push creates the database
-there. FILE may be in use.
+a database file. TO defaults to FILE's origin, or else to the one place that it was
+pushed to. The first push creates the database there. FILE may be in use.
 
 An interrupted push keeps its progress, and the next one resumes. If the histories
 have diverged, nothing is sent and the error says where they diverged.
@@ -68,7 +69,7 @@ whether or not FILE is encrypted.`,
 }
 
 // otherPlace returns the place that the second argument names, or that the
-// database came from.
+// database came from, or was pushed to.
 func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place, error) {
 	if len(args) < 2 {
 		origin, err := bucketdb.Origin(ctx, db)
@@ -76,7 +77,7 @@ func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place
 			return open.Place{}, err
 		}
 		if origin == "" {
-			return open.Place{}, ui.Usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", ui.Quote(args[0]))
+			return onlyPush(db, args[0])
 		}
 		return open.FindPlace(origin)
 	}
@@ -85,6 +86,23 @@ func otherPlace(ctx context.Context, db *stardust.DB, args []string) (open.Place
 		err = p.CheckOther(args[0])
 	}
 	return p, err
+}
+
+// wholeName is the length in bytes up to which bucketdb.Pushes returns a name as it was recorded.
+const wholeName = 400
+
+// onlyPush returns the place that a file was pushed to, if there is just one.
+func onlyPush(db *stardust.DB, file string) (open.Place, error) {
+	places, err := bucketdb.Pushes(db)
+	switch {
+	case err != nil:
+		return open.Place{}, err
+	case len(places) == 0, len(places) == 1 && (len(places[0]) > wholeName || !strings.ContainsAny(places[0], `/\`)):
+		return open.Place{}, ui.Usagef("%s has no recorded origin; name the other place, such as s3://bucket/path", ui.Quote(file))
+	case len(places) > 1:
+		return open.Place{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), places)
+	}
+	return open.FindPlace(places[0])
 }
 
 // pushing is a push command.
@@ -129,7 +147,7 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open
 			return p.env.MayCreate(open.Redacted(to.Text))
 		}
 		if p.toOrigin && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-			return errors.New("the file came from here, but the database is gone; name the URL to start a new one")
+			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
 		}
 		keys := &p.env.Keys
 		if keys.Given() && !keys.Encrypt && !p.plain && !db.Encrypted() && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {

@@ -241,7 +241,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 		site := &server.Options{
 			Name: name, BasePath: f.basePath, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
-			KeepUploads: f.keepUploads, Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
+			KeepUploads: f.keepUploads, Behind: db.Behind, Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
 		}
 		if !f.readOnly {
 			site.Uploads, site.Locks = file+uploadsSuffix, file+locksSuffix

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -125,6 +126,43 @@ func TestAReadOnlyServerFollowsItsBucket(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Errorf("a write over S3: %v", err)
 	}
+}
+
+func TestAReplicaSaysWhileItCannotFollowAndGoesOn(t *testing.T) {
+	dir := t.TempDir()
+	must := func(args ...string) {
+		t.Helper()
+		if code, _, stderr := stardustCommand(t, dir, args...); code != ui.ExitOK {
+			t.Fatalf("%q: %s", args, stderr)
+		}
+	}
+	bucket := "file://" + filepath.Join(dir, "bucket")
+	must("mkdir", "db", "first", "--upstream", bucket)
+	must("clone", bucket, "replica")
+	reader := serveSocket(t, filepath.Join(dir, "replica"), "--read-only", "--upstream", bucket)
+	await := func(path string, want int) {
+		t.Helper()
+		for range 600 {
+			if code, _ := fetch(t, reader, "GET", path, ""); code == want {
+				return
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		t.Fatalf("%s never answered %d", path, want)
+	}
+	await("/readyz", http.StatusOK)
+	batches, _ := filepath.Glob(filepath.Join(dir, "bucket", "log", "0*"))
+	damaged := filepath.Join(dir, "bucket", "log", fmt.Sprintf("%020d", len(batches)+1))
+	if err := os.WriteFile(damaged, []byte("no batch"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	await("/readyz", http.StatusServiceUnavailable)
+	if err := os.Remove(damaged); err != nil {
+		t.Fatal(err)
+	}
+	must("mkdir", "db", "second", "--upstream", bucket)
+	await("/v1/files/second/", http.StatusOK)
+	await("/readyz", http.StatusOK)
 }
 
 func TestSeveralDatabasesHaveNames(t *testing.T) {

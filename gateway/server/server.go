@@ -242,9 +242,12 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
 		plain(w, http.StatusOK, "ok")
 		return
 	case "/readyz":
-		if s.closing.Load() {
+		switch {
+		case s.closing.Load():
 			plain(w, http.StatusServiceUnavailable, "stopping")
-		} else {
+		case slices.ContainsFunc(s.sites, func(site *Site) bool { return site.options.Behind != nil && site.options.Behind() }):
+			plain(w, http.StatusServiceUnavailable, "behind")
+		default:
 			plain(w, http.StatusOK, "ready")
 		}
 		return

@@ -49,6 +49,9 @@ type Options struct {
 	Secure bool
 	// Closing ends streams of changes when it is closed.
 	Closing <-chan struct{}
+	// Behind, if not nil, reports whether a replica cannot follow its bucket; /readyz then
+	// answers 503. It is called concurrently.
+	Behind func() bool
 	// Logger gets the errors and causes that clients are not told; nil means none.
 	Logger *slog.Logger
 	// Now is the clock; nil means time.Now.

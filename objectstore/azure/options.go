@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 
@@ -41,9 +42,11 @@ type Options struct {
 	Credential azcore.TokenCredential
 	// Anonymous sends requests without credentials.
 	Anonymous bool
-	// HTTPClient sends the requests; nil means one of the store's own, which
-	// gives up on a server that does not answer for a minute.
+	// HTTPClient sends the requests; nil means one of the store's own.
 	HTTPClient *http.Client
+	// Silence is how long the server may neither take nor send a byte before the request fails
+	// with a transient error; zero means a minute.
+	Silence time.Duration
 }
 
 // normalize returns the options with their defaults, or ErrInvalidOption.

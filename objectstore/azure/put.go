@@ -46,7 +46,14 @@ func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore
 		HTTPHeaders: h, Metadata: metadata, Tags: options.Tags, AccessConditions: conditions,
 	})
 	if err != nil {
-		return nil, writeError(source.Cause(err), options.Mode)
+		err = writeError(source.Cause(err), options.Mode)
+		// A token that may create but not overwrite is denied before the condition is looked at.
+		if options.Mode == objectstore.Create && errors.Is(err, objectstore.ErrPermissionDenied) {
+			if _, absent := s.blob(path).GetProperties(ctx, nil); absent == nil {
+				err = objectstore.ErrAlreadyExists
+			}
+		}
+		return nil, err
 	}
 	return &objectstore.PutResult{ETag: unquote(answer.ETag), Version: value(answer.VersionID)}, nil
 }

@@ -3,11 +3,9 @@ package azure
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -16,12 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
-)
-
-// How long a server may take to be reached and to begin its answer.
-const (
-	dialTimeout   = 10 * time.Second
-	answerTimeout = time.Minute
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Store is a container. It may be used concurrently and needs no closing.
@@ -58,10 +51,10 @@ func New(options Options) (*Store, error) {
 
 func client(o Options) (*container.Client, error) {
 	if o.HTTPClient == nil {
-		o.HTTPClient = &http.Client{Transport: transport()}
+		o.HTTPClient = &http.Client{Transport: wire.Transport()}
 	}
 	options := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
-		Transport: o.HTTPClient,
+		Transport: wire.Watch(o.HTTPClient, o.Silence),
 		// The caller repeats: only it knows what may be repeated.
 		Retry:     policy.RetryOptions{MaxRetries: -1},
 		Telemetry: policy.TelemetryOptions{Disabled: true},
@@ -89,21 +82,6 @@ func client(o Options) (*container.Client, error) {
 func signature(sas string) string {
 	query, _ := url.ParseQuery(strings.TrimPrefix(sas, "?")) // it has what is well formed
 	return query.Get("sig")
-}
-
-// transport returns a transport that notices when a server does not answer, and
-// leaves compressed objects as they are.
-func transport() *http.Transport {
-	return &http.Transport{
-		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		TLSHandshakeTimeout:   dialTimeout,
-		ResponseHeaderTimeout: answerTimeout,
-		ExpectContinueTimeout: time.Second,
-		IdleConnTimeout:       90 * time.Second,
-		MaxIdleConnsPerHost:   64,
-		DisableCompression:    true,
-	}
 }
 
 // String returns the container's URL, without secrets.

@@ -38,10 +38,12 @@ type Options struct {
 	// Tokens are the credentials; nil means the application default
 	// credentials, which the environment configures.
 	Tokens oauth2.TokenSource
-	// HTTPClient sends the requests; nil means one of the store's own, which gives
-	// up on a server that does not answer for a minute. If it is given and Tokens
-	// is nil, it must add the credentials itself.
+	// HTTPClient sends the requests; nil means one of the store's own. If it is given
+	// and Tokens is nil, it must add the credentials itself.
 	HTTPClient *http.Client
+	// Silence is how long the server may neither take nor send a byte before the request fails
+	// with a transient error; zero means a minute.
+	Silence time.Duration
 	// Now is the clock for the times shown of uploads in progress; nil means
 	// time.Now.
 	Now func() time.Time

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -14,12 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
-)
-
-// How long a server may take to be reached and to begin its answer.
-const (
-	dialTimeout   = 10 * time.Second
-	answerTimeout = time.Minute
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Store is a bucket. It may be used concurrently and needs no closing.
@@ -63,14 +57,14 @@ func New(ctx context.Context, options Options) (*Store, error) {
 
 // client returns the HTTP client that adds the credentials, and notes them in secrets.
 func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Client, error) {
-	if o.HTTPClient != nil && o.Tokens == nil {
-		return o.HTTPClient, nil
-	}
 	plain := o.HTTPClient
 	if plain == nil {
-		plain = &http.Client{Transport: transport()}
+		transport := wire.Transport()
+		transport.ForceAttemptHTTP2 = true
+		plain = &http.Client{Transport: transport}
 	}
-	if o.Anonymous {
+	plain = wire.Watch(plain, o.Silence)
+	if o.Anonymous || o.HTTPClient != nil && o.Tokens == nil {
 		return plain, nil
 	}
 	// Tokens are fetched, again and again, by requests of this client, and
@@ -104,22 +98,6 @@ func (n notedTokens) Token() (*oauth2.Token, error) {
 		n.secrets.Add(token.AccessToken, token.RefreshToken)
 	}
 	return token, err
-}
-
-// transport returns a transport that notices when a server does not answer, and
-// leaves compressed objects as they are.
-func transport() *http.Transport {
-	return &http.Transport{
-		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		TLSHandshakeTimeout:   dialTimeout,
-		ResponseHeaderTimeout: answerTimeout,
-		ExpectContinueTimeout: time.Second,
-		IdleConnTimeout:       90 * time.Second,
-		MaxIdleConnsPerHost:   64,
-		ForceAttemptHTTP2:     true,
-		DisableCompression:    true,
-	}
 }
 
 // String returns the bucket's URL, with the endpoint when it is not Google's.

@@ -15,14 +15,14 @@ type attempts struct {
 	options *Options
 	op      string
 	path    objectstore.Path
-	begin   time.Time
+	begin   time.Time // of the failures in a row
 	failed  int   // attempts that failed in a row
 	last    error // what the one before failed with
 	pending bool  // an attempt may have taken effect, or may yet
 }
 
 func (s *store) attempts(op string, path objectstore.Path) *attempts {
-	return &attempts{options: &s.options, op: op, path: path, begin: s.options.Now()}
+	return &attempts{options: &s.options, op: op, path: path}
 }
 
 // again waits and returns nil when the call that failed with err is to be made
@@ -35,7 +35,9 @@ func (a *attempts) again(ctx context.Context, err error) error {
 	case ended != nil:
 		return a.ended(ended, err)
 	}
-	a.failed++
+	if a.failed++; a.failed == 1 {
+		a.begin = a.options.Now()
+	}
 	wait := max(a.options.Backoff.Delay(a.failed-1, a.options.Random()), objectstore.RetryAfter(err))
 	if !a.options.MaxRetries.Allow(a.failed - 1) {
 		return a.giveUp(err)
@@ -61,7 +63,7 @@ func (a *attempts) ended(ended, err error) error {
 
 // progress says that the call got further: it is not failing any more.
 func (a *attempts) progress() {
-	a.failed, a.begin = 0, a.options.Now()
+	a.failed = 0
 }
 
 // repeated reports whether an earlier attempt's answer was lost.

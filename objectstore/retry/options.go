@@ -29,8 +29,8 @@ type Options struct {
 	// MaxRetries is how often a call is repeated; zero means 10. Negative numbers
 	// other than objectstore.NoRetries mean no bound.
 	MaxRetries objectstore.Retries
-	// Timeout bounds the time from the first attempt to the beginning of the
-	// last one; zero means 3 minutes, less than zero no bound.
+	// Timeout bounds the time from the first failure to the beginning of the
+	// last attempt; zero means 3 minutes, less than zero no bound.
 	Timeout time.Duration
 	// UniqueBodies says that the bodies of conditional writes are unique to their
 	// call, for instance because they contain a random number. When such a write

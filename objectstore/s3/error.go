@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/aws/smithy-go"
@@ -20,6 +21,9 @@ import (
 func classify(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || objectstore.IsTransient(err) {
 		return err
+	}
+	if region := otherRegion(err); region != "" {
+		return fmt.Errorf("%w: the bucket is in the region %s: add region=%[2]s to the URL, or set AWS_REGION", objectstore.ErrInvalidOption, region)
 	}
 	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		if sentinel := sentinelOf(api.ErrorCode()); sentinel != nil {
@@ -36,6 +40,21 @@ func classify(err error) error {
 		return objectstore.Transient(err, 0)
 	}
 	return err
+}
+
+// otherRegion returns the bucket's region, if a request was refused for going to another.
+func otherRegion(err error) string {
+	response, ok := errors.AsType[*smithyhttp.ResponseError](err)
+	if !ok || response.Response == nil || response.Response.Response == nil {
+		return ""
+	}
+	region := response.Response.Header.Get("X-Amz-Bucket-Region")
+	api, ok := errors.AsType[smithy.APIError](err)
+	misdirected := response.HTTPStatusCode() == http.StatusMovedPermanently || ok && api.ErrorCode() == "AuthorizationHeaderMalformed"
+	if !misdirected || strings.Trim(region, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
+		return ""
+	}
+	return region
 }
 
 // sentinelOf returns the sentinel that an error code of S3 stands for, or nil.

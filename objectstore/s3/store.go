@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // Options are the options of [New].
@@ -50,6 +52,9 @@ type Options struct {
 	// PartSize is the size in bytes of the ranges by which objects too large
 	// for one copy request are copied. Zero means 1 GiB.
 	PartSize int64
+	// Silence is how long the server may neither take nor send a byte before the request fails
+	// with a transient error; zero means a minute.
+	Silence time.Duration
 }
 
 // Store keeps objects in a bucket. It implements [objectstore.MultipartStore],
@@ -116,6 +121,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		if options.Endpoint != "" {
 			o.BaseEndpoint = &options.Endpoint
 		}
+		o.HTTPClient = wire.Watched{Send: o.HTTPClient.Do, Limit: options.Silence}
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
 		// S3 sends no checksum with parts of an object, which the SDK would
 		// report with every ranged read.
@@ -136,7 +142,7 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 	}
 	client := o.HTTPClient
 	if client == nil {
-		client = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+		client = awshttp.NewBuildableClient().WithDialerOptions(wire.Unbuffer).WithTransportOptions(func(t *http.Transport) {
 			t.MaxIdleConnsPerHost = 128
 			t.MaxIdleConns = 256
 			t.ReadBufferSize = 64 << 10

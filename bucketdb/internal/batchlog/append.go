@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
@@ -54,7 +55,7 @@ func refused(err error) bool {
 // readBack reads a batch back to learn the outcome of a write, even if the caller has
 // stopped waiting.
 func (l *Log) readBack(ctx context.Context, n int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	return l.read(ctx, Path(n))
+	timer := silence.WithLimit(context.WithoutCancel(ctx), 30*time.Second)
+	defer timer.Stop()
+	return l.read(timer, Path(n))
 }

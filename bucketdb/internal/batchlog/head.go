@@ -78,11 +78,9 @@ func (l *Log) after(ctx context.Context, n int64) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		number, ok := Number(meta.Path)
-		if !ok {
-			return 0, damage.Errorf("%q in %s is not the name of a batch", meta.Path, l.store)
+		if number, ok := Number(meta.Path); ok { // or a stray object, such as desktop.ini
+			return number, nil
 		}
-		return number, nil
 	}
 	return 0, nil
 }

@@ -9,8 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
-
-	"golang.org/x/sync/errgroup"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -30,8 +29,8 @@ type Database struct {
 	// refreshed says that it is open for reading, and may pull new commits from
 	// --upstream.
 	refreshed bool
-	// bucket opens the store of which it is a replica; nil if none is needed.
-	bucket func(context.Context) (objectstore.Store, error)
+	// behind is set while it should follow --upstream, and cannot.
+	behind atomic.Bool
 }
 
 // Close ends everything, and returns the first error.
@@ -184,9 +183,8 @@ func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
 
 // FetchFrom is fetchFor with the bucket's URL.
 func (o *Opener) FetchFrom(ctx context.Context, db *Database, url string) error {
-	db.bucket = o.storeOnDemand(url, db)
 	log := o.ServiceLogger()
-	f, err := bucketdb.Fetch(ctx, db.DB, db.bucket, &bucketdb.FetchOptions{
+	f, err := bucketdb.Fetch(ctx, db.DB, o.storeOnDemand(url, db), &bucketdb.FetchOptions{
 		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
 	})
 	if err != nil {
@@ -233,23 +231,6 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 		o.track(ctx, db)
 	}
 	return db, err
-}
-
-// track pulls from --upstream until the database is closed. Reads go on after an error that
-// ends it; closing the database returns that error.
-func (o *Opener) track(ctx context.Context, db *Database) {
-	log := o.ServiceLogger()
-	ctx, stop := context.WithCancel(ctx)
-	var work errgroup.Group
-	work.Go(func() error {
-		err := bucketdb.Track(ctx, db.DB, db.bucket, &bucketdb.TrackOptions{Problem: func(err error) { log.Warn("bucket", "error", err) }})
-		if ctx.Err() != nil {
-			return nil
-		}
-		log.Error("the file no longer follows the bucket", "error", err)
-		return AboutStore(o.Upstream, err)
-	})
-	db.ends = append(db.ends, func() error { stop(); return work.Wait() })
 }
 
 // openToWrite opens a database for writing. With --upstream the bucket has each commit

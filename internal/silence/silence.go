@@ -1,0 +1,110 @@
+// Package silence ends work that gets nowhere, however long work that progresses may take.
+package silence
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// A Timer is a context whose deadline stands still while bytes move; see [Moved]. Its error is
+// context.DeadlineExceeded, or its parent's. All methods may be called concurrently.
+type Timer struct {
+	context.Context //nolint:containedctx // it is a context
+
+	limit   time.Duration
+	outer   *Timer
+	done    chan struct{}
+	release func() bool
+
+	mu       sync.Mutex
+	timer    *time.Timer
+	deadline time.Time
+	credited time.Time // until when the deadline has stood still
+	err      error
+}
+
+type timerKey struct{}
+
+// WithLimit returns a context that ends once limit has passed in which nothing moved. The
+// caller calls Stop.
+func WithLimit(parent context.Context, limit time.Duration) *Timer {
+	t := &Timer{Context: parent, limit: limit, done: make(chan struct{})}
+	t.outer, _ = parent.Value(timerKey{}).(*Timer)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.credited = now()
+	t.deadline = t.credited.Add(limit)
+	t.timer = time.AfterFunc(limit, t.look)
+	t.release = context.AfterFunc(parent, func() { t.end(parent.Err()) })
+	return t
+}
+
+// Moved says that a transfer under ctx has advanced since a time, which therefore does not count.
+// It does not start the limit anew: attempts that keep failing use it up between them.
+func Moved(ctx context.Context, since time.Time) {
+	t, _ := ctx.Value(timerKey{}).(*Timer)
+	for ; t != nil; t = t.outer {
+		t.mu.Lock()
+		from, to := t.credited, now()
+		if since.After(from) {
+			from = since
+		}
+		t.deadline, t.credited = t.deadline.Add(to.Sub(from)), to
+		t.mu.Unlock()
+	}
+}
+
+// Reset starts the limit anew, after a step that will not be repeated.
+func (t *Timer) Reset() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.credited = now()
+	t.deadline = t.credited.Add(t.limit)
+}
+
+// Stop ends the context.
+func (t *Timer) Stop() { t.end(context.Canceled) }
+
+// Done implements context.Context.
+func (t *Timer) Done() <-chan struct{} { return t.done }
+
+// Err implements context.Context.
+func (t *Timer) Err() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.err
+}
+
+// Value implements context.Context.
+func (t *Timer) Value(key any) any {
+	if key == (timerKey{}) {
+		return t
+	}
+	return t.Context.Value(key)
+}
+
+func (t *Timer) look() {
+	t.mu.Lock()
+	left := t.deadline.Sub(now())
+	if left > 0 && t.err == nil {
+		t.timer.Reset(left)
+	}
+	t.mu.Unlock()
+	if left <= 0 {
+		t.end(context.DeadlineExceeded)
+	}
+}
+
+func (t *Timer) end(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.err == nil {
+		t.err = err
+		t.timer.Stop()
+		t.release()
+		close(t.done)
+	}
+}
+
+func now() time.Time { return time.Now() } //nolint:forbidigo // how long it takes, whatever the time is
