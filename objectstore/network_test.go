@@ -87,7 +87,7 @@ func TestProgressNeverTimesOut(t *testing.T) {
 		}
 		for range size {
 			send(w, "x")
-			time.Sleep(limit * 3 / 2 / size)
+			time.Sleep(limit * 3 / 2 / size) //nolint:forbidigo // a slow link
 		}
 	}, func(t *testing.T, store objectstore.Store) {
 		whole := silence.WithLimit(t.Context(), limit) // as a live database has

@@ -146,7 +146,7 @@ func TestAReplicaSaysWhileItCannotFollowAndGoesOn(t *testing.T) {
 			if code, _ := fetch(t, reader, "GET", path, ""); code == want {
 				return
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) //nolint:forbidigo // nothing announces readiness
 		}
 		t.Fatalf("%s never answered %d", path, want)
 	}

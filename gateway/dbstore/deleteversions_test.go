@@ -145,7 +145,7 @@ func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer handler.Close(context.Background()) //nolint:usetesting // it has no uploads of its own
+	defer handler.Close(context.Background())
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	c, bucket := client(server.URL, "access"), aws.String("data")

@@ -17,7 +17,7 @@ func TestOnlyTimeInWhichNothingMovesCounts(t *testing.T) {
 		"two slow transfers": {func(ctx *Timer) {
 			for range 60 {
 				since := time.Now()
-				time.Sleep(10 * time.Second)
+				time.Sleep(10 * time.Second) //nolint:forbidigo // synctest's clock
 				Moved(ctx, since)
 				Moved(ctx, since)
 			}
@@ -25,12 +25,12 @@ func TestOnlyTimeInWhichNothingMovesCounts(t *testing.T) {
 		"attempts that fail": {func(ctx *Timer) {
 			for range 3 {
 				since := time.Now()
-				time.Sleep(5 * time.Second)
+				time.Sleep(5 * time.Second) //nolint:forbidigo // synctest's clock
 				Moved(ctx, since)
-				time.Sleep(10 * time.Second)
+				time.Sleep(10 * time.Second) //nolint:forbidigo // synctest's clock
 			}
 		}, 75 * time.Second},
-		"a step": {func(ctx *Timer) { time.Sleep(50 * time.Second); ctx.Reset() }, 110 * time.Second},
+		"a step": {func(ctx *Timer) { time.Sleep(50 * time.Second); ctx.Reset() }, 110 * time.Second}, //nolint:forbidigo // synctest's clock
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, timer := time.Now(), WithLimit(t.Context(), time.Minute)

@@ -16,9 +16,9 @@ type attempts struct {
 	op      string
 	path    objectstore.Path
 	begin   time.Time // of the failures in a row
-	failed  int   // attempts that failed in a row
-	last    error // what the one before failed with
-	pending bool  // an attempt may have taken effect, or may yet
+	failed  int       // attempts that failed in a row
+	last    error     // what the one before failed with
+	pending bool      // an attempt may have taken effect, or may yet
 }
 
 func (s *store) attempts(op string, path objectstore.Path) *attempts {
