@@ -254,6 +254,26 @@ func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 	}
 }
 
+func TestContentLeavesOnceTheBucketHasIt(t *testing.T) {
+	const most = 1 << 20
+	var small *DB
+	store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		if op == objectstore.OpPut && strings.HasPrefix(string(path), packPrefix) { // when nothing may leave yet
+			return storetest.Fault{Before: small.live.content.keeper.Trim(t.Context())}
+		}
+		return storetest.Fault{}
+	}})
+	path := filepath.Join(need.FastDir(t), "small")
+	small = openLiveAt(t, store, path, &LiveOptions{Keep: most})
+	put(t, small.DB, "large", noise.Bytes(1, 4*most))
+	if err := small.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := openDB(t, path).Info(); err != nil || info.StoredBytes > most {
+		t.Errorf("the file holds %d bytes of content, %v", info.StoredBytes, err)
+	}
+}
+
 // TestALiveDatabaseMayKeepLess checks that other writers' content is read from the bucket,
 // and that local writes can be evicted once the bucket has them.
 func TestALiveDatabaseMayKeepLess(t *testing.T) {

@@ -41,6 +41,7 @@ type room struct {
 	most int64      // bytes that the content may take
 	hand int64      // the last row that was looked at
 	left int64      // bytes that could not leave the last time
+	at   Position   // the file's then: a later commit may have put them into the bucket
 }
 
 func (r *room) touch(row int64) {
@@ -70,8 +71,12 @@ func (r *room) trim(ctx context.Context) error {
 		return nil // there is no longer a bound
 	}
 	takes, err := r.db.parts.Heap.Used()
-	if err != nil || takes <= max(r.most, r.left) {
+	if err != nil || takes <= r.most {
 		return err
+	}
+	at, _ := r.db.Position(ctx) // a file without one makes no commit that reaches a bucket
+	if takes <= r.left && at == r.at {
+		return nil
 	}
 	// Evict an eighth more than needed, so that the next chunk does not trigger another
 	// eviction.
@@ -98,7 +103,7 @@ func (r *room) trim(ctx context.Context) error {
 			return lacking // the next trim tries again
 		}
 	}
-	r.left = takes + r.most/8
+	r.left, r.at = takes+r.most/8, at
 	return lacking
 }
 
