@@ -50,7 +50,7 @@ try {
   await shoot('changed-light');
   await bob.locator('#panel').getByRole('button', { name: 'Show' }).click();
   await bob.locator('.preview pre', { hasText: "Ann's plan." }).waitFor();
-  check('and sees how it is now', await bob.locator('.versions li').count() === 2);
+  await eventually('and sees how it is now', async () => await bob.locator('.versions li').count() === 2);
   await upload(bob, 'plan.txt', "Bob's plan.");
   await bob.locator('#uploads').getByText('the one before is among its versions').waitFor();
   check('who replaces a file is told', await text('docs/plan.txt') === "Bob's plan.");

@@ -41,7 +41,7 @@ func TestEveryRevisionIsThere(t *testing.T) {
 	now := f.revision()
 	script := strings.NewReplacer("THEN", itoa(then), "NOW", itoa(now)).Replace(
 		"cat .stardust/THEN/a .stardust/NOW/a a; ls -A .; ls .stardust; ls .stardust/THEN; ls .stardust/0 .stardust/x .stardust/01 2>&1 | wc -l; (echo x >.stardust/THEN/a) 2>&1 | grep -c Read-only; find . >/dev/null")
-	if got, want := f.sh(script), "one\ntwo\ntwo\na\nd\n"+itoa(now)+"\na\n3\n1\n"; got != want {
+	if got, want := f.sh(script), "one\ntwo\ntwo\na\nd\n"+itoa(now)+"\nruns\ntags\na\n3\n1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	f.stop()
