@@ -4,7 +4,7 @@
 // does not.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { check, launch, rowOf, shooter } from './browser.mjs';
+import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
 import { noise, silence, unzip } from './content.mjs';
 
 const [address, executablePath, shots] = process.argv.slice(2);
@@ -53,7 +53,7 @@ try {
   await page.locator('.preview .hl-section').first().waitFor();
   check('text is colored', (await page.locator('.preview .hl-section').first().textContent()).includes('# Guide'));
   check('text is shown', (await page.locator('.preview pre').textContent()).includes('second'));
-  check('both versions are listed', await page.locator('.versions li').count() === 2);
+  await eventually('both versions are listed', async () => await page.locator('.versions li').count() === 2);
   const latest = await download(page.locator('#panel').getByRole('button', { name: 'Download' }));
   check('a file is downloaded', latest.name === 'guide.md' && String(latest.content) === '# Guide\n\nThe second way to do it, which is better.\nWhat stays.\n');
   const oldest = await download(page.getByRole('button', { name: 'Save' }).last());
