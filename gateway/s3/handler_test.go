@@ -406,19 +406,21 @@ func TestFileBodiesAreSentWhole(t *testing.T) {
 func TestMemoryForXMLBodiesIsBounded(t *testing.T) {
 	e := start(t, memory.New(nil), s3.Options{Anonymous: true, MaxBufferedBytes: 1 << 20})
 	// The first of two large bodies holds its memory until it has fully arrived.
-	hold, first := io.Pipe()
-	held := plain(t, e, http.MethodPost, "/"+testBucket+"?delete", hold, "Content-Md5", "1B2M2Y8AsgTpgAmY7PhCfg==")
-	held.ContentLength = 1 << 20
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if response, err := http.DefaultTransport.RoundTrip(held); err == nil {
-			_ = response.Body.Close()
-		}
-	}()
-	if _, err := first.Write([]byte("<Delete>" + strings.Repeat(" ", 8<<10))); err != nil {
-		t.Fatal(err)
+	begin := func() (*io.PipeWriter, chan struct{}) {
+		hold, first := io.Pipe()
+		held := plain(t, e, http.MethodPost, "/"+testBucket+"?delete", hold, "Content-Md5", "1B2M2Y8AsgTpgAmY7PhCfg==")
+		held.ContentLength = 1 << 20
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			if response, err := http.DefaultTransport.RoundTrip(held); err == nil {
+				_ = response.Body.Close()
+			}
+		}()
+		_, _ = first.Write([]byte("<Delete>" + strings.Repeat(" ", 8<<10))) // a refusal closes done
+		return first, done
 	}
+	first, done := begin()
 	body := "<Delete><Object><Key>k</Key></Object>" + strings.Repeat("<a/> ", 20<<10) + "</Delete>"
 	digest := md5.Sum([]byte(body))
 	second := func() answered {
@@ -431,6 +433,12 @@ func TestMemoryForXMLBodiesIsBounded(t *testing.T) {
 		}
 		if a.status != http.StatusOK {
 			t.Fatalf("%+v", a)
+		}
+		select {
+		case <-done: // the second was quicker, so the first was refused
+			_ = first.Close()
+			first, done = begin()
+		default:
 		}
 	}
 	_ = first.CloseWithError(io.ErrUnexpectedEOF)
