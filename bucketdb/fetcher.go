@@ -96,7 +96,9 @@ func (l *live) fetch(ctx context.Context) error {
 		return nil // rows in memory have all content
 	}
 	l.content = &Fetcher{file: file, timeout: l.options.Timeout, bucket: func(context.Context) (*bucket, error) { return l.bucket, nil }}
-	return l.content.begin(ctx, l.bucket.tell)
+	err := l.content.begin(ctx, l.bucket.tell)
+	l.content.keeper.BoundWrites(int64(l.content.keep))
+	return err
 }
 
 // once remembers the first success of fn.

@@ -111,6 +111,7 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 	delete(r.planned, w) // it may have been planned before
 	w.finishes = p.finishes
 	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isMessage) {
+		r.planned[w] = tree.RunCounts{Bytes: bytes} // content that is committed ahead of its names
 		return nil
 	}
 	r.planned[w] = own
@@ -132,9 +133,11 @@ func isMessage(f catalog.Fact) bool { return f.Attribute == tree.AttributeMessag
 func (r *Run) settle(w *request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if counts, signed := r.planned[w]; signed && w.revision != 0 {
+	if counts, signed := r.planned[w]; signed && counts.Commits > 0 && w.revision != 0 {
 		add(&r.mark.RunCounts, counts)
 		r.mark.Finished = w.finishes
+	} else if signed && counts.Commits == 0 && w.err == nil {
+		add(&r.mark.RunCounts, counts)
 	}
 	delete(r.planned, w)
 }

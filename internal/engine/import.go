@@ -192,6 +192,9 @@ func (t *ImportTarget) Published(d digest.Digest, size int64) transfer.Content {
 
 // Commit writes a batch of items.
 func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone func(string) bool, nodes []transfer.Gone) error {
+	if err := commitSpilled(ctx, items); err != nil {
+		return err
+	}
 	brought, removals := importNodes(items), newRemovals(nodes)
 	var moves *commit.Moves
 	if gone != nil {
@@ -226,6 +229,24 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone 
 	}
 	setRemoved(nodes, removals)
 	return nil
+}
+
+// commitSpilled readies the items' content for their commit, or abandons all of it.
+func commitSpilled(ctx context.Context, items []*transfer.Item) (err error) {
+	var drafts []*storedContent
+	for _, item := range items {
+		if c, ok := item.Content.(*storedContent); ok && !c.settled {
+			if drafts = append(drafts, c); err == nil {
+				err = c.CommitSpilled(ctx)
+			}
+		}
+	}
+	if err != nil {
+		for _, c := range drafts {
+			c.Abandon()
+		}
+	}
+	return err
 }
 
 // outcome records the result of an item.

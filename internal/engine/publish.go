@@ -12,6 +12,9 @@ import (
 // Publish makes a draft's payload readable, atomically and durably. After an error
 // the draft may be published again.
 func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
+	if err := d.CommitSpilled(ctx); err != nil {
+		return err
+	}
 	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
 		if err := e.notePublished(ctx, p, d.Digest()); err != nil {
 			return err
@@ -26,6 +29,10 @@ func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
 
 // Put publishes a draft and names it in one commit. It ends the draft either way.
 func (e *Engine) Put(ctx context.Context, d *payload.Draft, file *commit.File) (n catalog.Node, err error) {
+	if err := d.CommitSpilled(ctx); err != nil {
+		d.Abandon()
+		return n, err
+	}
 	file.Digest, file.Size = d.Digest(), d.Size()
 	revision, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Plan: func(p *commit.Plan) (err error) {
 		if n, err = p.Put(file); err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
@@ -38,6 +39,9 @@ type Draft struct {
 	ended     bool
 	number    uint64 // by which a holder knows it
 
+	held    atomic.Int64 // bytes that count toward Spill.Held
+	spilled atomic.Bool
+
 	mu       sync.Mutex
 	order    []uint32 // the payload's chunks as positions in chunks
 	chunks   []draftChunk
@@ -55,6 +59,7 @@ type draftChunk struct {
 	location heap.Location // of the new record, unless the stored one is intact
 	size     int64
 	heals    bool // it is not one of the draft's own, but of an equal payload
+	spilled  bool // see Spill; it has no record and no row here
 }
 
 // fresh reports whether the chunk has a record of the draft's own.
@@ -128,10 +133,18 @@ func (d *Draft) addStored(row *catalog.Chunk) error {
 }
 
 // keep gives a chunk a new record, unless the file has an intact one.
-func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
+func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
 	if d.store.holder != nil {
 		return d.keepAtHolder(name, data)
 	}
+	if p := d.store.spiller.Load(); p != nil {
+		return p.keep(ctx, d, name, data)
+	}
+	return d.keepOwn(ctx, name, data)
+}
+
+// keepOwn is keep with a record that the draft owns.
+func (d *Draft) keepOwn(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data))}
 	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
 		c.location, err = d.store.heap.Append(name, data)
@@ -278,6 +291,9 @@ func (d *Draft) end(records []heap.Location) {
 		return
 	}
 	d.ended = true
+	if p := d.store.spiller.Load(); p != nil {
+		p.leave(d)
+	}
 	d.store.memory.release(d.reserved)
 	d.reserved = 0
 	for _, offset := range d.relies {

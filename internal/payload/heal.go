@@ -85,6 +85,9 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 			r.seq, r.start = r.seq+1, r.start+c.size
 			continue
 		}
+		if c.spilled {
+			return ErrNotLocal
+		}
 		part := p[:min(int64(len(p)), c.size-within)]
 		if c.fresh() {
 			err = d.store.heap.ReadRaw(c.location, part, within)

@@ -30,6 +30,7 @@ type Store struct {
 	departed   departed
 	relied     relied
 	upstream   atomic.Pointer[attached]
+	spiller    atomic.Pointer[spiller]
 	holder     Holder        // nil unless this process is a guest
 	drafts     atomic.Uint64 // the last one's number
 }

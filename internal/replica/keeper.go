@@ -170,7 +170,7 @@ func (k *Keeper) Trim(ctx context.Context) error {
 	if k == nil || k.room == nil {
 		return nil
 	}
-	return k.room.trim(ctx)
+	return k.room.trim(ctx, 0)
 }
 
 // Used says that a chunk in the file was read.

@@ -59,7 +59,8 @@ func (r *room) spare(row int64) bool {
 	return used
 }
 
-func (r *room) trim(ctx context.Context) error {
+// trim evicts until the content is within its bound, and ahead more bytes would be too.
+func (r *room) trim(ctx context.Context, ahead int64) error {
 	r.turn.Lock()
 	defer r.turn.Unlock()
 	// A pull may have changed the bound meanwhile.
@@ -71,16 +72,16 @@ func (r *room) trim(ctx context.Context) error {
 		return nil // there is no longer a bound
 	}
 	takes, err := r.db.parts.Heap.Used()
-	if err != nil || takes <= r.most {
+	if err != nil || takes+ahead <= r.most {
 		return err
 	}
 	at, _ := r.db.Position(ctx) // a file without one makes no commit that reaches a bucket
-	if takes <= r.left && at == r.at {
+	if ahead == 0 && takes <= r.left && at == r.at {
 		return nil
 	}
 	// Evict an eighth more than needed, so that the next chunk does not trigger another
 	// eviction.
-	goal := r.most - r.most/8
+	goal := r.most - max(r.most/8, ahead)
 	var lacking error
 	for lost := make(map[int64]bool); takes > goal; {
 		victims, err := r.choose(ctx, takes-goal, lost)
