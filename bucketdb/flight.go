@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -144,11 +144,8 @@ func (f *Fetcher) try(all *packFetch, flights []*flight) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(f.ctx)
-	defer cancel(nil)
-	stalled := fmt.Errorf("%s sent nothing for %v", b.store, f.timeout)
-	timer := time.AfterFunc(f.timeout, func() { cancel(stalled) })
-	defer timer.Stop()
+	ctx := silence.WithLimit(f.ctx, f.timeout)
+	defer ctx.Stop()
 
 	rest := *all
 	for len(flights) > 0 && flights[0].landed {
@@ -158,11 +155,11 @@ func (f *Fetcher) try(all *packFetch, flights []*flight) error {
 		return nil
 	}
 	rest.bucket, rest.compressor = b, compressor
-	rest.received = func(replica.Chunk, batch.Place) { timer.Reset(f.timeout) }
+	rest.received = func(replica.Chunk, batch.Place) { ctx.Reset() }
 	rest.to = &landing{f, flights}
 	err = rest.run(ctx)
-	if cause := context.Cause(ctx); err != nil && cause == stalled {
-		return cause
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("%s sent nothing for %v", b.store, f.timeout)
 	}
 	return err
 }
