@@ -255,9 +255,25 @@ func (db *DB) addKey(newSlot func(seal.Key) (seal.Slot, error)) (added Key, err 
 // It returns StatusNotFound when there is no such key, StatusConflict when it is the last
 // one, and the errors of AddPassphrase.
 func (db *DB) RemoveKey(number int) error {
+	if err := db.noteRemoval(number); err != nil {
+		return withOp(opRemoveKey, err)
+	}
 	return db.changeKeys(opRemoveKey, func(_ seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
 		return Slots(slots).Remove(number)
 	})
+}
+
+// noteRemoval records which slot is about to go, so that pushes remove it from buckets too.
+func (db *DB) noteRemoval(number int) error {
+	if err := db.writable(); err != nil {
+		return err
+	}
+	if s := db.Sealing(); s != nil && len(s.Slots) > 1 {
+		if i := slices.IndexFunc(s.Slots, func(slot seal.Slot) bool { return int(slot.Number) == number }); i >= 0 {
+			return db.Replica().NoteRemovedKeys(context.Background(), s.Slots[i].Fingerprint())
+		}
+	}
+	return nil
 }
 
 // changeKeys replaces the list of keys between two commits.

@@ -48,7 +48,7 @@ type DivergedError struct {
 
 // Error implements error.
 func (d *DivergedError) Error() string {
-	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or clone the bucket to a new file and import into it what only this file has",
+	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
 		ErrDiverged, d.Revision, d.What)
 }
 

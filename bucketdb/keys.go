@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -21,6 +22,17 @@ func keyPath(of batch.KeyName, number byte) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%s/%03d", keyPrefix, of, number))
 }
 
+// removedKeyPrefix returns where the fingerprints of a database's removed slots are, as the
+// names of empty objects. They keep a file that still has such a slot from pushing it again.
+func removedKeyPrefix(of batch.KeyName) string { return keyPrefix + of.String() + "-removed/" }
+
+// keyring is what a bucket has under keys/.
+type keyring struct {
+	slots    stardust.Slots
+	removed  map[string]bool // by fingerprint
+	problems []error         // of objects that are no slots
+}
+
 // readKeys reads the database's key slots. One that is damaged does not lock out the others.
 func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
 	slots, problems, err := s.inspectKeys(ctx)
@@ -32,31 +44,48 @@ func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
 
 // inspectKeys returns the key slots, and what is wrong with the other objects among them.
 func (s *EncryptedStore) inspectKeys(ctx context.Context) (slots stardust.Slots, problems []error, err error) {
-	prefix := keyPrefix + s.genesis.Key.String() + "/"
+	ring, err := s.listKeys(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(ring.slots) == 0 {
+		ring.problems = append(ring.problems, damage.Errorf("%s is encrypted, and has no object under %q that opens it: somebody deleted them; a push from a replica puts them back",
+			s.store, keyPrefix+s.genesis.Key.String()+"/"))
+	}
+	return ring.slots, ring.problems, nil
+}
+
+// listKeys takes one request, and one for each slot.
+func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
+	ring := &keyring{removed: make(map[string]bool)}
+	prefix := keyPrefix + s.genesis.Key.String()
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
-			return nil, nil, err
+			return nil, err
+		}
+		if fingerprint, ok := strings.CutPrefix(string(meta.Path), removedKeyPrefix(s.genesis.Key)); ok {
+			ring.removed[fingerprint] = true
+		}
+		if !strings.HasPrefix(string(meta.Path), prefix+"/") {
+			continue
 		}
 		data, _, err := objectstore.ReadAll(ctx, s.store, meta.Path)
 		if errors.Is(err, objectstore.ErrNotFound) {
 			continue // it has just been removed
 		}
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		switch slot, err := batch.DecodeKey(data); {
 		case err != nil:
-			problems = append(problems, batchlog.DecodeError(s.store, meta.Path, err))
+			ring.problems = append(ring.problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
-			problems = append(problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
+			ring.problems = append(ring.problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
 		default:
-			slots = append(slots, slot)
+			ring.slots = append(ring.slots, slot)
 		}
 	}
-	if len(slots) == 0 {
-		problems = append(problems, damage.Errorf("%s is encrypted, and has no object under %q that opens it: somebody deleted them", s.store, prefix))
-	}
-	return slots, problems, nil
+	return ring, nil
 }
 
 // writeKeys writes the key slots of a database that is about to be created.
@@ -146,7 +175,20 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 		return err
 	}
 	slot := slots[slices.IndexFunc(slots, func(s seal.Slot) bool { return int(s.Number) == number })]
-	err = s.store.Delete(ctx, keyPath(s.genesis.Key, slot.Number))
+	return s.removeSlot(ctx, &slot, false)
+}
+
+// removeSlot records a slot's removal, unless that is recorded, and deletes it.
+func (s *EncryptedStore) removeSlot(ctx context.Context, slot *seal.Slot, recorded bool) error {
+	number := slot.Number
+	if !recorded {
+		path := objectstore.Path(removedKeyPrefix(s.genesis.Key) + slot.Fingerprint())
+		_, err := s.store.Put(ctx, path, objectstore.Bytes(nil), &objectstore.PutOptions{Mode: objectstore.Create})
+		if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) {
+			return err
+		}
+	}
+	err := s.store.Delete(ctx, keyPath(s.genesis.Key, number))
 	// No store deletes one object on condition that another exists. If somebody removed the
 	// others meanwhile, the key goes back, even when the caller has given up.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
@@ -155,7 +197,7 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	if others == nil {
 		return err
 	}
-	if err := s.writeKey(ctx, &slot); err != nil {
+	if err := s.writeKey(ctx, slot); err != nil {
 		return fmt.Errorf("key %d may have been removed, and no other was found (%w): %w", number, others, err)
 	}
 	return &stardust.Error{Status: stardust.StatusConflict, Op: "remove key", Message: fmt.Sprintf("key %d was put back, since no other was found after its removal", number)}

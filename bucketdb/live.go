@@ -124,6 +124,9 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 		db.live.content.Close()
 		return nil, errors.Join(err, inner.Close())
 	}
+	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
+		db.live.bucket.tell(err) // writes do not depend on it
+	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
 	db.work.Go(func() { db.live.run(background) })

@@ -30,12 +30,18 @@ const batchBytes = 8 << 20
 // unwritten batch are sent again. StatusNotFound means that the file has no revision
 // At, StatusConflict that the store is beyond it.
 //
+// Keys that were added to the file or removed from it are added and removed in a bucket with
+// the same file key. [stardust.CodeWrongKey] says that all of the file's were removed there.
+//
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
 	p := &pusher{db: rowsOfFile(db), options: options.normalize(), report: new(Report)}
 	store, err := withKeysOf(ctx, store, db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
+	}
+	if err == nil {
+		err = syncKeys(ctx, db, store, p.options.Problem)
 	}
 	return p.report, advise(err, pushRights)
 }

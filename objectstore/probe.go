@@ -47,10 +47,13 @@ func ProbeCreate(ctx context.Context, store Store, prefix Path) (err error) {
 
 	var winners []int
 	var failed error
+	won := slices.Contains(errs, nil)
 	for i, err := range errs {
 		switch {
 		case err == nil:
 			winners = append(winners, i)
+		case won && errors.Is(err, ErrPermissionDenied):
+			// Rights that allow no overwriting may be checked before the condition.
 		case errors.Is(err, ErrAlreadyExists), IsTransient(err):
 			// S3 answers some losers of a race with a conflict to be retried.
 		default:
