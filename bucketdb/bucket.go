@@ -128,8 +128,8 @@ func (b *bucket) recreate(ctx context.Context) error {
 	switch {
 	case errors.Is(err, objectstore.ErrAlreadyExists):
 		return nil
-	case errors.Is(err, objectstore.ErrPermissionDenied):
-		return nil // rights that allow no overwriting; if they allow no creating either, the next write says so
+	case errors.Is(err, objectstore.ErrPermissionDenied) && mayCreate(ctx, b.store):
+		return nil
 	case err == nil:
 		return fmt.Errorf("%w: %s overwrote %q on a create-only write; it cannot hold a database",
 			objectstore.ErrUnsupported, b.store, genesisPath)

@@ -257,8 +257,9 @@ func TestAFileKeepsWhatItIsToldTo(t *testing.T) {
 func TestContentLeavesOnceTheBucketHasIt(t *testing.T) {
 	const most = 1 << 20
 	var small *DB
+	var tried atomic.Bool
 	store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(string(path), packPrefix) { // when nothing may leave yet
+		if op == objectstore.OpPut && strings.HasPrefix(string(path), packPrefix) && !tried.Swap(true) { // when nothing may leave yet
 			return storetest.Fault{Before: small.live.content.keeper.Trim(t.Context())}
 		}
 		return storetest.Fault{}
