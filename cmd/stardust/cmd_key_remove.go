@@ -17,7 +17,7 @@ func newKeyRemoveCommand(e *env) *cobra.Command {
 		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
 cannot be removed. Open the database with a key that stays: that proves that it works.
 A passphrase that was typed cannot remove itself; one from a file or variable does, with
-a warning.`,
+a warning. A file's next push removes the key from its bucket too.`,
 		Example: `  stardust key remove photos.stardust 2`,
 		Args:    arguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -38,7 +38,7 @@ func (o *Opener) WithKeyring(ctx context.Context, text string, write bool, fn fu
 			return fn(s.DB)
 		}
 		if write && o.Upstream != "" {
-			o.Notice("only the file's keys change; for those of the bucket, name its URL instead of the file")
+			o.Notice("the bucket's keys follow with the next push, or the next write with --upstream")
 		}
 		if write {
 			return o.WriteAlone(ctx, text, false, use)
