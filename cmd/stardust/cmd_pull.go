@@ -14,7 +14,7 @@ import (
 
 func newPullCommand(e *env) *cobra.Command {
 	var at revision
-	var asJSON, plain bool
+	var asJSON, plain, replay bool
 	var keep keeping
 	cmd := &cobra.Command{
 		Use:   "pull FILE [FROM]",
@@ -24,7 +24,10 @@ database file. FROM defaults to FILE's origin, or else to the one place that it 
 pushed to. Every chunk and every file's content is verified.
 
 An interrupted pull keeps its progress, and the next one resumes. If the histories
-have diverged, nothing is changed and the error says where they diverged.
+have diverged, nothing is changed and the error says where they diverged. With
+--replay, FILE gets FROM's commits and then its own again, with new revisions. What
+both changed is kept twice, FILE's version as NAME.conflict-XXXXXXXX. The old file
+stays as FILE.diverged.
 
 --keep changes how much content FILE holds from now on; see stardust clone.`,
 		Example: `  stardust pull photos.stardust
@@ -34,6 +37,9 @@ have diverged, nothing is changed and the error says where they diverged.
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
+			if replay {
+				return runReplay(ctx, e, args, bucketdb.PullOptions{Problem: e.Problem, Keep: keep.Keep, Plain: plain}, asJSON)
+			}
 			err := e.WriteAlone(ctx, args[0], false, func(s *open.Session) error {
 				from, err := otherPlace(ctx, s.DB, args)
 				if err != nil {
@@ -60,6 +66,8 @@ have diverged, nothing is changed and the error says where they diverged.
 	keep.addFlag(cmd)
 	cmd.Flags().Var(&at, "at", "stop at this revision, tag or time")
 	cmd.Flags().BoolVar(&plain, "plain", false, "pull from an encrypted file into an unencrypted one")
+	cmd.Flags().BoolVar(&replay, "replay", false, "if the histories have diverged, put the file's own commits after the other's")
+	cmd.MarkFlagsMutuallyExclusive("replay", "at")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }

@@ -92,7 +92,7 @@ func importsRoot(folder string) bool {
 		return false // they work on objects, not on files
 	}
 	return strings.HasPrefix(folder, "cmd/") || strings.HasPrefix(folder, "gateway") ||
-		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "history" || folder == ""
+		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || strings.HasPrefix(folder, "history") || folder == ""
 }
 
 type listed struct {

@@ -1,0 +1,116 @@
+package bucketdb
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storetest"
+)
+
+// divergedFile returns a closed replica in which "f" is "ours", while the store's is "theirs".
+func divergedFile(t *testing.T, keep Keep) (string, objectstore.Store) {
+	t.Helper()
+	store, origin := newStore(), newDB(t)
+	put(t, origin, "f", []byte("base"))
+	put(t, origin, "moved", []byte("only in the bucket"))
+	mustPush(t, origin, store)
+	path := filepath.Join(need.FastDir(t), "db")
+	if _, err := Clone(t.Context(), store, path, &PullOptions{Keep: keep, URL: "memory:"}); err != nil {
+		t.Fatal(err)
+	}
+	db := openDB(t, path)
+	put(t, db, "f", []byte("ours"))
+	moved, err := db.Tree().Resolve("moved")
+	if err == nil {
+		_, err = db.Tree().Move(moved.Entity, 0, "here", 0, false)
+	}
+	if err := errors.Join(err, RecordPush(db, "elsewhere"), db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	put(t, origin, "f", []byte("theirs"))
+	mustPush(t, origin, store)
+	return path, store
+}
+
+func TestAReplayedFileCanBePushed(t *testing.T) {
+	for _, keep := range []Keep{KeepAll, KeepRead} {
+		path, store := divergedFile(t, keep)
+		report, err := Replay(t.Context(), path, store, nil)
+		if err != nil || report.Replayed.Commits != 2 || len(report.Replayed.Conflicts) != 1 {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		db := openDB(t, path)
+		kept, err1 := Kept(t.Context(), db)
+		origin, err2 := Origin(t.Context(), db)
+		places, err3 := Pushes(db)
+		if err := errors.Join(err1, err2, err3); err != nil || kept != keep || origin != "memory:" || len(places) != 1 {
+			t.Errorf("it keeps %d, is from %q and was pushed to %q; %v", kept, origin, places, err)
+		}
+		mustPush(t, db, store)
+		clone := mustClone(t, store)
+		mustBeWhole(t, clone)
+		for name, want := range map[string]string{"f": "theirs", report.Replayed.Conflicts[0].KeptAs[1:]: "ours", "here": "only in the bucket"} {
+			if got := string(content(t, clone, name)); got != want {
+				t.Errorf("%s is %q", name, got)
+			}
+		}
+		if got := string(content(t, openDB(t, report.Original), "f")); got != "ours" {
+			t.Errorf("the original has %q", got)
+		}
+	}
+}
+
+func TestAReplayThatIsInterruptedChangesNothing(t *testing.T) {
+	path, store := divergedFile(t, KeepAll)
+	// What a killed one leaves.
+	if err := errors.Join(os.Mkdir(path+".replaying", 0o700), os.WriteFile(path+".replaying/replica", []byte("half"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for allowed := int64(0); ; allowed++ {
+		ctx, cancel := context.WithCancel(t.Context())
+		var calls atomic.Int64
+		_, err := Replay(ctx, path, storetest.Faulty(store, storetest.FaultyOptions{Script: func(string, objectstore.Path) storetest.Fault {
+			if calls.Add(1) > allowed {
+				cancel()
+			}
+			return storetest.Fault{}
+		}}), nil)
+		cancel()
+		db := openDB(t, path)
+		got := string(content(t, db, "f"))
+		if failed := db.Close(); failed != nil || (err == nil) != (got == "theirs") {
+			t.Fatalf("after %d requests the file has %q: %v, %v", allowed, got, err, failed)
+		}
+		if err == nil {
+			break
+		}
+	}
+	if _, err := os.Stat(path + ".replaying"); err == nil {
+		t.Error("the directory of the new file is left")
+	}
+}
+
+func TestAReaderOfAReplacedFileDoesNoHarm(t *testing.T) {
+	path, store := divergedFile(t, KeepAll)
+	reader, err := stardust.Open(path, &stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	if _, err := Replay(t.Context(), path, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	db := openDB(t, path)
+	put(t, db, "f", []byte("later"))
+	if reader.Replica().Placed() == nil {
+		t.Error("the reader does not notice that its file was replaced")
+	}
+	mustBeWhole(t, db)
+}

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// replayed is the report of pull --replay as --json prints it.
+type replayed struct {
+	carried
+	Replayed  int64             `json:"replayed"`
+	Conflicts []replay.Conflict `json:"conflicts"`
+	Original  string            `json:"original,omitempty"`
+}
+
+// runReplay is pull --replay.
+func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON bool) error {
+	file := args[0]
+	var from open.Place
+	var keys *stardust.DB // closed, but its key may open the bucket
+	err := e.ReadBeside(ctx, file, func(db *stardust.DB) (err error) {
+		keys = db
+		if from, err = otherPlace(ctx, db, args); err == nil && len(args) > 1 {
+			pull.URL, err = from.Absolute()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if from.File != "" && pull.Keep != 0 {
+		return ui.Usagef("--keep is for a bucket; %s is a file", ui.Quote(from.Text))
+	}
+	bar := e.NewBar("pull", 0)
+	pull.Progress = func(p bucketdb.Progress) { bar.Set(p.Bytes) }
+	options := &bucketdb.ReplayOptions{PullOptions: pull, Database: e.Options(false)}
+	options.Database.Encryption = &stardust.Encryption{Like: keys}
+	report := new(bucketdb.ReplayReport)
+	if from.File != "" {
+		err = from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) (err error) {
+			report, err = bucketdb.ReplayFile(ctx, file, other, options)
+			return err
+		})
+	} else {
+		err = from.InBucket(ctx, &e.Opener, keys, func(store objectstore.Store) (err error) {
+			report, err = bucketdb.Replay(ctx, file, store, options)
+			return err
+		})
+	}
+	bar.Done(report.Bytes)
+	if err != nil {
+		return ui.Stopped(ctx, open.OnFullDisk(file, err), "nothing is lost; run the same command again")
+	}
+	return printReplayed(e, from, report, asJSON)
+}
+
+func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON bool) error {
+	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
+	if r.Replayed != nil {
+		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
+	}
+	if asJSON {
+		return e.PrintJSON(out)
+	}
+	e.Println(carriedText("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
+	for _, c := range out.Conflicts {
+		name := e.Name(c.Name)
+		if c.Tag {
+			name = "the tag " + name
+		}
+		if c.KeptAs == "" {
+			e.Printf("conflict: %s: this file's change was left out\n", name)
+		} else {
+			e.Printf("conflict: %s: this file's version is %s\n", name, e.Name(c.KeptAs))
+		}
+	}
+	if r.Replayed != nil {
+		e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, which you may delete.\n",
+			ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original))
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+// Package replay repeats the commits of one database on another that began with the same
+// history, as a rebase does. It uses only the API of package stardust.
+package replay
+
+import (
+	"cmp"
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Report says what a replay did.
+type Report struct {
+	// Commits counts the source's commits that were replayed.
+	Commits   int64
+	Conflicts []Conflict
+}
+
+// Conflict is something that both databases changed. The target's version keeps its name.
+type Conflict struct {
+	// Name is a path in the source, which begins with a slash, or a tag.
+	Name string `json:"name"`
+	// Tag says that it is a tag.
+	Tag bool `json:"tag,omitempty"`
+	// KeptAs is the path or tag of the source's version in the target. It is empty for a change
+	// that was left out: a removal, an impossible move, or a tag of a forgotten revision.
+	KeptAs string `json:"keptAs,omitempty"`
+}
+
+// Commits repeats in to what from has committed after the last revision that both have, with
+// messages, runs, tags and the retention policy. That revision need not be readable in to. A run
+// keeps its time; other commits get the present one. Forgetting is not repeated.
+//
+// Nodes are followed through moves on either side. A file or directory whose place or content
+// the target has changed too is kept beside it as NAME.conflict-XXXXXXXX, or in the root if its
+// directory is gone. Where both changed one attribute, the source's value counts.
+//
+// Nothing else may write to either database. It returns the errors of reads and commits; to then
+// has a part of the commits, and cannot be used for another attempt. The report is never nil.
+func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report, error) {
+	r := &replayer{
+		from: from, to: to, common: common, applied: common, report: new(Report),
+		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
+	}
+	err := r.findTheirTags()
+	if err == nil {
+		err = r.all(ctx)
+	}
+	return r.report, err
+}
+
+// replayer is one replay under way.
+type replayer struct {
+	from, to *stardust.DB
+	common   int64
+	applied  int64 // the source's last revision whose tree was replayed
+	report   *Report
+
+	// These lead from the source's numbers to the target's. Up to common, both have the same.
+	nodes, revisions map[int64]int64
+	// theirTags has the tags that the target has changed, with the name that the source's then gets.
+	theirTags map[string]string
+}
+
+// all replays each commit that stands alone, and each sequence of commits of one run.
+func (r *replayer) all(ctx context.Context) error {
+	var first int64 // of the run whose end is looked for, or zero
+	var last stardust.Transaction
+	for t, err := range r.from.Transactions(r.common + 1) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		run := t.Run()
+		if first != 0 && (run == nil || run.ID != last.Run().ID) {
+			if err := r.run(ctx, first, &last); err != nil {
+				return err
+			}
+			first = 0
+		}
+		if last = t; run != nil {
+			first = cmp.Or(first, t.ID)
+		} else if err := r.one(ctx, &t); err != nil {
+			return err
+		}
+	}
+	if first == 0 {
+		return nil
+	}
+	return r.run(ctx, first, &last)
+}
+
+// errUnfinished keeps a run from being marked as finished.
+var errUnfinished = errors.New("the run was cut short")
+
+// run replays consecutive commits of one run.
+func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
+	was := last.Run()
+	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
+	err := r.to.Run(ctx, options, func(ctx context.Context) error {
+		for t, err := range r.from.Transactions(first) {
+			if err == nil {
+				err = r.one(ctx, &t)
+			}
+			if err != nil {
+				return err
+			}
+			if t.ID == last.ID {
+				break
+			}
+		}
+		if !was.Finished {
+			return errUnfinished
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errUnfinished) {
+		return err
+	}
+	return r.reached(last.ID)
+}
+
+// one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
+func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
+	var err error
+	if !t.Forgotten {
+		err = r.tree(ctx, t)
+		r.report.Commits++
+	}
+	if err == nil {
+		err = r.notes(ctx, t)
+	}
+	if err != nil {
+		return fmt.Errorf("replay revision %d: %w", t.ID, err)
+	}
+	return r.reached(t.ID)
+}
+
+// reached notes that the target's latest revision stands for one of the source.
+func (r *replayer) reached(revision int64) error {
+	now, err := r.to.Snapshot()
+	if err == nil {
+		r.revisions[revision] = now.Revision()
+	}
+	return err
+}
+
+// attributePolicy is the root's attribute with the retention policy.
+const attributePolicy = "stardust/retention"
+
+// notes replays what a commit did beside the tree.
+func (r *replayer) notes(ctx context.Context, t *stardust.Transaction) error {
+	if slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity == 0 && f.Attribute == attributePolicy }) {
+		policy, err := r.from.Retention() // the latest: an earlier one has no effect
+		if err == nil {
+			err = r.to.SetRetention(ctx, policy)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.tags(ctx, t); err != nil || t.Message() == "" || t.Forgotten {
+		return err
+	}
+	// Only imports have messages, and that of an empty directory has nothing else. The run is for
+	// a commit that has none: the import would make one into the root, which retention counts.
+	options := &stardust.ImportOptions{Message: t.Message(), EndsRun: t.Run() == nil || t.Run().Finished}
+	return r.to.Run(ctx, &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {
+		_, err := r.to.Tree().Import(ctx, embed.FS{}, 0, options)
+		return err
+	})
+}

@@ -1,0 +1,207 @@
+package replay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/need"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func open(t *testing.T) *stardust.DB {
+	t.Helper()
+	db := must(stardust.Open(filepath.Join(need.FastDir(t), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}))
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func latest(db *stardust.DB) int64 { return must(db.Snapshot()).Revision() }
+
+// do runs a step such as "put a/b text", "mv a b", "rm a", "patch a {color red}" or "tag v1".
+func do(db *stardust.DB, step string) error {
+	tree, words := db.Tree(), append(strings.SplitN(step, " ", 3), "", "")
+	node, err := tree.Resolve(words[1])
+	switch {
+	case words[0] == "put":
+		_, err = tree.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
+	case words[0] == "tag":
+		err = db.SetTag(context.Background(), words[1], latest(db))
+	case words[0] == "untag":
+		err = db.RemoveTag(context.Background(), words[1])
+	case words[0] == "forget":
+		_, err = db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 1})
+	case err != nil:
+	case words[0] == "mv":
+		var parent stardust.Record
+		if parent, _, err = tree.MakeDirectories(path.Dir("/" + words[2])); err == nil {
+			_, err = tree.Move(node.Entity, parent.Entity, path.Base(words[2]), 0, true)
+		}
+	case words[0] == "rm":
+		err = tree.RemoveAll(node.Entity)
+	case words[0] == "patch":
+		_, err = db.Patch(node.Entity, must(stardust.Parse([]byte(words[2]), stardust.DUST)), 0)
+	}
+	return err
+}
+
+func play(t *testing.T, db *stardust.DB, steps string) {
+	t.Helper()
+	for step := range strings.SplitSeq(steps, "; ") {
+		if err := do(db, step); step != "" && err != nil {
+			t.Fatalf("%s: %v", step, err)
+		}
+	}
+}
+
+// diverged returns two databases with a common history, and its last revision.
+func diverged(t *testing.T, base string) (ours, theirs *stardust.DB, common int64) {
+	t.Helper()
+	ours, theirs = open(t), open(t)
+	play(t, ours, base)
+	play(t, theirs, base)
+	return ours, theirs, latest(ours)
+}
+
+// show lists a tree's files with their content, its empty directories, and its tags.
+func show(db *stardust.DB, tree stardust.Tree) string {
+	var lines []string
+	for entry, err := range tree.Walk(0) {
+		r := must(entry, err).Record
+		line := entry.Path + "/"
+		if r.Kind == stardust.KindFile {
+			reader := must(tree.Open(r.Digest))
+			line = entry.Path + "=" + string(must(io.ReadAll(reader)))
+			_ = reader.Close()
+		}
+		if r.Entity != 0 {
+			own := regexp.MustCompile(`"my":\{.*?\}`).Find(must(must(tree.Attributes(r.Entity)).JSON()))
+			lines = append(lines, line+strings.ReplaceAll(string(own), `"`, ""))
+		}
+	}
+	for _, tag := range must(db.Tags()) {
+		lines = append(lines, "#"+tag.Name)
+	}
+	slices.Sort(lines)
+	return regexp.MustCompile(`\.conflict-[a-z2-7]{8}`).ReplaceAllString(strings.Join(lines, " "), "~")
+}
+
+func TestBothSidesAreKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		ours, theirs, want string
+		conflicts          int
+	}{
+		"apart":                  {"put d/n 1; put f 2", "put m 3; rm d/g", "d/ d/n=1 f=2 m=3", 0},
+		"one file":               {"put f 1; put f 2", "put f 3", "d/ d/g=0 f~=2 f=3", 1},
+		"the same content":       {"put f 1; put n 2", "put f 1; put n 2", "d/ d/g=0 f=1 n=2", 0},
+		"one new directory":      {"put e/a 1; put e/b 2", "put e/b 3", "d/ d/g=0 e/ e/a=1 e/b~=2 e/b=3 f=0", 1},
+		"a file and a directory": {"put e/a 1", "put e 2", "d/ d/g=0 e~/ e~/a=1 e=2 f=0", 1},
+		"changed and removed":    {"put f 1", "rm f", "d/ d/g=0 f~=1", 1},
+		"removed and changed":    {"rm f; rm d", "put f 1; put d/n 2", "d/ d/n=2 f=1", 2},
+		"both removed":           {"rm d", "rm d", "f=0", 0},
+		"a directory is gone":    {"put d/n 1; put d/g 2", "rm d", "f=0 g~=2 n~=1", 2},
+		"moved there":            {"put d/g 1; put d/n 2", "mv d e", "e/ e/g=1 e/n=2 f=0", 0},
+		"moved here":             {"mv d e/d", "put d/g 1", "e/ e/d/ e/d/g=1 f=0", 0},
+		"moved onto a change":    {"put t 1; mv t f", "put f 2", "d/ d/g=0 f~=1 f=2", 2},
+		"moved into each other":  {"mv d e/d", "mv e d/e", "d/ d/e/ d/g=0 f=0", 1},
+		"attributes":             {"patch f {my {a 1}}; patch d {my {a 1}}", "patch f {my {b 2}}; put f 3", "d/g=0 d/my:{a:1} f=3my:{a:1,b:2}", 0},
+		"tags":                   {"put f 1; tag a; tag b; tag c; untag c", "put n 2; tag b", "#a #b #b~ d/ d/g=0 f=1 n=2", 1},
+		"forgotten here":         {"put n 1; rm d/g; put n 2; mv f h; forget", "put m 3", "d/ h=0 m=3 n=2", 0},
+		"forgotten there":        {"put f 1; put d/g 2", "put f 3; put m 4; forget", "d/ d/g=2 f~=1 f=3 m=4", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			base := "put f 0; put d/g 0"
+			if name == "moved into each other" {
+				base += "; put e/x 0; rm e/x"
+			}
+			ours, theirs, common := diverged(t, base)
+			play(t, ours, c.ours)
+			play(t, theirs, c.theirs)
+			report, err := replay.Commits(t.Context(), ours, theirs, common)
+			if got := show(theirs, theirs.Tree()); err != nil || got != c.want || len(report.Conflicts) != c.conflicts {
+				t.Errorf("%s, want %s; %+v, %v", got, c.want, report, err)
+			}
+		})
+	}
+}
+
+func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
+	ours, theirs, common := diverged(t, "put d/gone 0")
+	play(t, theirs, "put other 1")
+	source := fstest.MapFS{"a/b": {Data: []byte("b"), Mode: 0o640}}
+	options := &stardust.ImportOptions{Message: "night one", Source: "/home", Delete: true}
+	must(ours.Tree().Import(t.Context(), source, must(ours.Tree().Resolve("d")).Entity, options))
+	play(t, ours, "tag one; put d/a/b later")
+	cut := errors.New("cut short")
+	if err := ours.Run(t.Context(), nil, func(ctx context.Context) error {
+		must(ours.Tree().WithContext(ctx).Put("half", strings.NewReader(""), nil))
+		return cut
+	}); err != cut {
+		t.Fatal(err)
+	}
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	runs, tagged := must(theirs.FinishedRuns()), must(theirs.TagRevision("one"))
+	if len(runs) != 1 || runs[0].Revision != tagged || !runs[0].Time.Equal(must(ours.FinishedRuns())[0].Time) {
+		t.Fatalf("the finished runs are %v, and the tag is of %d", runs, tagged)
+	}
+	for last := range theirs.Transactions(tagged) {
+		if run := last.Run(); last.Message() != "night one" || run.Command != "import" || run.Sources[0] != "/home" || run.Destinations[0] != "/d" {
+			t.Errorf("%q, %+v", last.Message(), run)
+		}
+		break
+	}
+	then := must(theirs.AsOf(tagged)).Tree()
+	if got := show(theirs, then); got != "#one d/ d/a/ d/a/b=b other=1" || must(then.FileAttributes(must(then.Resolve("d/a/b")).Entity)).Mode != 0o640 {
+		t.Error(got)
+	}
+}
+
+// Without commits in the target the result is the source's tree. With any, no content that
+// either side wrote and still has is lost.
+func TestRandomHistoriesLoseNothing(t *testing.T) {
+	for seed := range uint64(24) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			name := func() string { return []string{"a", "b", "f", "a/a", "a/b", "b/a", "b/b", "a/a/a"}[random.IntN(8)] }
+			wander := func(db *stardust.DB, side string) {
+				for i := range 12 {
+					put := fmt.Sprintf("put %s %s%02d", name(), side, i)
+					_ = do(db, []string{put, put, "mv " + name() + " " + name(), "rm " + name()}[random.IntN(4)]) // many are refused
+				}
+			}
+			ours, theirs, common := diverged(t, "put a/a/a 0; put b/b 0; put f 0")
+			wander(ours, "ours")
+			if seed%3 > 0 {
+				wander(theirs, "theirs")
+			}
+			both := show(ours, ours.Tree()) + show(theirs, theirs.Tree())
+			must(replay.Commits(t.Context(), ours, theirs, common))
+			got := show(theirs, theirs.Tree())
+			if want := show(ours, ours.Tree()); seed%3 == 0 && got != want {
+				t.Errorf("%s, want %s", got, want)
+			}
+			for _, content := range regexp.MustCompile(`=(ours|theirs)\d+`).FindAllString(both, -1) {
+				if !strings.Contains(got, content) {
+					t.Errorf("%s lacks %s", got, content)
+				}
+			}
+		})
+	}
+}

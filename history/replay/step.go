@@ -1,0 +1,225 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+)
+
+// parallelWrites is how many uploads or updates run at a time; their commits share the wait
+// for the disk.
+const parallelWrites = 16
+
+// change is what a commit of the source did to one node. Nil records stand for absence.
+type change struct {
+	entity        int64
+	before, after *stardust.Record // in the source
+	now           *stardust.Record // in the target
+
+	placed   bool // its name and directory are settled, or being settled
+	made     bool // it was created with its content and attributes
+	position int  // from 1, while it waits in the batch
+	conflict bool
+}
+
+// step replays what one commit did to the tree, by comparing each node's three states.
+type step struct {
+	*replayer
+	before, after stardust.Tree // the source's
+	target        stardust.Tree
+
+	changes  []*change
+	bySource map[int64]*change
+	byTarget map[int64]*change
+
+	batch   []stardust.NewNode
+	batched []*change
+}
+
+func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
+	before, err := r.from.KeptBefore(t.ID)
+	if err != nil {
+		return err
+	}
+	after, err := r.from.AsOf(t.ID)
+	if err != nil {
+		return err
+	}
+	s := &step{
+		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: r.to.Tree().WithContext(ctx),
+		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
+	}
+	since := before.Revision()
+	if since < r.common { // the source has forgotten where the two parted, but the target may not have
+		if base, err := r.to.AsOf(r.common); err == nil {
+			s.before = base.Tree().WithContext(ctx)
+		}
+	}
+	if err := s.gather(t, since); err != nil {
+		return err
+	}
+	r.applied = t.ID
+	// A removal may free a name for a move, and a move may empty a directory.
+	for _, phase := range []func(context.Context) error{s.upload, s.remove, s.move, s.remove, s.create, s.update, s.tell} {
+		if err := phase(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gather finds the nodes that changed since a revision.
+func (s *step) gather(t *stardust.Transaction, since int64) error {
+	for next, err := range s.from.Transactions(since + 1) {
+		if err != nil {
+			return err
+		}
+		if next.ID != t.ID || since != s.applied {
+			return s.gatherAll() // forgotten commits have lost some of their facts
+		}
+		break
+	}
+	for _, fact := range t.Facts {
+		if err := s.add(fact.Entity); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *step) gatherAll() error {
+	for _, tree := range []stardust.Tree{s.before, s.after} {
+		for entry, err := range tree.Walk(0) {
+			if err == nil {
+				err = s.add(entry.Record.Entity)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *step) add(entity int64) (err error) {
+	if entity == 0 || s.bySource[entity] != nil {
+		return nil
+	}
+	c := &change{entity: entity}
+	if c.before, err = orNil(s.before.Get(entity)); err != nil {
+		return err
+	}
+	if c.after, err = orNil(s.after.Get(entity)); err != nil || c.before == c.after {
+		return err
+	}
+	if c.before != nil && c.after != nil && *c.before == *c.after {
+		return nil
+	}
+	if c.now, err = s.counterpart(entity); c.now != nil {
+		s.byTarget[c.now.Entity] = c
+	}
+	s.changes, s.bySource[entity] = append(s.changes, c), c
+	return err
+}
+
+// counterpart returns the target's node for one of the source, or nil.
+func (s *step) counterpart(entity int64) (*stardust.Record, error) {
+	if other, ok := s.nodes[entity]; ok {
+		entity = other
+	} else if entity > s.common {
+		return nil, nil
+	}
+	return orNil(s.target.Get(entity))
+}
+
+// orNil turns the absence of a node into a nil record.
+func orNil(r stardust.Record, err error) (*stardust.Record, error) {
+	if err == nil {
+		return &r, nil
+	}
+	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Status == stardust.StatusNotFound && e.Code != stardust.CodeForgotten {
+		return nil, nil
+	}
+	return nil, err
+}
+
+// remove removes the nodes that hold nothing new in the target, in one commit.
+func (s *step) remove(context.Context) error {
+	goes := make(map[int64]bool)
+	for _, c := range s.changes {
+		if _, err := s.goes(c, goes); err != nil {
+			return err
+		}
+	}
+	var tops []int64
+	for _, c := range s.changes {
+		if c.after != nil || c.now == nil {
+			continue
+		}
+		if c.conflict = !goes[c.now.Entity]; c.conflict {
+			continue
+		}
+		if !goes[c.now.Parent] {
+			tops = append(tops, c.now.Entity)
+		}
+		c.now = nil
+	}
+	if len(tops) == 0 {
+		return nil
+	}
+	return s.target.RemoveAll(tops...)
+}
+
+// goes reports whether a node can be removed with all that is in it, and remembers that.
+func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
+	if c == nil || c.after != nil || c.now == nil {
+		return false, nil
+	}
+	if goes, ok := known[c.now.Entity]; ok {
+		return goes, nil
+	}
+	goes = c.now.Digest == c.before.Digest
+	if c.now.Kind != stardust.KindFile {
+		for child, err := range s.target.Children(c.now.Entity) {
+			if err == nil {
+				goes, err = s.goes(s.byTarget[child.Entity], known)
+			}
+			if err != nil {
+				return false, err
+			}
+			if !goes {
+				break
+			}
+		}
+	}
+	known[c.now.Entity] = goes
+	return goes, nil
+}
+
+// tell reports the conflicts.
+func (s *step) tell(context.Context) error {
+	for _, c := range s.changes {
+		if !c.conflict {
+			continue
+		}
+		var conflict Conflict
+		var err error
+		if c.after == nil {
+			conflict.Name, err = pathOf(s.before, c.entity)
+		} else if conflict.Name, err = pathOf(s.after, c.entity); err == nil && c.now != nil {
+			conflict.KeptAs, err = pathOf(s.target, c.now.Entity)
+		}
+		if err != nil {
+			return err
+		}
+		s.report.Conflicts = append(s.report.Conflicts, conflict)
+	}
+	return nil
+}
+
+func pathOf(tree stardust.Tree, entity int64) (string, error) {
+	names, err := tree.Path(entity)
+	return "/" + strings.Join(names, "/"), err
+}
