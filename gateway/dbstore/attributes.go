@@ -2,7 +2,10 @@ package dbstore
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
+	"fmt"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -19,7 +22,8 @@ type kept struct {
 // written is what a write gives a file.
 type written struct {
 	kept
-	ETag *keptETag `json:"object-store/etag"`
+	ETag   *keptETag `json:"object-store/etag"`
+	Folder *bool     `json:"object-store/folder,omitempty"`
 }
 
 type http struct {
@@ -30,9 +34,26 @@ type http struct {
 	CacheControl       string `json:"cacheControl,omitempty"`
 }
 
-// document returns attributes, tags and ETag as a put takes them: missing ones are
-// null, so that none of the old object's stay.
-func document(a objectstore.Attributes, tags map[string]string, etag *keptETag) (*stardust.Document, error) {
+// checkText refuses what JSON would not keep as it is.
+func checkText(a objectstore.Attributes, tags map[string]string) error {
+	texts := []string{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
+	for _, m := range []map[string]string{a.Metadata, tags} {
+		for name, value := range m {
+			texts = append(texts, name, value)
+		}
+	}
+	for _, text := range texts {
+		if !utf8.ValidString(text) {
+			return fmt.Errorf("%w: the metadata %.64q is not UTF-8", objectstore.ErrInvalidOption, text)
+		}
+	}
+	return nil
+}
+
+// toWrite returns attributes, tags and ETag as a write stores them: missing ones are null, so
+// that none of the old object's stay. It differs each time, or writing the same again would
+// make no version and leave the time.
+func toWrite(a objectstore.Attributes, tags map[string]string, etag keptETag) written {
 	a = a.Clone()
 	k := kept{Metadata: a.Metadata, Tags: tags}
 	h := http{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
@@ -45,11 +66,50 @@ func document(a objectstore.Attributes, tags map[string]string, etag *keptETag) 
 	if len(k.Tags) == 0 {
 		k.Tags = nil
 	}
-	text, err := json.Marshal(written{k, etag})
+	etag.Write = rand.Text()[:writeDigits]
+	return written{kept: k, ETag: &etag}
+}
+
+// document returns members as the database takes them.
+func document(members any) (*stardust.Document, error) {
+	text, err := json.Marshal(members)
 	if err != nil {
 		return nil, err
 	}
 	return stardust.Parse(text, stardust.JSON)
+}
+
+// replace gives a node attributes in place of those of their names, unless it has changed
+// since tree had the record.
+func (s *Store) replace(ctx context.Context, tree stardust.Tree, r stardust.Record, members any) error {
+	text, err := json.Marshal(members)
+	var patch map[string]any
+	if err == nil {
+		err = json.Unmarshal(text, &patch)
+	}
+	if err != nil {
+		return err
+	}
+	for name, value := range patch {
+		object, ok := value.(map[string]any)
+		if !ok {
+			continue
+		}
+		old, _, err := attribute(tree, r.Entity, name)
+		if err != nil {
+			return err
+		}
+		for member := range old.Members() { // a patch would merge them
+			if _, stays := object[member]; !stays {
+				object[member] = nil
+			}
+		}
+	}
+	d, err := document(patch)
+	if err == nil {
+		_, err = s.db.PatchContext(ctx, r.Entity, d, r.Revision)
+	}
+	return err
 }
 
 // attribute reads one attribute of a node; false when it has none of that name.
@@ -86,22 +146,4 @@ func attributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes
 		a.ContentLanguage, a.CacheControl = h.ContentLanguage, h.CacheControl
 	}
 	return a, k.Tags, nil
-}
-
-// Tags implements objectstore.TagReader.
-func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
-	const op = objectstore.OpTags
-	if err := check(ctx, path); err != nil {
-		return nil, s.fail(op, path, err)
-	}
-	tree, err := s.view(ctx)
-	if err != nil {
-		return nil, s.fail(op, path, err)
-	}
-	record, err := s.find(tree, path)
-	if err != nil {
-		return nil, s.fail(op, path, err)
-	}
-	_, tags, err := attributes(tree, record)
-	return tags, s.fail(op, path, err)
 }

@@ -56,11 +56,11 @@ type original struct {
 }
 
 // put writes the copy. It has the original's permissions and time, since S3 clients rename
-// by copying, and its ETag, which setting tags must not change.
+// by copying, and its ETag.
 func (from original) put(to *target) (stardust.Record, error) {
 	o, err := identify(from.tree, from.record)
 	if err == nil {
-		err = to.keep(&keptETag{ETag: o.etag, SHA256: from.record.Digest.String()})
+		err = to.keep(keptETag{ETag: o.etag, SHA256: from.record.Digest.String()})
 	}
 	if err != nil {
 		return stardust.Record{}, err
@@ -69,7 +69,7 @@ func (from original) put(to *target) (stardust.Record, error) {
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	itself := to.update.Version == o.version // as when tags are set
+	itself := to.update.Version == o.version
 	if !itself && (file.HasMode || file.Symlink || !file.ModTime.IsZero()) {
 		file.Mode &= fs.ModePerm // as cp does
 		to.options.File = &file

@@ -53,17 +53,22 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 		}
 		err = tree.Remove(record.Entity, record.Revision)
+		switch {
+		case err == nil:
+			s.removeEmptyParents(ctx, tree, s.in(path))
+		case isCode(err, stardust.CodeNotEmpty):
+			err = s.unmark(ctx, tree, record.Record, s.in(path))
+		}
 		if isStale(err) {
 			continue // it was written meanwhile: look again
-		}
-		if err == nil {
-			s.removeEmptyParents(ctx, tree, s.in(path))
 		}
 		return record.Entity, err
 	}
 }
 
-func isStale(err error) bool {
-	var own *stardust.Error
-	return errors.As(err, &own) && own.Code == stardust.CodeStaleRevision
+func isStale(err error) bool { return isCode(err, stardust.CodeStaleRevision) }
+
+func isCode(err error, code string) bool {
+	own, ok := errors.AsType[*stardust.Error](err)
+	return ok && own.Code == code
 }

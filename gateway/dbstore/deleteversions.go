@@ -24,6 +24,8 @@ var _ objectstore.VersionDeleter = (*Store)(nil)
 func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Path][]string) map[objectstore.Path]error {
 	failures := make(map[objectstore.Path]error)
 	going := make(map[objectstore.Path][]stardust.Record)
+	s.retiring.Lock()
+	defer s.retiring.Unlock()
 	refusal := s.mayForget(ctx)
 	for path, ids := range versions {
 		err := refusal
@@ -85,7 +87,7 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 		return nil, err
 	}
 	if isFolder(path) { // it has one version, and no history
-		if folder, err := s.find(now, path); err != nil || !slices.Contains(ids, versionOf(folder)) {
+		if folder, err := s.find(now, path); err != nil || !slices.ContainsFunc(ids, func(id string) bool { return hasVersion(now, folder, id) }) {
 			return nil, nil
 		}
 		_, err := s.remove(ctx, path, "*")
@@ -181,10 +183,7 @@ func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersi
 		members[name] = value
 	}
 	members[attributeETag] = keptETag{ETag: v.ETag, SHA256: v.record.Digest.String(), Version: v.Version, Time: v.LastModified}
-	if text, err = json.Marshal(members); err == nil {
-		attributes, err = stardust.Parse(text, stardust.JSON)
-	}
-	if err != nil {
+	if attributes, err = document(members); err != nil {
 		return err
 	}
 	_, err = live.PutPublished(s.in(path), v.record.Digest, &stardust.PutOptions{

@@ -8,13 +8,13 @@
 //   - "a" and "a/b" cannot both be objects: the second is ErrUnsupported.
 //   - Keys with an empty segment ("a//b", "/a"), "." or ".." as a segment, or with
 //     a segment of more than [stardust.MaxNameLength] bytes are ErrInvalidPath.
-//   - "a/" is the directory a itself, while it is empty. A body for it must be empty.
-//     Directories that writes created implicitly are removed with their last object;
-//     those that were made on purpose, as "a/" or by another program, stay.
+//   - "a/" is the directory a itself, if it was put as that or is empty. A body for it must
+//     be empty. Directories that writes created implicitly, or whose object was deleted, are
+//     removed with their last object; those that another program made on purpose stay.
 //
 // Every write is one commit, of content, attributes and tags together. The ETag of a Put
-// is its MD5, and a copy has its original's. Other content has one that begins with the
-// digest and ends in the revision. Versions come from the history: Get takes a version's
+// is its MD5, that of parts is made of theirs, and a copy has its original's. What other programs
+// wrote has one that begins with the digest and ends in the revision. Versions come from the history: Get takes a version's
 // id, even after the object was replaced or deleted. If the context has a grant whose root
 // lies within the store, they are those of the directory that is there now.
 //

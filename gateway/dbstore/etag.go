@@ -10,20 +10,31 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	fileattributes "github.com/stardustdb/stardust/internal/attributes"
 )
 
 // attributeETag holds a [keptETag].
-const attributeETag = "object-store/etag"
+const attributeETag = fileattributes.NameETag
 
-// keptETag is an ETag and the content that it stands for. Other writers leave the attribute
+// keptETag is an ETag and the content that it stands for. Other writers may leave the attribute
 // as it is, so it counts only while the file has that content.
 type keptETag struct {
-	ETag   string `json:"etag"`
-	SHA256 string `json:"sha256"`
-	// Version and Time are those of an earlier version that became the object again.
+	ETag   string `json:"etag,omitempty"`
+	SHA256 string `json:"sha256,omitempty"`
+	// Size stands in for SHA256, which is not known before parts are joined. New content removes it.
+	Size *int64 `json:"size,omitempty"`
+	// Write tells a write from an earlier one of the same content.
+	Write string `json:"write,omitempty"`
+	// Version and Time are those of an earlier record, which was tagged or became the object again.
 	Version string    `json:"version,omitempty"`
 	Time    time.Time `json:"time,omitzero"`
 }
+
+// writeDigits is the length of keptETag.Write.
+const writeDigits = 8
+
+// folderETag is the MD5 of no bytes.
+const folderETag = "d41d8cd98f00b204e9800998ecf8427e"
 
 // etagDigits is how many bytes of its digest a derived ETag shows.
 const etagDigits = 16
@@ -37,8 +48,11 @@ func derivedETag(r stardust.Record) string {
 // identify returns a record with its ETag and version id, given a tree that has it.
 func identify(tree stardust.Tree, r stardust.Record) (object, error) {
 	o := object{Record: r, etag: derivedETag(r), version: versionOf(r)}
-	if r.Kind != stardust.KindFile {
+	if r.Entity == 0 { // a delete marker
 		return o, nil
+	}
+	if r.Kind == stardust.KindDirectory {
+		o.etag = folderETag
 	}
 	kept, _, err := attribute(tree, r.Entity, attributeETag)
 	text := func(name string) string {
@@ -46,8 +60,11 @@ func identify(tree stardust.Tree, r stardust.Record) (object, error) {
 		text, _ := member.Text()
 		return text
 	}
+	member, _ := kept.Member("size")
+	size, sized := member.Int64()
+	holds := text("sha256") == r.Digest.String() || sized && size == r.Size
 	// Anybody who writes attributes can put anything there, and it goes into headers.
-	if etag := text("etag"); text("sha256") == r.Digest.String() && etag != "" && strings.Trim(etag, "0123456789abcdef-") == "" {
+	if etag := text("etag"); holds && etag != "" && strings.Trim(etag, "0123456789abcdef-") == "" {
 		o.etag = etag
 		if at, err := time.Parse(time.RFC3339Nano, text("time")); err == nil && isVersionID(text("version")) {
 			o.version, o.modified = text("version"), at
@@ -56,16 +73,27 @@ func identify(tree stardust.Tree, r stardust.Record) (object, error) {
 	return o, err
 }
 
+// partsETag is the ETag of an object in parts, as S3 makes it: the MD5 of theirs, and their number.
+func partsETag(parts []part) string {
+	all := newMD5()
+	for _, p := range parts {
+		all.Write(p.md5)
+	}
+	return hex.EncodeToString(all.Sum(nil)) + "-" + strconv.Itoa(len(parts))
+}
+
+func newMD5() hash.Hash { return md5.New() } //nolint:gosec // see the import
+
 // etagWriter finds the kept ETag of the bytes that are written to it.
 type etagWriter struct{ md5, sha256 hash.Hash }
 
-func newETagWriter() *etagWriter { return &etagWriter{md5.New(), sha256.New()} } //nolint:gosec // see the import
+func newETagWriter() *etagWriter { return &etagWriter{newMD5(), sha256.New()} }
 
 func (w *etagWriter) Write(p []byte) (int, error) {
 	w.md5.Write(p)
 	return w.sha256.Write(p)
 }
 
-func (w *etagWriter) etag() *keptETag {
-	return &keptETag{ETag: hex.EncodeToString(w.md5.Sum(nil)), SHA256: hex.EncodeToString(w.sha256.Sum(nil))}
+func (w *etagWriter) etag() keptETag {
+	return keptETag{ETag: hex.EncodeToString(w.md5.Sum(nil)), SHA256: hex.EncodeToString(w.sha256.Sum(nil))}
 }

@@ -127,7 +127,7 @@ func TestObjectsAreFilesAndFilesAreObjects(t *testing.T) {
 	if _, err := c.HeadBucket(t.Context(), &awss3.HeadBucketInput{Bucket: aws.String("missing")}); codeOf(err) != "NotFound" {
 		t.Error(err)
 	}
-	if _, err := c.CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: aws.String("other")}); codeOf(err) != "BucketAlreadyOwnedByYou" {
+	if _, err := c.CreateBucket(t.Context(), &awss3.CreateBucketInput{Bucket: aws.String("other")}); err != nil {
 		t.Error(err)
 	}
 	// A copy moves no bytes and keeps the object's metadata.
@@ -177,11 +177,8 @@ func TestAVersionIsBroughtBackByACopy(t *testing.T) {
 			t.Errorf("deleted %v: %q came back", deleted, got)
 		}
 	}
-	// Tags belong to the latest version and cannot be read or changed through another.
+	// Only the tags of the latest version can be changed.
 	for version, want := range map[string]string{first: "NotImplemented", "999999": "NoSuchVersion"} {
-		if _, err := c.GetObjectTagging(t.Context(), &awss3.GetObjectTaggingInput{Bucket: bucket, Key: key, VersionId: &version}); codeOf(err) != want {
-			t.Errorf("tags of %s: %v, want %s", version, err, want)
-		}
 		if _, err := c.DeleteObjectTagging(t.Context(), &awss3.DeleteObjectTaggingInput{Bucket: bucket, Key: key, VersionId: &version}); codeOf(err) != want {
 			t.Errorf("deleting tags of %s: %v, want %s", version, err, want)
 		}

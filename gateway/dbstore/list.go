@@ -96,15 +96,15 @@ func (l *lister) run() error {
 	return l.directory(record, base)
 }
 
-// directory yields a directory's contents, or the directory itself if it is empty.
+// directory yields a directory, if it is an object, and its contents.
 func (l *lister) directory(record stardust.Record, base string) error {
 	if l.wantsObject(base) {
-		has, err := hasChildren(l.tree, record)
+		is, err := isObject(l.tree, record)
+		if is {
+			err = l.emit(base, record)
+		}
 		if err != nil {
 			return err
-		}
-		if !has {
-			return l.emit(base, record)
 		}
 	}
 	return l.walk(record.Entity, base)

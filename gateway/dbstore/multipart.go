@@ -3,7 +3,9 @@ package dbstore
 import (
 	"context"
 	"crypto/rand"
+	"encoding/hex"
 	"errors"
+	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -38,6 +40,7 @@ type upload struct {
 type part struct {
 	objectstore.Part
 	digest stardust.Digest
+	md5    []byte
 }
 
 // PutMultipart implements objectstore.Store.
@@ -51,7 +54,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	if err := check(ctx, path); err != nil {
+	if err := errors.Join(check(ctx, path), checkText(options.Attributes, options.Tags)); err != nil {
 		return "", s.fail(op, path, err)
 	}
 	if _, err := s.tree(ctx); err != nil {
@@ -101,12 +104,13 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if err != nil {
 		return p, err
 	}
-	published, err := s.lanes.Publish(ctx, s.db.Tree().WithContext(u.scratch.Context(ctx)), &exact{r: body.Open(), left: body.Size()}, nil)
+	sum := newMD5()
+	published, err := s.lanes.Publish(ctx, s.db.Tree().WithContext(u.scratch.Context(ctx)), io.TeeReader(&exact{r: body.Open(), left: body.Size()}, sum), nil)
 	if err != nil {
 		return p, err
 	}
-	p.digest = published.Digest
-	p.Part = objectstore.Part{Number: number, ETag: published.Digest.String(), Size: published.Size, LastModified: s.now().UTC()}
+	p.digest, p.md5 = published.Digest, sum.Sum(nil)
+	p.Part = objectstore.Part{Number: number, ETag: hex.EncodeToString(p.md5), Size: published.Size, LastModified: s.now().UTC()}
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
 	if _, err := s.uploads.find(path, id); err != nil {
@@ -150,6 +154,9 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		size, digests[i] = size+p.Size, p.digest
 	}
 	result, err := s.write(ctx, w, func(to *target) (stardust.Record, error) {
+		if err := to.keep(keptETag{ETag: partsETag(chosen), Size: &size}); err != nil {
+			return stardust.Record{}, err
+		}
 		if len(chosen) == 1 {
 			return to.tree.PutPublished(to.in, chosen[0].digest, &to.options)
 		}

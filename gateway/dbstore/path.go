@@ -40,8 +40,8 @@ func (s *Store) in(path objectstore.Path) string {
 	return s.dir + "/" + p
 }
 
-// find returns the record of an object: a file or, for a path that ends in "/", an
-// empty directory. It returns ErrNotFound when there is none.
+// find returns the record of an object: a file or, for a path that ends in "/", a
+// directory that is an object. It returns ErrNotFound when there is none.
 func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record, error) {
 	record, err := tree.Resolve(s.in(path))
 	switch {
@@ -57,9 +57,9 @@ func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record
 	case record.Kind != stardust.KindDirectory:
 		return record, objectstore.ErrNotFound
 	}
-	has, err := hasChildren(tree, record)
-	if has {
-		return record, objectstore.ErrNotFound
+	is, err := isObject(tree, record)
+	if err == nil && !is {
+		err = objectstore.ErrNotFound
 	}
 	return record, err
 }

@@ -51,13 +51,13 @@ type target struct {
 	tree    stardust.Tree
 	in      string // the path in the database
 	options stardust.PutOptions
-	etag    *keptETag // nil for the derived one
+	etag    string
 }
 
-// keep makes the options store an ETag, or none, with the write's attributes.
-func (t *target) keep(etag *keptETag) (err error) {
-	t.etag = etag
-	t.options.Attributes, err = document(t.attributes, t.tags, etag)
+// keep makes the options store an ETag with the write's attributes.
+func (t *target) keep(etag keptETag) (err error) {
+	t.etag = etag.ETag
+	t.options.Attributes, err = document(toWrite(t.attributes, t.tags, etag))
 	return err
 }
 
@@ -76,14 +76,17 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 	return record, err
 }
 
-// write stores an object with the content that put brings.
+// write stores an object with the content that put brings, after it has called keep.
 func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.Record, error), size int64) (*objectstore.PutResult, error) {
 	tree, err := s.tree(ctx)
+	if err == nil {
+		err = checkText(w.attributes, w.tags)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if isFolder(w.path) {
-		return s.makeFolder(ctx, tree, w, size)
+		return s.putFolder(ctx, w, size)
 	}
 	to := &target{write: w, tree: tree, in: s.in(w.path), options: stardust.PutOptions{Parents: true, New: w.mode == objectstore.Create}}
 	if w.mode == objectstore.Update {
@@ -96,15 +99,10 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 		}
 		to.options.ExpectedRevision = current.Revision
 	}
-	if err := to.keep(nil); err != nil {
-		return nil, err
-	}
 	record, err := put(to)
 	switch {
-	case err == nil && to.etag != nil:
-		return &objectstore.PutResult{ETag: to.etag.ETag, Version: versionOf(record)}, nil
 	case err == nil:
-		return &objectstore.PutResult{ETag: derivedETag(record), Version: versionOf(record)}, nil
+		return &objectstore.PutResult{ETag: to.etag, Version: versionOf(record)}, nil
 	case w.mode == objectstore.Update && errors.Is(err, stardust.StatusNotFound):
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrPrecondition, err)
 	case errors.Is(err, stardust.StatusInvalidArgument):

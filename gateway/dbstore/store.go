@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -29,6 +30,8 @@ type Store struct {
 type shared struct {
 	times committed.Times
 	lanes patience.Lanes
+	// retiring is held while versions are deleted: one call could bring back what another deletes.
+	retiring sync.Mutex
 }
 
 // Options are the options of [New].
@@ -43,6 +46,8 @@ var (
 	_ objectstore.TagReader          = (*Store)(nil)
 	_ objectstore.VersionedStore     = (*Store)(nil)
 	_ objectstore.ConditionalDeleter = (*Store)(nil)
+	_ s3.TagStore                    = (*Store)(nil)
+	_ s3.MarkerStore                 = (*Store)(nil)
 )
 
 // New returns the Store of a directory, by its path from the root; "" is the root.

@@ -17,7 +17,7 @@ import (
 
 // Versions implements objectstore.VersionedStore, from the history of each path:
 // anything that removed a file from the path leaves a delete marker, including a move
-// by another program. An empty directory has one version, and none once it is gone.
+// by another program. A directory has one version, and none once it is gone.
 func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[[]objectstore.ObjectVersion, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}
@@ -101,7 +101,7 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 	return release("")
 }
 
-// folder yields the object "a/", if that directory is there and empty.
+// folder yields the object "a/", if there is one.
 func (l *versionLister) folder(key string) error {
 	if !l.wantsObject(key) {
 		return nil

@@ -17,8 +17,9 @@ const (
 	// what an objectstore.Attributes has no field for. Clients cannot set
 	// them and do not see them.
 	reservedPrefix      = "stardust-s3-"
-	reservedChecksum    = reservedPrefix + "checksum" // "CRC32 AAAAAA=="
-	reservedParts       = reservedPrefix + "parts"    // see sizesText
+	reservedChecksum    = reservedPrefix + "checksum"       // "CRC32 AAAAAA=="
+	reservedParts       = reservedPrefix + "parts"          // see sizesText
+	reservedPartSums    = reservedPrefix + "part-checksums" // see sumsText
 	reservedExpires     = reservedPrefix + "expires"
 	reservedClass       = reservedPrefix + "storage-class"
 	reservedRedirect    = reservedPrefix + "website-redirect"
@@ -110,7 +111,7 @@ func reserve(a *objectstore.Attributes, key, value string) {
 // buffered.
 func reserveChecksum(a *objectstore.Attributes, d checksum.Declared) {
 	if d.Value != "" {
-		reserve(a, reservedChecksum, objectSum{d.Algorithm, d.Value}.text())
+		reserve(a, reservedChecksum, objectSum{checksum: d.Algorithm, value: d.Value}.text())
 	}
 }
 
@@ -135,11 +136,11 @@ func storageClass(a objectstore.Attributes) string {
 func contentEncoding(values []string) string {
 	var kept []string
 	for item := range strings.SplitSeq(strings.Join(values, ","), ",") {
-		if item = strings.TrimSpace(item); item != "" && !strings.EqualFold(item, "aws-chunked") {
+		if name := strings.TrimSpace(item); name != "" && !strings.EqualFold(name, "aws-chunked") {
 			kept = append(kept, item)
 		}
 	}
-	return strings.Join(kept, ",")
+	return strings.TrimSpace(strings.Join(kept, ","))
 }
 
 // setObjectHeaders sets what describes an object in a response.
@@ -177,18 +178,29 @@ func setObjectHeaders(h http.Header, meta objectstore.ObjectMeta, a objectstore.
 	}
 }
 
+// refuseAlways refuses headers that no operation on an object may ignore: a client's own key
+// for encryption, and an offset, with which a piece would replace the whole.
+func (q *request) refuseAlways() error {
+	for _, name := range [...]string{
+		"X-Amz-Server-Side-Encryption-Customer-Algorithm", "X-Amz-Server-Side-Encryption-Customer-Key",
+		"X-Amz-Copy-Source-Server-Side-Encryption-Customer-Key", "X-Amz-Write-Offset-Bytes", "Content-Range",
+	} {
+		if q.header(name) != "" {
+			return unimplemented(name)
+		}
+	}
+	return nil
+}
+
 // refuseUnsupported refuses headers that ask for what this endpoint does not do
 // and that could do harm if ignored: encryption, locks, open access.
 func (q *request) refuseUnsupported() error {
 	if err := q.checkACL(); err != nil {
 		return err
 	}
-	for _, name := range [...]string{
-		"X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Customer-Algorithm",
-		"X-Amz-Server-Side-Encryption-Customer-Key", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id",
-	} {
-		if q.header(name) != "" && (!q.options.ForwardStorage || strings.Contains(name, "-Customer-")) {
-			return s3err.NotImplemented.New().With("Header", name)
+	for _, name := range [...]string{"X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"} {
+		if q.header(name) != "" && !q.options.ForwardStorage {
+			return unimplemented(name)
 		}
 	}
 	mode, until, hold := q.header("X-Amz-Object-Lock-Mode"), q.header("X-Amz-Object-Lock-Retain-Until-Date"), q.header("X-Amz-Object-Lock-Legal-Hold")

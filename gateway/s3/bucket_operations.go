@@ -70,6 +70,10 @@ func (x buckets) head() error {
 
 // create serves CreateBucket.
 func (x buckets) create() error {
+	// Buckets that have such a name are served, but it is no host name.
+	if strings.Contains(x.bucketName, ".-") || strings.Contains(x.bucketName, "-.") {
+		return s3err.InvalidBucketName.New().With("BucketName", x.bucketName)
+	}
 	if err := x.checkACL(); err != nil {
 		return err
 	}
@@ -91,6 +95,9 @@ func (x buckets) create() error {
 	defer x.h.creating.Unlock()
 	if exists, err := x.exists(); err != nil {
 		return err
+	} else if exists && x.options.Region == "us-east-1" { // as on S3, in this region alone
+		x.created()
+		return nil
 	} else if exists {
 		return s3err.BucketOwned.New()
 	}
@@ -104,10 +111,14 @@ func (x buckets) create() error {
 	b := x.h.newBucket(x.bucketName, store, true)
 	b.elsewhere = x.options.OpenBucket != nil
 	x.h.buckets.add(b)
+	x.created()
+	return nil
+}
+
+func (x buckets) created() {
 	x.w.Header().Set("Location", "/"+x.bucketName)
 	x.w.Header().Set("X-Amz-Bucket-Arn", "arn:aws:s3:::"+x.bucketName)
 	x.writeEmpty()
-	return nil
 }
 
 // exists reports whether there is a bucket of the request's name.
@@ -146,7 +157,7 @@ func (x buckets) checkLocation() error {
 			if err := c.decode(&tags); err != nil || len(tags.Tag) == 0 {
 				return err
 			}
-			return s3err.NotImplemented.New()
+			return s3err.OperationNotImplemented.New("tags of buckets")
 		}
 		return c.skip()
 	})

@@ -14,9 +14,15 @@ const maxCompleted = 1024
 // may ask again, as on S3. It is safe for concurrent use.
 type completedUploads struct {
 	mu      sync.Mutex
-	results map[completedUpload]*objectstore.PutResult
+	results map[completedUpload]*completion
 	order   [maxCompleted]completedUpload // a ring of the keys of results
 	next    int
+}
+
+// completion is the answer to a completion.
+type completion struct {
+	objectstore.PutResult
+	sum objectSum
 }
 
 type completedUpload struct {
@@ -26,11 +32,11 @@ type completedUpload struct {
 }
 
 // add remembers a result in place of the oldest.
-func (c *completedUploads) add(u completedUpload, result *objectstore.PutResult) {
+func (c *completedUploads) add(u completedUpload, result *completion) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.results == nil {
-		c.results = make(map[completedUpload]*objectstore.PutResult)
+		c.results = make(map[completedUpload]*completion)
 	}
 	delete(c.results, c.order[c.next])
 	c.order[c.next] = u
@@ -39,7 +45,7 @@ func (c *completedUploads) add(u completedUpload, result *objectstore.PutResult)
 }
 
 // get returns the result of an upload, nil when it is not remembered.
-func (c *completedUploads) get(u completedUpload) *objectstore.PutResult {
+func (c *completedUploads) get(u completedUpload) *completion {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.results[u]

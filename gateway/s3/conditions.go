@@ -75,26 +75,6 @@ func parseHTTPTime(s string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// putCondition reads the conditions of a write: If-None-Match: * to create, or
-// If-Match with the ETag to replace.
-func (q *request) putCondition() (objectstore.PutMode, objectstore.UpdateVersion, error) {
-	match, noneMatch := q.r.Header.Get("If-Match"), q.r.Header.Get("If-None-Match")
-	switch {
-	case match == "" && noneMatch == "":
-		return objectstore.Overwrite, objectstore.UpdateVersion{}, nil
-	case match == "" && strings.TrimSpace(noneMatch) == "*":
-		return objectstore.Create, objectstore.UpdateVersion{}, nil
-	case match != "" && noneMatch == "":
-		if tags := objectstore.ParseETags(match, false); len(tags) == 1 && tags[0] != "*" {
-			return objectstore.Update, objectstore.UpdateVersion{ETag: tags[0]}, nil
-		}
-	}
-	if match != "" {
-		return 0, objectstore.UpdateVersion{}, unimplemented("If-Match")
-	}
-	return 0, objectstore.UpdateVersion{}, unimplemented("If-None-Match")
-}
-
 // parseRange parses a Range header. Like S3 it ignores several ranges and what
 // it does not understand; then the whole object is sent.
 func parseRange(header string) *objectstore.Range {
@@ -122,7 +102,7 @@ func parseRange(header string) *objectstore.Range {
 // parseDigits parses a number of decimal digits alone. Values too large for any object
 // are clamped, as ranges allow.
 func parseDigits(s string) (int64, bool) {
-	const great = 1 << 60
+	const great = 1 << 59 // ten times as much still fits
 	if s == "" {
 		return 0, false
 	}

@@ -78,7 +78,7 @@ func (x copies) source() (*bucket, objectstore.Path, *objectstore.GetOptions, er
 // sourceFailure turns a failed read of a copy's source into S3's answer: what a
 // GET answers with 304 is a failed precondition here.
 func sourceFailure(err error, o *objectstore.GetOptions) error {
-	if errors.Is(err, objectstore.ErrNotModified) {
+	if errors.Is(err, objectstore.ErrNotModified) || errors.Is(err, objectstore.ErrPrecondition) {
 		return s3err.PreconditionFailed.Wrap(err)
 	}
 	return versionFailure(err, o)
@@ -116,7 +116,7 @@ func (x copies) object() error {
 	if err != nil {
 		return err
 	}
-	put, err := x.putOptions()
+	put, condition, err := x.putOptions()
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (x copies) object() error {
 	c := copying{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}
 	version, err := x.run(c)
 	if err != nil {
-		return x.writeError(err, put.Mode)
+		return x.writeError(err, condition)
 	}
 	result, err := x.statVersion(version)
 	if err != nil {
@@ -175,6 +175,7 @@ func (c copying) attributes(source objectstore.Attributes) objectstore.Attribute
 		return a
 	}
 	a := source.Clone()
+	delete(a.Metadata, reservedPartSums) // too long for many Stores
 	delete(a.Metadata, reservedRedirect)
 	reserve(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
 	return a
@@ -210,17 +211,21 @@ func (x copies) run(c copying) (version string, err error) {
 		return "", err
 	}
 	// Before the body is open: a Store may allow only one read at a time.
-	if !c.replaceTags && c.get.Version == "" {
+	_, tagged := c.from.store.(TagStore)
+	if !c.replaceTags && !tagged && c.get.Version == "" {
 		// A Store without tags has none to copy, and those of older versions are not known.
 		if c.put.Tags, err = x.tagsOf(c.from, c.path); err != nil && !errors.Is(err, objectstore.ErrUnsupported) {
 			return "", err
 		}
 	}
-	result, err := c.from.store.Get(ctx, c.path, c.get)
+	result, tags, err := c.from.getTagged(ctx, c.path, c.get)
 	if err != nil {
 		return "", sourceFailure(err, c.get)
 	}
 	defer result.Body.Close()
+	if !c.replaceTags && tagged {
+		c.put.Tags = tags
+	}
 	if c.from == x.bucket && c.path == x.path {
 		if err := readBeforeOverwrite(result); err != nil {
 			return "", err
@@ -257,7 +262,7 @@ func (x copies) computeSum(c copying) (sum objectSum, err error) {
 		return sum, err
 	}
 	*c.get = objectstore.GetOptions{IfMatch: result.Meta.ETag, Version: c.get.Version, Extensions: c.get.Extensions}
-	return objectSum{c.asked, base64.StdEncoding.EncodeToString(h.Sum(nil))}, nil
+	return objectSum{checksum: c.asked, value: base64.StdEncoding.EncodeToString(h.Sum(nil))}, nil
 }
 
 // bodyOf makes what is read from one Store the body of a write to another, one

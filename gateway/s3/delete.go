@@ -1,14 +1,11 @@
 package s3
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -30,10 +27,10 @@ func (x deletes) one() error {
 	if err != nil {
 		return err
 	}
-	if named, err := x.namesVersion(x.query.Get("versionId"), condition); err != nil {
+	if named, err := x.namesVersion(x.query.Get("versionId")); err != nil {
 		return err
 	} else if named {
-		return x.oneVersion(x.query.Get("versionId"))
+		return x.oneVersion(x.query.Get("versionId"), condition)
 	}
 	store, marker := newDeleter(x.bucket.store)
 	if condition.none() {
@@ -41,70 +38,13 @@ func (x deletes) one() error {
 			return err
 		}
 	} else if err := x.matching(store, x.path, condition); err != nil {
-		return err // S3 reports a missing object when there is a condition
+		return err
 	}
 	if id := marker(x.path); id != "" {
 		x.setDeleteMarker(id)
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
-}
-
-// deleteCondition is what must hold of an object that is deleted. Zero fields ask
-// for nothing.
-type deleteCondition struct {
-	etag     string // a list
-	modified *time.Time
-	size     *int64
-}
-
-func (c deleteCondition) none() bool { return c.etag == "" && c.modified == nil && c.size == nil }
-
-// parseDeleteCondition reads a condition from its three texts, "" for none.
-func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err error) {
-	if etag != "" {
-		// A weak ETag matches nothing, and neither does this one.
-		c.etag = cmp.Or(strings.Join(objectstore.ParseETags(etag, false), ","), "none")
-	}
-	if modified != "" {
-		at, ok := parseHTTPTime(modified)
-		if !ok {
-			return c, s3err.DeleteConditionInvalid.New().Argument("x-amz-if-match-last-modified-time", modified)
-		}
-		c.modified = &at
-	}
-	if size != "" {
-		n, err := strconv.ParseInt(size, 10, 64)
-		if err != nil {
-			return c, s3err.DeleteConditionInvalid.New().Argument("x-amz-if-match-size", size)
-		}
-		c.size = &n
-	}
-	return c, nil
-}
-
-// matching deletes an object under a condition. What the Store cannot compare
-// is compared here; the object must not change before it is deleted.
-func (x deletes) matching(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
-	conditional, ok := store.(objectstore.ConditionalDeleter)
-	if !ok {
-		return unimplemented("If-Match")
-	}
-	if c.modified == nil && c.size == nil {
-		return conditional.DeleteMatching(x.r.Context(), path, c.etag)
-	}
-	result, err := store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Extensions: x.extensions()})
-	if err != nil {
-		return err
-	}
-	meta := result.Meta
-	switch {
-	case c.size != nil && meta.Size != *c.size,
-		c.modified != nil && meta.LastModified.Unix() != c.modified.Unix(),
-		c.etag != "" && !objectstore.MatchETag(c.etag, meta.ETag):
-		return s3err.PreconditionFailed.New()
-	}
-	return conditional.DeleteMatching(x.r.Context(), path, meta.ETag)
 }
 
 // unimplemented is the Failure of a header that asks for something unsupported.
@@ -116,7 +56,7 @@ func unimplemented(header string) *Failure {
 func (x deletes) many() error {
 	var paths []objectstore.Path
 	conditions := make(map[objectstore.Path]deleteCondition)
-	versions := make(map[objectstore.Path][]string)
+	versions := make(map[objectstore.Path][]namedVersion)
 	refused := make(map[string]*Failure)
 	count, quiet := 0, false
 	err := x.readDocument("Delete", true, func(c xmlChild) error {
@@ -149,13 +89,13 @@ func (x deletes) many() error {
 		}
 		id, named := strings.TrimSpace(object.VersionId), false
 		if err == nil {
-			named, err = x.namesVersion(id, condition)
+			named, err = x.namesVersion(id)
 		}
 		switch {
 		case err != nil:
 			refused[object.Key] = asFailure(err)
 		case named:
-			versions[path] = append(versions[path], id)
+			versions[path] = append(versions[path], namedVersion{id, condition})
 		case condition.none():
 			paths = append(paths, path)
 		default:
@@ -190,8 +130,10 @@ func (x deletes) many() error {
 		}
 	}
 	deleted, failures := x.versions(versions)
-	for path, err := range failures {
-		done(path, err)
+	for _, f := range failures {
+		e := deleteError(string(f.path), x.failureOf(f.err))
+		e.VersionID = f.id
+		d.Error = append(d.Error, e)
 	}
 	if !quiet {
 		d.Deleted = deleted

@@ -69,8 +69,7 @@ func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int
 	return nil, -1, nil
 }
 
-// markerFailure is versionFailure, except that it refuses the read of a delete marker as
-// S3 does.
+// markerFailure is versionFailure, except that it answers for a delete marker as S3 does.
 func (x *exchange) markerFailure(err error, o *objectstore.GetOptions) error {
 	if x.options.Versioned && o.Version != "" && errors.Is(err, objectstore.ErrNotFound) {
 		versions, at, listErr := x.findVersion(string(x.path), o.Version)
@@ -80,6 +79,11 @@ func (x *exchange) markerFailure(err error, o *objectstore.GetOptions) error {
 		if at >= 0 && versions[at].DeleteMarker {
 			x.setDeleteMarker(o.Version)
 			return s3err.MethodNotAllowed.Wrap(err)
+		}
+	}
+	if o.Version == "" && errors.Is(err, objectstore.ErrNotFound) {
+		if id, _ := x.bucket.deleteMarker(x.r.Context(), x.path); id != "" { // the object is missing either way
+			x.setDeleteMarker(id)
 		}
 	}
 	return versionFailure(err, o)

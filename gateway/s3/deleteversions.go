@@ -11,26 +11,35 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// namesVersion reports whether a delete is of one version, and refuses that where the store
-// cannot, or with a condition.
-func (x deletes) namesVersion(id string, condition deleteCondition) (bool, error) {
+// namedVersion is a version to be deleted.
+type namedVersion struct {
+	id        string
+	condition deleteCondition
+}
+
+// failedVersion is one that was not.
+type failedVersion struct {
+	path objectstore.Path
+	id   string
+	err  error
+}
+
+// namesVersion reports whether a delete is of one version, and refuses that where the store cannot.
+func (x deletes) namesVersion(id string) (bool, error) {
 	if id == "" || id == "null" {
 		return false, nil
 	}
 	if _, ok := x.bucket.store.(objectstore.VersionDeleter); !ok {
 		return false, s3err.VersionInvalid.New()
 	}
-	if !condition.none() {
-		return false, unimplemented("If-Match")
-	}
 	return true, nil
 }
 
 // oneVersion serves DeleteObject with a version id.
-func (x deletes) oneVersion(id string) error {
-	deleted, failures := x.versions(map[objectstore.Path][]string{x.path: {id}})
-	if err := failures[x.path]; err != nil {
-		return err
+func (x deletes) oneVersion(id string, condition deleteCondition) error {
+	deleted, failures := x.versions(map[objectstore.Path][]namedVersion{x.path: {{id, condition}}})
+	if len(failures) > 0 {
+		return failures[0].err
 	}
 	if x.w.Header().Set("X-Amz-Version-Id", id); deleted[0].DeleteMarker {
 		x.setDeleteMarker(id)
@@ -39,27 +48,40 @@ func (x deletes) oneVersion(id string) error {
 	return nil
 }
 
-// versions deletes versions that namesVersion has accepted.
-func (x deletes) versions(ids map[objectstore.Path][]string) (deleted []document.Deleted, failures map[objectstore.Path]error) {
+// versions deletes versions that namesVersion has accepted. A version never changes, so its
+// condition can be checked before; one that is gone already meets any.
+func (x deletes) versions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
 	store, ok := x.bucket.store.(objectstore.VersionDeleter)
-	if !ok || len(ids) == 0 {
+	if !ok || len(named) == 0 {
 		return nil, nil
 	}
-	for _, path := range slices.Sorted(maps.Keys(ids)) {
-		all, _, _ := x.findVersion(string(path), "") // only to tell markers in the answer
-		for _, id := range ids[path] {
-			d := document.Deleted{Key: string(path), VersionID: id}
-			if slices.ContainsFunc(all, func(v objectstore.ObjectVersion) bool { return v.DeleteMarker && v.Version == id }) {
-				d.DeleteMarker, d.DeleteMarkerVersionID = true, id
+	ids := make(map[objectstore.Path][]string)
+	for _, path := range slices.Sorted(maps.Keys(named)) {
+		all, _, err := x.findVersion(string(path), "")
+		for _, n := range named[path] {
+			d := document.Deleted{Key: string(path), VersionID: n.id}
+			at := slices.IndexFunc(all, func(v objectstore.ObjectVersion) bool { return v.Version == n.id })
+			switch {
+			case err != nil:
+				failures = append(failures, failedVersion{path, n.id, err})
+				continue
+			case at >= 0 && !n.condition.holds(all[at]):
+				failures = append(failures, failedVersion{path, n.id, s3err.PreconditionFailed.New()})
+				continue
+			case at >= 0 && all[at].DeleteMarker:
+				d.DeleteMarker, d.DeleteMarkerVersionID = true, n.id
 			}
-			deleted = append(deleted, d)
+			ids[path], deleted = append(ids[path], n.id), append(deleted, d)
 		}
 	}
-	failures = store.DeleteVersions(x.r.Context(), ids)
-	for path, err := range failures {
+	refused := store.DeleteVersions(x.r.Context(), ids)
+	for path, err := range refused {
 		if errors.Is(err, objectstore.ErrNotFound) {
-			failures[path] = s3err.VersionInvalid.New()
+			err = s3err.VersionInvalid.New()
+		}
+		for _, id := range ids[path] {
+			failures = append(failures, failedVersion{path, id, err})
 		}
 	}
-	return slices.DeleteFunc(deleted, func(d document.Deleted) bool { return failures[objectstore.Path(d.Key)] != nil }), failures
+	return slices.DeleteFunc(deleted, func(d document.Deleted) bool { return refused[objectstore.Path(d.Key)] != nil }), failures
 }

@@ -76,6 +76,9 @@ func (x *exchange) serve() error {
 		if x.path, err = parseKey(x.key); err != nil {
 			return err
 		}
+		if err := x.refuseAlways(); err != nil {
+			return err
+		}
 	}
 	return op.serve()
 }

@@ -45,11 +45,11 @@ func (x objects) read(head bool) error {
 	if o.Head = head; head {
 		o.Range = nil // resolved here: not every Store does so for a Head
 	}
-	result, err := x.bucket.store.Get(x.r.Context(), x.path, o)
+	result, tags, err := x.bucket.getTagged(x.r.Context(), x.path, o)
 	if err == nil && result.Body != nil && ranged != nil && !x.ifRange(result.Meta) {
 		ranged, o.Range = nil, nil
 		_ = result.Body.Close()
-		result, err = x.bucket.store.Get(x.r.Context(), x.path, o)
+		result, tags, err = x.bucket.getTagged(x.r.Context(), x.path, o)
 	}
 	if err != nil {
 		return x.readFailure(err, o)
@@ -75,14 +75,14 @@ func (x objects) read(head bool) error {
 	values := [...]string{"bytes", strconv.FormatInt(end-start, 10), ""}
 	h["Accept-Ranges"] = values[0:1:1]
 	h["Content-Length"] = values[1:2:2]
-	if strings.EqualFold(x.header("X-Amz-Checksum-Mode"), "ENABLED") && end-start == result.Meta.Size {
-		if c, value, ok := storedChecksum(result.Attributes); ok {
-			h.Set(c.Header(), value)
-			h.Set("X-Amz-Checksum-Type", kindOf(value))
-		}
+	if len(tags) > 0 {
+		h.Set("X-Amz-Tagging-Count", strconv.Itoa(len(tags)))
+	}
+	if strings.EqualFold(x.header("X-Amz-Checksum-Mode"), "ENABLED") {
+		setChecksum(h, result.Attributes, part, end-start == result.Meta.Size)
 	}
 	status := http.StatusOK
-	if (ranged != nil || part) && result.Meta.Size > 0 {
+	if (ranged != nil || part > 0) && result.Meta.Size > 0 {
 		status = http.StatusPartialContent
 		values[2] = contentRange(start, end, result.Meta.Size)
 		h["Content-Range"] = values[2:3:3]
@@ -97,6 +97,25 @@ func (x objects) read(head bool) error {
 	return nil
 }
 
+// setChecksum sets the checksum of what is sent, if it is known: of a part, unless that is 0,
+// or of the whole object.
+func setChecksum(h http.Header, a objectstore.Attributes, part int, whole bool) {
+	c, value, ok := storedChecksum(a)
+	if !ok {
+		return
+	}
+	kind := kindOf(value)
+	if part > 0 {
+		if parts := partsOf(a); parts.sum(part) != "" {
+			c, value, whole = parts.checksum, parts.sum(part), true
+		}
+	}
+	if whole {
+		h.Set(c.Header(), value)
+		h.Set("X-Amz-Checksum-Type", kind)
+	}
+}
+
 // contentRange returns the header of that name.
 func contentRange(start, end, size int64) string {
 	b := append(make([]byte, 0, 48), "bytes "...)
@@ -105,22 +124,22 @@ func contentRange(start, end, size int64) string {
 	return string(strconv.AppendInt(b, size, 10))
 }
 
-// partNumber reads the parameter of that name and asks for the bytes of that part.
+// partNumber reads the parameter of that name, 0 without it, and asks for the bytes of that part.
 // An object whose parts are not known has one.
-func (x objects) partNumber(o *objectstore.GetOptions) (bool, error) {
+func (x objects) partNumber(o *objectstore.GetOptions) (int, error) {
 	if !x.query.Has("partNumber") {
-		return false, nil
+		return 0, nil
 	}
 	number, err := strconv.Atoi(x.query.Get("partNumber"))
 	switch {
 	case err != nil || number < 1 || number > objectstore.MaxParts:
-		return false, invalidPartNumber()
+		return 0, invalidPartNumber()
 	case x.r.Header.Get("Range") != "":
-		return false, s3err.PartNumberWithRange.New()
+		return 0, s3err.PartNumberWithRange.New()
 	}
 	result, err := x.bucket.store.Get(x.r.Context(), x.path, &objectstore.GetOptions{Head: true, Version: o.Version, Extensions: o.Extensions})
 	if err != nil {
-		return false, x.readFailure(err, o)
+		return 0, x.readFailure(err, o)
 	}
 	text := result.Attributes.Metadata[reservedParts]
 	start, end, count, ok := partRange(text, number)
@@ -135,9 +154,9 @@ func (x objects) partNumber(o *objectstore.GetOptions) (bool, error) {
 		}
 	case text == "" && number == 1:
 	default:
-		return false, s3err.PartNumberOutside.New()
+		return 0, s3err.PartNumberOutside.New()
 	}
-	return true, nil
+	return number, nil
 }
 
 func invalidPartNumber() *Failure {
@@ -230,11 +249,17 @@ func (x objects) attributes() error {
 	if len(wanted) == 0 {
 		return s3err.AttributesMissing.New()
 	}
-	result, err := x.stat()
+	o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
+	result, err := x.bucket.store.Get(x.r.Context(), x.path, o)
 	if err != nil {
-		return err
+		return x.markerFailure(err, o)
 	}
 	var d document.GetObjectAttributesResponse
+	if wanted["ObjectParts"] {
+		if d.ObjectParts, err = x.objectParts(result.Attributes); err != nil {
+			return err
+		}
+	}
 	if wanted["ETag"] {
 		d.ETag = result.Meta.ETag
 	}

@@ -81,7 +81,7 @@ func TestErrorsAreThoseOfS3(t *testing.T) {
 		{"missing bucket, list", "GET", "/no-such-bucket?list-type=2", "", nil, 404, "NoSuchBucket"},
 		{"bad bucket name", "PUT", "/A_b", "", nil, 400, "InvalidBucketName"},
 		{"no bucket", "PUT", "/", "", nil, 405, "MethodNotAllowed"},
-		{"our bucket again", "PUT", base, "", nil, 409, "BucketAlreadyOwnedByYou"},
+		{"no host name", "PUT", "/a.-b", "", nil, 400, "InvalidBucketName"},
 		{"another bucket", "PUT", "/another-bucket", "", nil, 403, "AccessDenied"},
 		{"delete bucket", "DELETE", base, "", nil, 403, "AccessDenied"},
 		{"long key", "PUT", base + "/" + long, "", nil, 400, "KeyTooLongError"},
@@ -104,7 +104,7 @@ func TestErrorsAreThoseOfS3(t *testing.T) {
 		{"class", "PUT", base + "/new", "x", []string{"X-Amz-Storage-Class", "GOLD"}, 400, "InvalidStorageClass"},
 		{"metadata", "PUT", base + "/new", "x", []string{"X-Amz-Meta-A", strings.Repeat("x", 2048)}, 400, "MetadataTooLarge"},
 		{"create", "PUT", base + "/key", "x", []string{"If-None-Match", "*"}, 412, "PreconditionFailed"},
-		{"other condition", "PUT", base + "/key", "x", []string{"If-None-Match", `"e"`}, 501, "NotImplemented"},
+		{"other condition", "PUT", base + "/key", "x", []string{"If-Match", "*", "If-None-Match", "*"}, 412, "PreconditionFailed"},
 		{"tags", "PUT", base + "/new", "x", []string{"X-Amz-Tagging", "a=1&a=2"}, 400, "InvalidArgument"},
 		{"no upload", "PUT", base + "/key?uploadId=none&partNumber=1", "x", nil, 404, "NoSuchUpload"},
 		{"part number", "PUT", base + "/key?uploadId=none&partNumber=10001", "x", nil, 400, "InvalidArgument"},
@@ -476,5 +476,15 @@ func TestTheAnswerToALargeDeleteCountsAsMemoryUntilItIsRead(t *testing.T) {
 	first := status(func() { during = status(func() {}) })
 	if after := status(func() {}); first != http.StatusOK || during != http.StatusServiceUnavailable || after != http.StatusOK {
 		t.Errorf("%d, %d while that was not read, %d afterward", first, during, after)
+	}
+}
+
+func TestCreatingABucketAgainSucceedsInTheFirstRegionAlone(t *testing.T) {
+	for region, want := range map[string]int{"us-east-1": 200, "eu-west-1": 409} {
+		w := httptest.NewRecorder()
+		newHandler(t, memory.New(nil), s3.Options{Anonymous: true, Region: region}).ServeHTTP(w, httptest.NewRequest(http.MethodPut, "/"+testBucket, nil))
+		if w.Code != want {
+			t.Errorf("%s: %d %s", region, w.Code, w.Body)
+		}
 	}
 }

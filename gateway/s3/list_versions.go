@@ -107,9 +107,7 @@ func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error
 		if err != nil {
 			return err
 		}
-		if at >= 0 {
-			p.add(versions, at+1)
-		}
+		p.add(versions, at+1) // all, if the marker is gone: clients delete one page and ask for the next
 	}
 	if p.truncated {
 		return nil

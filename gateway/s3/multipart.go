@@ -128,10 +128,6 @@ func (x multiparts) part() error {
 
 // complete serves CompleteMultipartUpload.
 func (x multiparts) complete() error {
-	mode, version, err := x.putCondition()
-	if err != nil {
-		return err
-	}
 	body, err := x.document()
 	if err != nil {
 		return err
@@ -139,7 +135,6 @@ func (x multiparts) complete() error {
 	id := x.query.Get("uploadId")
 	done := completedUpload{x.bucket, x.path, id}
 	result := x.h.completed.get(done)
-	var sum objectSum
 	if result == nil {
 		promised, err := x.promisedSum()
 		if err != nil {
@@ -149,15 +144,21 @@ func (x multiparts) complete() error {
 		if err != nil {
 			return err
 		}
-		if sum, err = x.checkWhole(done, body, parts, promised); err != nil {
+		sum, err := x.checkWhole(done, body, parts, promised)
+		if err != nil {
 			return err
 		}
-		result, err = x.bucket.uploads.CompleteMultipart(x.r.Context(), x.path, id, parts, &objectstore.CompleteOptions{
-			Mode: mode, UpdateVersion: version, Extensions: x.extensions(), Metadata: sum.metadata(parts),
+		condition, err := x.putCondition()
+		if err != nil {
+			return err
+		}
+		written, err := x.bucket.uploads.CompleteMultipart(x.r.Context(), x.path, id, parts, &objectstore.CompleteOptions{
+			Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensions(), Metadata: sum.metadata(parts),
 		})
 		if err != nil {
-			return x.writeError(err, mode)
+			return x.writeError(err, condition)
 		}
+		result = &completion{*written, objectSum{checksum: sum.checksum, value: sum.value}}
 		x.h.completed.add(done, result)
 		x.h.sums.end(done)
 	}
@@ -167,7 +168,7 @@ func (x multiparts) complete() error {
 	d := document.CompleteMultipartUploadResult{
 		Location: x.location(), Bucket: x.bucketName, Key: x.key, ETag: document.ETag(result.ETag),
 	}
-	if sum.value != "" {
+	if sum := result.sum; sum.value != "" {
 		d.Checksum = checksumOf(sum.checksum, sum.value)
 	}
 	return x.writeDocument(http.StatusOK, d)

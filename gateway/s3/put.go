@@ -1,12 +1,10 @@
 package s3
 
 import (
-	"errors"
 	"strconv"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
-	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -15,7 +13,7 @@ func (x objects) put() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
-	options, err := x.putOptions()
+	options, condition, err := x.putOptions()
 	if err != nil {
 		return err
 	}
@@ -31,7 +29,7 @@ func (x objects) put() error {
 	reserveChecksum(&options.Attributes, p.Declared())
 	result, err := x.bucket.store.Put(x.r.Context(), x.path, body, options)
 	if err != nil {
-		return x.writeError(err, options.Mode)
+		return x.writeError(err, condition)
 	}
 	x.setWritten(result, p.Declared())
 	x.w.Header().Set("X-Amz-Object-Size", strconv.FormatInt(p.Size(), 10))
@@ -41,20 +39,17 @@ func (x objects) put() error {
 
 // putOptions reads what the headers say about the object that is written: its
 // conditions, attributes and tags.
-func (x *exchange) putOptions() (*objectstore.PutOptions, error) {
-	mode, version, err := x.putCondition()
-	if err != nil {
-		return nil, err
-	}
+func (x *exchange) putOptions() (_ *objectstore.PutOptions, c putCondition, _ error) {
 	attributes, err := x.givenAttributes()
 	if err != nil {
-		return nil, err
+		return nil, c, err
 	}
 	tags, err := x.headerTags()
 	if err != nil {
-		return nil, err
+		return nil, c, err
 	}
-	return &objectstore.PutOptions{Mode: mode, UpdateVersion: version, Attributes: attributes, Tags: tags, Extensions: x.extensions()}, nil
+	c, err = x.putCondition()
+	return &objectstore.PutOptions{Mode: c.mode, UpdateVersion: c.version, Attributes: attributes, Tags: tags, Extensions: x.extensions()}, c, err
 }
 
 // setWritten sets the headers that describe an object that was just written.
@@ -70,15 +65,4 @@ func (w *response) setWritten(result *objectstore.PutResult, declared checksum.D
 		h.Set(declared.Algorithm.Header(), declared.Value)
 		h.Set("X-Amz-Checksum-Type", fullObject)
 	}
-}
-
-// writeError turns a failed write into S3's answer: an update of a missing
-// object gets NoSuchKey.
-func (x *exchange) writeError(err error, mode objectstore.PutMode) error {
-	if mode == objectstore.Update && errors.Is(err, objectstore.ErrPrecondition) {
-		if _, headErr := x.stat(); errors.Is(headErr, objectstore.ErrNotFound) {
-			return s3err.NoSuchKey.Wrap(err)
-		}
-	}
-	return err
 }

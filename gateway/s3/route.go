@@ -115,5 +115,5 @@ func (x *exchange) routeObject() (operation, error) {
 
 // notImplemented answers S3 operations that this endpoint lacks.
 func (x *exchange) notImplemented() error {
-	return s3err.NotImplemented.New()
+	return s3err.OperationNotImplemented.New(x.operation)
 }

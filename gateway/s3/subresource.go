@@ -112,8 +112,8 @@ func (x *exchange) routeObjectSubresource(sub string) (operation, error) {
 		serve = tags{x}.put
 	case "DELETE tagging":
 		serve = tags{x}.delete
-	case "GET retention", "GET legal-hold":
-		serve = missing(s3err.NoSuchObjectLock)
+	case "GET retention", "GET legal-hold", "PUT retention", "PUT legal-hold":
+		serve = missing(s3err.LockNotConfigured)
 	}
 	return operation{name: name, serve: serve}, nil
 }

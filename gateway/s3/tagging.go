@@ -81,14 +81,7 @@ type tags struct{ *exchange }
 
 // get serves GetObjectTagging.
 func (x tags) get() error {
-	if err := x.onlyLatest(); err != nil {
-		return err
-	}
-	tags, err := x.tagsOf(x.bucket, x.path)
-	if errors.Is(err, objectstore.ErrUnsupported) {
-		// If the Store has no tag support, report none: clients that copy ask for them.
-		_, err = x.stat()
-	}
+	tags, err := x.read()
 	if err != nil {
 		return err
 	}
@@ -97,6 +90,28 @@ func (x tags) get() error {
 		d.TagSet.Tag = append(d.TagSet.Tag, document.Tag{Key: key, Value: tags[key]})
 	}
 	return x.writeDocument(http.StatusOK, d)
+}
+
+// read returns the tags of the version that the request is about.
+func (x tags) read() (map[string]string, error) {
+	if store, ok := x.bucket.store.(TagStore); ok {
+		o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
+		result, tags, err := store.GetTagged(x.r.Context(), x.path, o)
+		if err != nil {
+			return nil, x.markerFailure(err, o)
+		}
+		x.w.Header().Set("X-Amz-Version-Id", result.Meta.Version)
+		return tags, nil
+	}
+	if err := x.onlyLatest(); err != nil {
+		return nil, err
+	}
+	tags, err := x.tagsOf(x.bucket, x.path)
+	if errors.Is(err, objectstore.ErrUnsupported) {
+		// If the Store has no tag support, report none: clients that copy ask for them.
+		_, err = x.stat()
+	}
+	return tags, err
 }
 
 // put serves PutObjectTagging.
@@ -158,11 +173,18 @@ func (x tags) delete() error {
 	return nil
 }
 
-// set replaces an object's tags. A Store takes tags only with a write, so the object is
+// set replaces an object's tags. Most Stores take tags only with a write, so the object is
 // written again over the version that was read: a write in between is not lost but
 // makes this one fail.
 func (x tags) set(tags map[string]string) error {
 	if err := x.onlyLatest(); err != nil {
+		return err
+	}
+	if store, ok := x.bucket.store.(TagStore); ok {
+		version, err := store.SetTags(x.r.Context(), x.path, tags)
+		if err == nil {
+			x.w.Header().Set("X-Amz-Version-Id", version)
+		}
 		return err
 	}
 	if _, err := x.tagsOf(x.bucket, x.path); err != nil {

@@ -211,6 +211,7 @@ func partRange(text string, number int) (start, end int64, count int, ok bool) {
 type objectSum struct {
 	checksum checksum.Algorithm
 	value    string
+	parts    string // see sumsText
 }
 
 // text is how a checksum is kept with an object; storedChecksum reads it.
@@ -224,6 +225,9 @@ func (s objectSum) metadata(parts []objectstore.Part) map[string]string {
 	}
 	if sizes := sizesText(parts); sizes != "" {
 		kept[reservedParts] = sizes
+		if s.parts != "" {
+			kept[reservedPartSums] = s.parts
+		}
 	}
 	return kept
 }
@@ -282,7 +286,7 @@ func (x multiparts) checkWhole(id completedUpload, named []namedPart, parts []ob
 	case !ok:
 		return sum, nil
 	}
-	return objectSum{c, value}, nil
+	return objectSum{c, value, sumsText(c, parts, sums)}, nil
 }
 
 // promisedSum reads the checksum of the whole object from a completion's headers.
@@ -299,7 +303,7 @@ func (q *request) promisedSum() (sum objectSum, err error) {
 		if _, ok := c.Decode(digest); !ok {
 			return sum, s3err.ChecksumHeaderInvalid.New(c.Header())
 		}
-		sum = objectSum{c, value}
+		sum = objectSum{checksum: c, value: value}
 	}
 	return sum, nil
 }

@@ -37,7 +37,7 @@ func (x *exchange) onlyLatest() error {
 	}
 	latest, err := x.statVersion("")
 	if err == nil && latest.Meta.Version != asked.Meta.Version {
-		err = s3err.NotImplemented.New()
+		err = s3err.OperationNotImplemented.New("this for an earlier version")
 	}
 	return err
 }
@@ -53,7 +53,7 @@ func (x settings) versioning() error {
 // putVersioning serves PutBucketVersioning, which can only ask for the current state.
 func (x settings) putVersioning() error {
 	if !x.options.Versioned {
-		return s3err.NotImplemented.New()
+		return x.notImplemented()
 	}
 	status := ""
 	err := x.readDocument("VersioningConfiguration", false, func(child xmlChild) (err error) {
@@ -67,9 +67,14 @@ func (x settings) putVersioning() error {
 	case err != nil:
 		return err
 	case status == "Suspended":
-		return s3err.NotImplemented.New()
+		return s3err.OperationNotImplemented.New("suspending versioning")
 	case status != "Enabled":
 		return s3err.MalformedXML.New()
+	}
+	if store, ok := x.bucket.store.(MarkerStore); ok {
+		if err := store.EnableVersioning(x.r.Context()); err != nil {
+			return err
+		}
 	}
 	x.writeEmpty()
 	return nil

@@ -365,6 +365,10 @@ func TestSignedRequestsOfOtherPagesReachS3(t *testing.T) {
 	w := run(t, true, server.Options{S3: reached}, server.ServerOptions{})
 	const origin = "https://app.example"
 	w.want(418, "PUT", "/bucket/key", "x", "Origin", origin, "Authorization", "AWS4-HMAC-SHA256 Credential=x")
+	w.want(418, "PUT", "/bucket/key", "x", "Authorization", "AWS access:c2ln")
+	w.want(418, "GET", "/bucket/key?AWSAccessKeyId=access&Signature=c2ln", "")
+	w.want(418, "GET", "/bucket/key", "", "Amz-Sdk-Invocation-Id", "1")
+	w.want(405, "PROPFIND", "/", "")
 	w.want(418, "PUT", "/bucket/key?X-Amz-Signature=x", "x", "Origin", origin)
 	w.want(418, "OPTIONS", "/bucket/key", "", "Origin", origin, "Access-Control-Request-Headers", "authorization,x-amz-date")
 	w.want(418, "POST", "/bucket", "x", "Origin", origin, "Content-Type", "multipart/form-data; boundary=x")

@@ -155,6 +155,11 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if s.page != nil && isPage(path) {
 		note.service = "page" // its files are no secret: what it shows comes through the API
+		if r.Method != http.MethodGet && r.Method != http.MethodHead { // a WebDAV client would take the page for an answer
+			w.Header().Set("Allow", "GET, HEAD")
+			s.refuse(w, r, http.StatusMethodNotAllowed, "", "this is the web page; WebDAV is under "+s.prefix+davPath+"/")
+			return
+		}
 		s.serve(s.page, w, r, path, nil)
 		return
 	}
@@ -235,9 +240,12 @@ func within(path, prefix string) bool {
 	return prefix == "" || ok && (rest == "" || rest[0] == '/')
 }
 
-// signed reports whether an S3 client signed a request.
+// signed reports whether an S3 client signed a request, in any version, or an AWS SDK sent it
+// unsigned. Each understands only S3's refusals.
 func signed(r *http.Request) bool {
-	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256") || r.URL.Query().Has("X-Amz-Signature")
+	header, query := r.Header.Get("Authorization"), r.URL.Query()
+	return strings.HasPrefix(header, "AWS4-") || strings.HasPrefix(header, "AWS ") || query.Has("X-Amz-Signature") ||
+		query.Has("AWSAccessKeyId") || header == "" && r.Header.Get("Amz-Sdk-Invocation-Id") != ""
 }
 
 // asksToSign reports whether r is a CORS preflight for a signed request.

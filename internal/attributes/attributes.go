@@ -27,6 +27,8 @@ const (
 	NameTags = "stardust/tags"
 	// NameDAV are the properties that WebDAV clients define.
 	NameDAV = "stardust/dav"
+	// NameETag is what S3 clients know a version by.
+	NameETag = "object-store/etag"
 )
 
 // Part is some members of an attribute.
@@ -40,7 +42,8 @@ type Part struct {
 func OfContent() []Part {
 	return []Part{
 		{NameHTTP, []string{"contentEncoding"}},
-		{NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts", "md5chksum", "s3cmd-attrs"}},
+		{NameETag, []string{"size", "version", "time"}},
+		{NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts", "stardust-s3-part-checksums", "md5chksum", "s3cmd-attrs"}},
 	}
 }
 

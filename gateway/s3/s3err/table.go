@@ -191,6 +191,9 @@ const (
 	LifecycleInvalid
 	LifecycleUnsupported
 
+	OperationNotImplemented
+	ConditionalConflict
+
 	end // of the table
 )
 
@@ -381,5 +384,8 @@ func (r Row) entry() entry {
 
 		LifecycleInvalid:     {"InvalidArgument", http.StatusBadRequest, "The lifecycle configuration is not valid. %s"},
 		LifecycleUnsupported: {"NotImplemented", http.StatusNotImplemented, "This endpoint does not implement %s for a bucket's lifecycle."},
+
+		OperationNotImplemented: {"NotImplemented", http.StatusNotImplemented, "This endpoint does not implement %s."},
+		ConditionalConflict:     {"ConditionalRequestConflict", http.StatusConflict, "The object changed during the request. Please try again."},
 	}[r]
 }

@@ -86,7 +86,7 @@ func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 		})
 	})
 	for name := range verbs {
-		if !used[name] && name != "RefusedByPolicy" { // it stays for programs that name it
+		if !used[name] && name != "RefusedByPolicy" && name != "NoSuchObjectLock" { // they stay for programs that name them
 			t.Errorf("no one uses the row %s", name)
 		}
 	}

@@ -12,11 +12,26 @@ type CopyObjectResult struct {
 
 // GetObjectAttributesResponse answers GetObjectAttributes.
 type GetObjectAttributesResponse struct {
-	XMLName      xml.Name  `xml:"http://s3.amazonaws.com/doc/2006-03-01/ GetObjectAttributesResponse"`
-	ETag         string    `xml:",omitempty"` // without quotes, here alone
-	Checksum     *Checksum `xml:",omitempty"`
-	StorageClass string    `xml:",omitempty"`
-	ObjectSize   *int64    `xml:",omitempty"`
+	XMLName      xml.Name     `xml:"http://s3.amazonaws.com/doc/2006-03-01/ GetObjectAttributesResponse"`
+	ETag         string       `xml:",omitempty"` // without quotes, here alone
+	Checksum     *Checksum    `xml:",omitempty"`
+	ObjectParts  *ObjectParts `xml:",omitempty"`
+	StorageClass string       `xml:",omitempty"`
+	ObjectSize   *int64       `xml:",omitempty"`
+}
+
+// ObjectParts is a page of the parts that an object was uploaded in.
+type ObjectParts struct {
+	PartsCount, PartNumberMarker, NextPartNumberMarker, MaxParts int
+	IsTruncated                                                  bool
+	Part                                                         []ObjectPart
+}
+
+// ObjectPart is one of them.
+type ObjectPart struct {
+	PartNumber int
+	Size       int64
+	Checksum   *Element `xml:",omitempty"`
 }
 
 // Checksum is a checksum of an object, in an element of its algorithm's name.
@@ -64,7 +79,9 @@ type Deleted struct {
 
 // DeleteError is an object that was not deleted.
 type DeleteError struct {
-	Key, Code, Message string
+	Key           string
+	VersionID     string `xml:"VersionId,omitempty"`
+	Code, Message string
 }
 
 // Tagging answers GetObjectTagging.

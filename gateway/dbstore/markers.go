@@ -1,0 +1,61 @@
+package dbstore
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// attributeVersioning is true for a bucket's directory once a client has enabled versioning.
+const attributeVersioning = "object-store/versioning"
+
+// DeleteMarker implements s3.MarkerStore.
+func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id string, err error) {
+	if isFolder(path) || check(ctx, path) != nil {
+		return "", nil
+	}
+	tree, err := s.view(ctx)
+	var history stardust.PathHistory
+	if err == nil {
+		history, err = s.history(ctx, tree, path)
+	}
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
+		return "", nil // nothing was ever there
+	} else if err != nil {
+		return "", s.fail(objectstore.OpVersions, path, err)
+	}
+	var ended int64
+	for _, v := range history.Versions() {
+		if v.Record.Kind == stardust.KindFile {
+			ended = v.Until
+		}
+	}
+	if ended == 0 {
+		return "", nil
+	}
+	return versionOf(stardust.Record{Revision: ended}), nil
+}
+
+// EnableVersioning implements s3.MarkerStore. The database's root has no attributes to note it in.
+func (s *Store) EnableVersioning(ctx context.Context) error {
+	tree := s.db.Tree().WithContext(ctx)
+	directory, err := s.root(tree)
+	if err == nil && directory != 0 {
+		err = s.replace(ctx, tree, stardust.Record{Entity: directory}, map[string]bool{attributeVersioning: true})
+	}
+	return s.fail(opSetting, "", err)
+}
+
+// VersioningEnabled implements s3.MarkerStore.
+func (s *Store) VersioningEnabled(ctx context.Context) (bool, error) {
+	tree := s.db.Tree().WithContext(ctx)
+	directory, err := s.root(tree)
+	if err != nil || directory == 0 {
+		return false, s.fail(opSetting, "", err)
+	}
+	value, _, err := attribute(tree, directory, attributeVersioning)
+	enabled, _ := value.Bool()
+	return enabled, s.fail(opSetting, "", err)
+}
