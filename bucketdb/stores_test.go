@@ -35,6 +35,13 @@ func TestEveryStoreHoldsADatabase(t *testing.T) {
 				AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
 			})
 		},
+		"minio": func(t *testing.T) (objectstore.Store, error) {
+			server := s3test.StartMinIO(t)
+			return s3.New(t.Context(), s3.Options{
+				Bucket: server.Bucket(t, "bucket"), Endpoint: server.Endpoint,
+				AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
+			})
+		},
 		"seaweedfs": func(t *testing.T) (objectstore.Store, error) {
 			if os.Getenv("STARDUST_LONG") == "" {
 				t.Skip("set STARDUST_LONG=1: who loses a race there waits for up to half a minute")

@@ -10,7 +10,7 @@
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3; and mypy, where apt-get works
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
-#   - conda-forge's litestream, SeaweedFS, rclone, ruff and golangci-lint, into bin/, where micromamba
+#   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #
 # It does nothing that is done already, and what it cannot install it names and
@@ -149,7 +149,7 @@ linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2)
 (packages; promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint bindings/node; do
 	modules "$folder"
 done

@@ -35,6 +35,7 @@ const (
 	Restic          Thing = "restic"             // Debian's restic
 	Litestream      Thing = "litestream"         // conda-forge's litestream, in bin/
 	SeaweedFS       Thing = "seaweedfs"          // conda-forge's SeaweedFS, an S3 server, in bin/
+	MinIO           Thing = "minio"              // conda-forge's MinIO, an S3 server, in bin/
 	Promtool        Thing = "promtool"           // evaluates alerting rules; from Debian's prometheus, in bin/
 	GCS             Thing = "fake-gcs"           // an emulator of Google Cloud Storage, built into bin/
 	Azurite         Thing = "azurite"            // an emulator of Azure Blob Storage, by npm
@@ -104,6 +105,7 @@ func entries() []entry {
 		{Restic, "a database over S3 with restic's repository in it", "apt-get install restic", present("restic")},
 		{Litestream, "a database over S3 with litestream's replicas in it", deps + ", with micromamba", built("litestream")},
 		{SeaweedFS, "the S3 driver against a second server", deps + ", with micromamba", built("weed")},
+		{MinIO, "the S3 driver and a database against MinIO", deps + ", with micromamba", built("minio")},
 		{Promtool, "that the mirror's alerts fire", deps + ", with apt-get", built("promtool")},
 		{GCS, "the driver for Google Cloud Storage against an emulator", deps, built("fake-gcs-server")},
 		{Azurite, "the driver for Azure against an emulator", deps + ", with npm", module("tools/azurite/node_modules/azurite")},

@@ -1,17 +1,10 @@
 package s3test
 
 import (
-	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/peertest"
@@ -32,19 +25,8 @@ func StartSeaweedFS(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	s.arguments = func(address string) ([]string, error) { return seaweedArguments(t, address, s.Dir, config) }
-	t.Cleanup(s.Stop)
-	var err error
-	for range 5 { // as in Start: a port may be taken meanwhile
-		s.address = peertest.Address(t)
-		if err = s.Restart(t.Context()); err == nil {
-			err = s.waitWritable(t.Context())
-		}
-		if err == nil {
-			return s
-		}
-	}
-	t.Fatal(err)
-	return nil
+	s.startWritable(t)
+	return s
 }
 
 // seaweedArguments has all of its servers in one process, each at a free port of
@@ -68,25 +50,4 @@ func seaweedArguments(t testing.TB, address, dir, config string) ([]string, erro
 		args = append(args, "-"+flag+"="+port)
 	}
 	return args, nil
-}
-
-// waitWritable returns once an object can be written: it answers before that.
-func (s *Server) waitWritable(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	client := s.Client()
-	for {
-		_, err := client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("ready")})
-		if err == nil || strings.Contains(err.Error(), "BucketAlready") {
-			_, err = client.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String("ready"), Key: aws.String("ready"), Body: strings.NewReader("ready")})
-		}
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("SeaweedFS takes no objects: %w", err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }

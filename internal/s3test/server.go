@@ -56,6 +56,8 @@ type Server struct {
 	address string
 	// arguments of the program at an address; nil means those of versitygw.
 	arguments func(address string) ([]string, error)
+	// environment of the program; nil means that of this process.
+	environment []string
 
 	mu      sync.Mutex
 	process *exec.Cmd
@@ -122,6 +124,7 @@ func (s *Server) Restart(ctx context.Context) error {
 func (s *Server) start(ctx context.Context, args []string) error {
 	s.output = &bytes.Buffer{}
 	s.process = exec.Command(s.program, args...)
+	s.process.Env = s.environment
 	s.process.Stdout, s.process.Stderr = s.output, s.output
 	if err := s.process.Start(); err != nil {
 		s.process = nil

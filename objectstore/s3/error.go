@@ -82,7 +82,7 @@ func sentinelOf(code string) error {
 		// Of versitygw, whose file system cannot hold such keys.
 		"ObjectParentIsFile", "ExistingObjectIsDirectory", "DirectoryObjectContainsData":
 		return objectstore.ErrUnsupported
-	case "KeyTooLongError", "InvalidURI",
+	case "KeyTooLongError", "InvalidURI", "XMinioInvalidObjectName", "XMinioInvalidResourceName",
 		// Of versitygw, whose file system cannot hold such keys.
 		"InvalidObjectName":
 		return objectstore.ErrInvalidPath
