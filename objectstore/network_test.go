@@ -1,14 +1,18 @@
 package objectstore_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
@@ -20,11 +24,16 @@ import (
 // eachDriver runs a test with each cloud's driver in front of one handler.
 func eachDriver(t *testing.T, limit time.Duration, handle http.HandlerFunc, test func(*testing.T, objectstore.Store)) {
 	t.Helper()
+	eachLimitedDriver(t, limit, objectstore.Bandwidth{}, handle, test)
+}
+
+func eachLimitedDriver(t *testing.T, limit time.Duration, bandwidth objectstore.Bandwidth, handle http.HandlerFunc, test func(*testing.T, objectstore.Store)) {
+	t.Helper()
 	server := httptest.NewServer(handle)
 	t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
-	amazon, err1 := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit})
-	google, err2 := gcs.New(t.Context(), gcs.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit})
-	microsoft, err3 := azure.New(azure.Options{Container: "b", Account: "a", Endpoint: server.URL, Anonymous: true, Silence: limit})
+	amazon, err1 := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
+	google, err2 := gcs.New(t.Context(), gcs.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
+	microsoft, err3 := azure.New(azure.Options{Container: "b", Account: "a", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
@@ -95,6 +104,65 @@ func TestProgressNeverTimesOut(t *testing.T) {
 		if data, _, err := objectstore.ReadAll(whole, store, "k"); err != nil || len(data) != size {
 			t.Errorf("%d bytes, %v", len(data), err)
 		}
+	})
+}
+
+// acceptObject answers a write in all three dialects.
+func acceptObject(w http.ResponseWriter, r *http.Request, size int) {
+	w.Header().Set("ETag", `"1"`)
+	if r.Header.Get("X-Ms-Version") != "" {
+		w.WriteHeader(http.StatusCreated)
+	} else if strings.HasPrefix(r.URL.Path, "/upload/") {
+		_, _ = io.WriteString(w, `{"name":"k","generation":"1","size":"`+strconv.Itoa(size)+`","updated":"2030-01-01T00:00:00Z"}`)
+	}
+}
+
+func TestASlowUploadNeverTimesOut(t *testing.T) {
+	t.Parallel()
+	const limit, size, steps = 3 * time.Second, 32 << 20, 40
+	eachDriver(t, limit, func(w http.ResponseWriter, r *http.Request) {
+		for err := error(nil); err == nil; _, err = io.CopyN(io.Discard, r.Body, size/steps) {
+			time.Sleep(limit * 3 / 2 / steps) //nolint:forbidigo // a slow link
+		}
+		acceptObject(w, r, size)
+	}, func(t *testing.T, store objectstore.Store) {
+		if _, err := store.Put(t.Context(), "k", objectstore.Bytes(make([]byte, size)), nil); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestWaitingForBandwidthIsNoSilence(t *testing.T) {
+	t.Parallel()
+	const limit, size, rate = 2 * time.Second, 15_000, 10_000
+	eachLimitedDriver(t, limit, objectstore.Bandwidth{Up: rate, Down: rate}, func(w http.ResponseWriter, r *http.Request) {
+		if _, _ = io.Copy(io.Discard, r.Body); r.Method != http.MethodGet {
+			acceptObject(w, r, size)
+		} else if beginObject(w, r, size) {
+			_, _ = w.Write(make([]byte, size))
+		}
+	}, func(t *testing.T, store objectstore.Store) {
+		put := func(ctx context.Context) error {
+			_, err := store.Put(ctx, "k", objectstore.Bytes(make([]byte, size)), nil)
+			return err
+		}
+		get := func(ctx context.Context) error {
+			_, _, err := objectstore.ReadAll(ctx, store, "k")
+			return err
+		}
+		var directions sync.WaitGroup
+		for name, transfer := range map[string]func(context.Context) error{"up": put, "down": get} {
+			directions.Go(func() {
+				began, whole := time.Now(), silence.WithLimit(t.Context(), limit)
+				defer whole.Stop()
+				var both errgroup.Group // which share the bandwidth
+				both.Go(func() error { return transfer(whole) })
+				if err := errors.Join(transfer(whole), both.Wait()); err != nil || time.Since(began) < limit {
+					t.Errorf("%s: %v after %v", name, err, time.Since(began))
+				}
+			})
+		}
+		directions.Wait()
 	})
 }
 

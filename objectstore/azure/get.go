@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"strings"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
@@ -69,9 +70,14 @@ func getOnce(ctx context.Context, client *blockblob.Client, path objectstore.Pat
 	}
 	download := &blob.DownloadStreamOptions{AccessConditions: reading(options)}
 	etag := ""
-	if options.Range != nil {
-		// The service has no ranges counted from the end, and takes one beyond the
-		// end of an empty object for the whole of it: look first.
+	switch {
+	case options.Range == nil:
+	case !strings.HasPrefix(options.Range.String(), "bytes=-"):
+		start, end, _ := options.Range.Resolve(math.MaxInt64) // Get has checked it
+		if download.Range.Offset = start; end < math.MaxInt64 {
+			download.Range.Count = end - start
+		}
+	default: // the service has no ranges counted from the end: look first
 		looked, err := head(ctx, client, path, options)
 		if err != nil {
 			return nil, "", err

@@ -11,8 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
-// List implements objectstore.Store, a page of up to 5000 objects per request. The
-// service begins at the prefix: an offset costs the pages before it.
+// List implements objectstore.Store, a page of up to 5000 objects per request.
 func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	if options == nil {
 		options = &objectstore.ListOptions{}
@@ -38,7 +37,7 @@ func (s *Store) objects(ctx context.Context, options *objectstore.ListOptions) i
 				yield(objectstore.ObjectMeta{}, err)
 				return
 			}
-			page, err := pages.NextPage(ctx)
+			page, err := pages.NextPage(withStart(ctx, options))
 			if err == nil && page.Segment == nil {
 				err = wire.Lacking("list")
 			}

@@ -40,6 +40,9 @@ type Options struct {
 	// Credential identifies the caller to Microsoft Entra; it takes precedence over Key
 	// and SAS. Package azidentity provides implementations.
 	Credential azcore.TokenCredential
+	// Entra makes Credential, if it is nil, azidentity's DefaultAzureCredential. That is also
+	// used without other credentials if AZURE_CLIENT_ID or AZURE_TOKEN_CREDENTIALS is set.
+	Entra bool
 	// Anonymous sends requests without credentials.
 	Anonymous bool
 	// HTTPClient sends the requests; nil means one of the store's own.
@@ -47,6 +50,8 @@ type Options struct {
 	// Silence is how long the server may neither take nor send a byte before the request fails
 	// with a transient error; zero means a minute.
 	Silence time.Duration
+	// Bandwidth limits transfers; the zero value does not.
+	Bandwidth objectstore.Bandwidth
 }
 
 // normalize returns the options with their defaults, or ErrInvalidOption.
@@ -61,8 +66,9 @@ func (o Options) normalize() (Options, error) {
 	if strings.ContainsAny(o.Account, "/.:@ ?") {
 		return o, fmt.Errorf("%w: storage account %q", objectstore.ErrInvalidOption, o.Account)
 	}
-	if o.Credential == nil && o.Key == "" && o.SAS == "" && !o.Anonymous {
+	if o.Credential == nil && o.Key == "" && o.SAS == "" && !o.Anonymous && !o.Entra {
 		o.Key, o.SAS = os.Getenv(KeyVariable), os.Getenv(SASVariable)
+		o.Entra = o.Key == "" && o.SAS == "" && entraInEnvironment()
 	}
 	o.Endpoint = cmp.Or(o.Endpoint, "https://"+o.Account+".blob.core.windows.net")
 	u, err := url.Parse(o.Endpoint)

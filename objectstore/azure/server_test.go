@@ -117,6 +117,8 @@ func TestOptionsThatCannotBeAreRefused(t *testing.T) {
 	t.Setenv(azure.AccountVariable, "")
 	t.Setenv(azure.KeyVariable, "")
 	t.Setenv(azure.SASVariable, "")
+	t.Setenv("AZURE_CLIENT_ID", "")
+	t.Setenv("AZURE_TOKEN_CREDENTIALS", "")
 	for want, cases := range map[error][]azure.Options{
 		objectstore.ErrInvalidOption: {
 			{},
@@ -149,5 +151,42 @@ func TestASuccessWithoutAListIsRetried(t *testing.T) {
 	}
 	if !objectstore.IsTransient(delimited) || !objectstore.IsTransient(flat) {
 		t.Errorf("%v; %v", delimited, flat)
+	}
+}
+
+func TestAListBeginsAtItsOffset(t *testing.T) {
+	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if got := r.URL.Query().Get("startFrom"); got != "log/7" {
+			t.Errorf("it starts from %q", got)
+		}
+		_, _ = w.Write([]byte(`<EnumerationResults><Blobs><Blob><Name>log/7</Name></Blob><Blob><Name>log/8</Name></Blob></Blobs></EnumerationResults>`))
+	})
+	var listed string
+	for meta, err := range s.List(t.Context(), &objectstore.ListOptions{Prefix: "log/", Offset: "log/7"}) {
+		if listed += string(meta.Path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if listed != "log/8" {
+		t.Error(listed)
+	}
+}
+
+func TestARangeTakesOneRequest(t *testing.T) {
+	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || r.Header.Get("X-Ms-Range") != "bytes=2-4" {
+			t.Errorf("%s of %q", r.Method, r.Header.Get("X-Ms-Range"))
+		}
+		w.Header().Set("Content-Range", "bytes 2-4/10")
+		w.WriteHeader(http.StatusPartialContent)
+		_, _ = w.Write([]byte("234"))
+	})
+	result, err := s.Get(t.Context(), "k", &objectstore.GetOptions{Range: objectstore.Bounded(2, 5)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer result.Body.Close()
+	if result.Start != 2 || result.End != 5 || result.Meta.Size != 10 {
+		t.Errorf("%+v", result)
 	}
 }

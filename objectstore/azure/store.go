@@ -41,7 +41,7 @@ func New(options Options) (*Store, error) {
 			s.name += "&endpoint=" + redact.URL(o.Endpoint)
 		}
 		s.secrets.Add(o.Key, signature(o.SAS))
-		s.container, err = client(o)
+		s.container, err = client(o, s.secrets)
 	}
 	if err != nil {
 		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: s.name, Err: s.secrets.Hide(err)}
@@ -49,22 +49,28 @@ func New(options Options) (*Store, error) {
 	return s, nil
 }
 
-func client(o Options) (*container.Client, error) {
+func client(o Options, secrets *redact.Secrets) (_ *container.Client, err error) {
 	if o.HTTPClient == nil {
 		o.HTTPClient = &http.Client{Transport: wire.Transport()}
 	}
 	options := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
-		Transport: wire.Watch(o.HTTPClient, o.Silence),
+		Transport: wire.Watch(o.HTTPClient, o.Silence, o.Bandwidth),
 		// The caller repeats: only it knows what may be repeated.
-		Retry:     policy.RetryOptions{MaxRetries: -1},
-		Telemetry: policy.TelemetryOptions{Disabled: true},
+		Retry:           policy.RetryOptions{MaxRetries: -1},
+		PerCallPolicies: []policy.Policy{startFrom{}},
+		Telemetry:       policy.TelemetryOptions{Disabled: true},
 	}}
+	if o.Entra && o.Credential == nil && !o.Anonymous {
+		if o.Credential, err = defaultCredential(options.Transport, secrets); err != nil {
+			return nil, err
+		}
+	}
 	address := o.Endpoint + "/" + o.Container
 	switch {
 	case o.Anonymous:
 		return container.NewClientWithNoCredential(address, options)
 	case o.Credential != nil:
-		return container.NewClient(address, o.Credential, options)
+		return container.NewClient(address, notedCredential{o.Credential, secrets}, options)
 	case o.Key != "":
 		key, err := container.NewSharedKeyCredential(o.Account, o.Key)
 		if err != nil {
@@ -75,7 +81,7 @@ func client(o Options) (*container.Client, error) {
 	case o.SAS != "":
 		return container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(strings.TrimSpace(o.SAS), "?"), options)
 	}
-	return nil, fmt.Errorf("%w: set %s or %s, or pass a credential", objectstore.ErrUnauthenticated, KeyVariable, SASVariable)
+	return nil, fmt.Errorf("%w: set %s or %s, or add entra=true to the URL", objectstore.ErrUnauthenticated, KeyVariable, SASVariable)
 }
 
 // signature returns the part of a shared access signature that is secret.

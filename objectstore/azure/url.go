@@ -11,8 +11,8 @@ import (
 )
 
 // Opener returns the storeurl.Opener of URLs such as az://container/prefix. Their
-// parameters account, endpoint and anonymous take precedence over the options, which may
-// be nil.
+// parameters account, endpoint, entra and anonymous take precedence over the options,
+// which may be nil.
 func Opener(options *Options) opener.Opener {
 	if options == nil {
 		options = &Options{}
@@ -21,6 +21,7 @@ func Opener(options *Options) opener.Opener {
 		o := *options
 		params.String("account", &o.Account)
 		params.String("endpoint", &o.Endpoint)
+		params.Bool("entra", &o.Entra)
 		params.Bool("anonymous", &o.Anonymous)
 		if u.Host == "" || u.Opaque != "" {
 			return nil, nil, "", fmt.Errorf("%w: no container: write az://container/prefix", objectstore.ErrInvalidOption)

@@ -44,6 +44,8 @@ type Options struct {
 	// Silence is how long the server may neither take nor send a byte before the request fails
 	// with a transient error; zero means a minute.
 	Silence time.Duration
+	// Bandwidth limits transfers; the zero value does not.
+	Bandwidth objectstore.Bandwidth
 	// Now is the clock for the times shown of uploads in progress; nil means
 	// time.Now.
 	Now func() time.Time

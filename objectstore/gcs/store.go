@@ -63,7 +63,7 @@ func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Clie
 		transport.ForceAttemptHTTP2 = true
 		plain = &http.Client{Transport: transport}
 	}
-	plain = wire.Watch(plain, o.Silence)
+	plain = wire.Watch(plain, o.Silence, o.Bandwidth)
 	if o.Anonymous || o.HTTPClient != nil && o.Tokens == nil {
 		return plain, nil
 	}

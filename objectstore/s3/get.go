@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/wire"
@@ -34,10 +36,28 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		return nil, s.fail(objectstore.OpGet, path, err)
 	}
 	result, err := s.get(ctx, path, options)
+	if err != nil && options.Head {
+		err = s.explainHead(ctx, path, err)
+	}
 	if err != nil {
 		return nil, s.fail(objectstore.OpGet, path, err)
 	}
 	return result, nil
+}
+
+// explainHead asks again with a GET after a HEAD was a "bad request": only a body can say that
+// the token has expired.
+func (s *Store) explainHead(ctx context.Context, path objectstore.Path, refused error) error {
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](refused); !ok || response.HTTPStatusCode() != http.StatusBadRequest {
+		return refused
+	}
+	output, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: s.bucket, Key: key(path), Range: aws.String("bytes=0-0")})
+	if err == nil {
+		_ = output.Body.Close()
+	} else if errors.Is(classify(err), objectstore.ErrUnauthenticated) || otherRegion(err) != "" {
+		return err
+	}
+	return refused
 }
 
 // maxRaces bounds how often a read whose conditions need two requests starts

@@ -39,7 +39,7 @@ type Options struct {
 	Profile string
 	// AccessKeyID, SecretAccessKey and SessionToken are credentials; when
 	// empty they come from the environment, the profile, or the machine's
-	// role.
+	// role. Keys in a profile's files are read again when those change.
 	AccessKeyID, SecretAccessKey, SessionToken string
 	// Anonymous sends requests without credentials.
 	Anonymous bool
@@ -55,6 +55,8 @@ type Options struct {
 	// Silence is how long the server may neither take nor send a byte before the request fails
 	// with a transient error; zero means a minute.
 	Silence time.Duration
+	// Bandwidth limits transfers; the zero value does not.
+	Bandwidth objectstore.Bandwidth
 }
 
 // Store keeps objects in a bucket. It implements [objectstore.MultipartStore],
@@ -101,6 +103,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	if options.SDKRetries < 0 || options.PartSize < 0 {
 		return nil, fail(fmt.Errorf("%w: negative SDKRetries or PartSize", objectstore.ErrInvalidOption))
 	}
+	keys := newRotating(options.Profile, secrets)
 	loaded, err := config.LoadDefaultConfig(ctx, options.loaders()...)
 	if err != nil {
 		return nil, fail(err)
@@ -111,7 +114,8 @@ func New(ctx context.Context, options Options) (*Store, error) {
 	if options.Anonymous {
 		loaded.Credentials = aws.AnonymousCredentials{}
 	} else if loaded.Credentials != nil {
-		loaded.Credentials = aws.NewCredentialsCache(&provider{loaded.Credentials, secrets})
+		keys.first = aws.NewCredentialsCache(&provider{loaded.Credentials, secrets})
+		loaded.Credentials = keys
 	}
 	s := &Store{bucket: &options.Bucket, partSize: options.PartSize, maxCopy: maxCopySize, anonymous: options.Anonymous, secrets: secrets}
 	if s.partSize == 0 {
@@ -121,7 +125,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		if options.Endpoint != "" {
 			o.BaseEndpoint = &options.Endpoint
 		}
-		o.HTTPClient = wire.Watched{Send: o.HTTPClient.Do, Limit: options.Silence}
+		o.HTTPClient = wire.NewWatched(o.HTTPClient.Do, options.Silence, options.Bandwidth)
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
 		// S3 sends no checksum with parts of an object, which the SDK would
 		// report with every ranged read.

@@ -1,14 +1,15 @@
 package throttle
 
 import (
+	"cmp"
 	"context"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/intercept"
+	"github.com/stardustdb/stardust/objectstore/internal/pace"
 )
 
 // Options are the options of [New]. The zero value slows nothing.
@@ -18,6 +19,8 @@ type Options struct {
 	// BytesPerSecond bounds the bytes read and written by all calls together;
 	// zero means no bound.
 	BytesPerSecond int64
+	// Bandwidth, where it has a limit, bounds that direction by itself instead.
+	Bandwidth objectstore.Bandwidth
 	// Sleep waits; nil means a timer that ends with the context.
 	Sleep func(ctx context.Context, d time.Duration) error
 	// Now is the clock; nil means time.Now.
@@ -47,8 +50,8 @@ func New(inner objectstore.Store, given *Options) objectstore.Store {
 			return run(ctx)
 		}
 	}
-	if options.BytesPerSecond > 0 {
-		line := &line{options: options}
+	both := options.line(options.BytesPerSecond)
+	if line := cmp.Or(options.line(options.Bandwidth.Up), both); line != nil {
 		hooks.Send = func(ctx context.Context, _ intercept.Call, body objectstore.Body) objectstore.Body {
 			if body.Validate() != nil {
 				return body
@@ -59,6 +62,8 @@ func New(inner objectstore.Store, given *Options) objectstore.Store {
 			}
 			return objectstore.Stream(&slowReader{ctx, reader, line}, body.Size())
 		}
+	}
+	if line := cmp.Or(options.line(options.Bandwidth.Down), both); line != nil {
 		hooks.Receive = func(ctx context.Context, _ intercept.Call, result *objectstore.GetResult) {
 			result.Body = &slowBody{slowReader{ctx, result.Body, line}, result.Body}
 		}
@@ -66,42 +71,23 @@ func New(inner objectstore.Store, given *Options) objectstore.Store {
 	return intercept.View(intercept.New(inner, hooks), inner)
 }
 
-// line is what all bytes go through, one after the other.
-type line struct {
-	options Options
-
-	mu   sync.Mutex
-	free time.Time // when what has been sent so far will be through
-}
-
-// pass waits until n bytes are through.
-func (l *line) pass(ctx context.Context, n int) error {
-	l.mu.Lock()
-	now := l.options.Now()
-	if l.free.Before(now) {
-		l.free = now
-	}
-	l.free = l.free.Add(time.Duration(float64(n) / float64(l.options.BytesPerSecond) * float64(time.Second)))
-	wait := l.free.Sub(now)
-	l.mu.Unlock()
-	if n <= 0 || wait <= 0 {
+// line returns nil for a rate without a bound.
+func (o *Options) line(rate int64) *pace.Line {
+	if rate <= 0 {
 		return nil
 	}
-	return l.options.Sleep(ctx, wait)
+	return &pace.Line{Rate: rate, Now: o.Now, Sleep: o.Sleep}
 }
-
-// step is how many bytes are sent at a time, so that several senders share.
-const step = 64 << 10
 
 type slowReader struct {
 	ctx    context.Context //nolint:containedctx // that of the call whose body this is
 	reader io.Reader
-	line   *line
+	line   *pace.Line
 }
 
 func (r *slowReader) Read(p []byte) (int, error) {
-	n, err := r.reader.Read(p[:min(len(p), step)])
-	if slept := r.line.pass(r.ctx, n); slept != nil {
+	n, err := r.reader.Read(r.line.Step(p))
+	if slept := r.line.Pass(r.ctx, n); slept != nil {
 		return n, slept
 	}
 	return n, err
@@ -115,12 +101,12 @@ type slowBody struct {
 type slowReaderAt struct {
 	ctx    context.Context //nolint:containedctx // that of the call whose body this is
 	reader io.ReaderAt
-	line   *line
+	line   *pace.Line
 }
 
 func (r *slowReaderAt) ReadAt(p []byte, off int64) (int, error) {
 	n, err := r.reader.ReadAt(p, off)
-	if slept := r.line.pass(r.ctx, n); slept != nil {
+	if slept := r.line.Pass(r.ctx, n); slept != nil {
 		return n, slept
 	}
 	return n, err

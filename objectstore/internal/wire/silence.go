@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/silence"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/pace"
 )
 
 // Silence is how long a server may neither take nor send a byte, unless options say otherwise.
@@ -20,15 +23,22 @@ const Silence = time.Minute
 type Watched struct {
 	Send  func(*http.Request) (*http.Response, error)
 	Limit time.Duration // zero or less means Silence
+	// Up and Down slow the bodies; nil means no limit.
+	Up, Down *pace.Line
+}
+
+// NewWatched returns a Watched whose requests share a bandwidth.
+func NewWatched(send func(*http.Request) (*http.Response, error), limit time.Duration, bandwidth objectstore.Bandwidth) Watched {
+	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down)}
 }
 
 // Watch returns a copy of a client that is Watched.
-func Watch(client *http.Client, limit time.Duration) *http.Client {
+func Watch(client *http.Client, limit time.Duration, bandwidth objectstore.Bandwidth) *http.Client {
 	watched, next := *client, client.Transport
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	watched.Transport = Watched{next.RoundTrip, limit}
+	watched.Transport = NewWatched(next.RoundTrip, limit, bandwidth)
 	return &watched
 }
 
@@ -46,7 +56,7 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.moved(false)
 	r = r.WithContext(ctx)
 	if r.Body != nil && r.Body != http.NoBody {
-		r.Body = sentBody{r.Body, w}
+		r.Body = sentBody{r.Body, w, c.Up}
 	}
 	if again := r.GetBody; again != nil {
 		r.GetBody = func() (io.ReadCloser, error) {
@@ -54,7 +64,7 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 			if err != nil || body == http.NoBody {
 				return body, err
 			}
-			return sentBody{body, w}, nil
+			return sentBody{body, w, c.Up}, nil
 		}
 	}
 	response, err := c.Send(r)
@@ -65,7 +75,7 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 		return response, err
 	}
 	w.moved(response.StatusCode < http.StatusMultipleChoices)
-	response.Body = receivedBody{response.Body, w, cancel}
+	response.Body = receivedBody{response.Body, w, c.Down, cancel}
 	return response, nil
 }
 
@@ -130,28 +140,32 @@ func (w *watchdog) explain(err error) error {
 // sentBody is read again whenever the connection has taken what came before.
 type sentBody struct {
 	io.ReadCloser
-	w *watchdog
+	w    *watchdog
+	line *pace.Line
 }
 
 func (b sentBody) Read(p []byte) (int, error) {
 	b.w.sending(false)
 	defer b.w.sending(true)
 	b.w.moved(true)
-	return b.ReadCloser.Read(p)
+	n, err := b.ReadCloser.Read(b.line.Step(p))
+	return n, cmp.Or(b.line.Pass(b.w.ctx, n), err)
 }
 
 type receivedBody struct {
 	body   io.ReadCloser
 	w      *watchdog
+	line   *pace.Line
 	cancel context.CancelCauseFunc
 }
 
 func (b receivedBody) Read(p []byte) (int, error) {
 	b.w.timer.Reset(b.w.limit)
-	n, err := b.body.Read(p)
+	n, err := b.body.Read(b.line.Step(p))
 	b.w.timer.Stop()
 	if n > 0 {
 		b.w.moved(true)
+		err = cmp.Or(b.line.Pass(b.w.ctx, n), err)
 	}
 	if err != nil && err != io.EOF {
 		err = b.w.explain(err)

@@ -1,0 +1,80 @@
+package azure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
+
+	"github.com/stardustdb/stardust/internal/redact"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/internal/wire"
+)
+
+// entraInEnvironment reports whether the environment names an identity, or the way to one. The
+// default chain is not tried otherwise: it would ask the machine's metadata service.
+func entraInEnvironment() bool {
+	return os.Getenv("AZURE_CLIENT_ID") != "" || os.Getenv("AZURE_TOKEN_CREDENTIALS") != ""
+}
+
+// defaultCredential returns azidentity's chain: the environment, a workload or managed identity,
+// and the login of Azure's command line.
+func defaultCredential(transport policy.Transporter, secrets *redact.Secrets) (azcore.TokenCredential, error) {
+	secrets.Add(os.Getenv("AZURE_CLIENT_SECRET"), os.Getenv("AZURE_CLIENT_CERTIFICATE_PASSWORD"), os.Getenv("AZURE_PASSWORD"))
+	chain, err := azidentity.NewDefaultAzureCredential(&azidentity.DefaultAzureCredentialOptions{
+		ClientOptions: azcore.ClientOptions{Transport: transport, Telemetry: policy.TelemetryOptions{Disabled: true}},
+		// Microsoft's public service knows no private authority, and may be out of reach.
+		DisableInstanceDiscovery: os.Getenv("AZURE_AUTHORITY_HOST") != "",
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
+	}
+	return chain, nil
+}
+
+// notedCredential notes tokens as secrets, and gives errors their kind.
+type notedCredential struct {
+	inner   azcore.TokenCredential
+	secrets *redact.Secrets
+}
+
+// GetToken implements azcore.TokenCredential.
+func (c notedCredential) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	token, err := c.inner.GetToken(ctx, options)
+	c.secrets.Add(token.Token)
+	if err == nil || ctx.Err() != nil {
+		return token, err
+	}
+	told := &tokenError{err}
+	failed, ok := errors.AsType[*azidentity.AuthenticationFailedError](err)
+	if wire.IsBroken(err) || ok && (failed.RawResponse == nil && unreachable(err) || failed.RawResponse != nil && busy(failed.RawResponse.StatusCode)) {
+		return token, objectstore.Transient(told, 0)
+	}
+	return token, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, told)
+}
+
+func busy(status int) bool {
+	return status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+}
+
+// unreachable goes by the text, since azidentity keeps nothing else of a request's failure.
+func unreachable(err error) bool {
+	return strings.Contains(err.Error(), "dial tcp") || strings.Contains(err.Error(), "the server was silent")
+}
+
+// tokenError says in a line what azidentity's error says in many.
+type tokenError struct{ err error }
+
+func (e *tokenError) Error() string {
+	words := strings.Fields(e.err.Error())
+	return "no token from Entra: " + strings.Join(slices.DeleteFunc(words, func(word string) bool { return strings.Trim(word, "-") == "" }), " ")
+}
+
+func (e *tokenError) Unwrap() error { return e.err }

@@ -1,0 +1,75 @@
+package azure_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/azure"
+)
+
+// entra returns a store whose server is also its authority, which knows one client's secret. The
+// chain has only the environment's credential, and its client can reach nothing but that server.
+func entra(t *testing.T, secret string) *azure.Store {
+	t.Helper()
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		base := "https://" + r.Host + "/tenant"
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/openid-configuration"):
+			fmt.Fprintf(w, `{"token_endpoint":%q,"authorization_endpoint":%q,"issuer":%q}`, base+"/token", base+"/authorize", base+"/v2.0")
+		case r.URL.Path != "/tenant/token":
+			if r.Header.Get("Authorization") != "Bearer the-token" {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			w.WriteHeader(http.StatusAccepted)
+		case r.FormValue("client_secret") == "the-right-secret" && strings.Contains(r.FormValue("scope"), "https://storage.azure.com/"):
+			fmt.Fprint(w, `{"access_token":"the-token","token_type":"Bearer","expires_in":3600}`)
+		default:
+			w.WriteHeader(http.StatusUnauthorized)
+			fmt.Fprintf(w, `{"error":"invalid_client","error_description":"not %s"}`, r.FormValue("client_secret"))
+		}
+	}))
+	t.Cleanup(server.Close)
+	for name, value := range map[string]string{
+		"AZURE_TOKEN_CREDENTIALS": "EnvironmentCredential", "AZURE_AUTHORITY_HOST": server.URL, "AZURE_REGIONAL_AUTHORITY_NAME": "",
+		"AZURE_TENANT_ID": "tenant", "AZURE_CLIENT_ID": "client", "AZURE_CLIENT_SECRET": secret, azure.KeyVariable: "", azure.SASVariable: "",
+	} {
+		t.Setenv(name, value)
+	}
+	client := server.Client()
+	client.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address != server.Listener.Addr().String() {
+			t.Errorf("a request to %s", address)
+			return nil, errors.ErrUnsupported
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	store, err := azure.New(azure.Options{Container: "container", Account: "account", Endpoint: server.URL, HTTPClient: client})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+func TestAnIdentityInTheEnvironmentGetsATokenFromEntra(t *testing.T) {
+	if err := entra(t, "the-right-secret").Delete(t.Context(), "k"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestARefusalByEntraIsOneLineWithoutTheSecret(t *testing.T) {
+	err := entra(t, "a-wrong-secret").Delete(t.Context(), "k")
+	if !errors.Is(err, objectstore.ErrUnauthenticated) || objectstore.IsTransient(err) {
+		t.Fatal(err)
+	}
+	if text := err.Error(); !strings.Contains(text, "invalid_client") || strings.Contains(text, "a-wrong-secret") || strings.Contains(text, "\n") {
+		t.Error(text)
+	}
+}

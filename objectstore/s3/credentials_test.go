@@ -1,0 +1,62 @@
+package s3_test
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/s3"
+)
+
+func TestAChangedCredentialsFileIsReadAgain(t *testing.T) {
+	var signed atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { signed.Store(r.Header.Get("Authorization")) }))
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), "credentials")
+	for name, value := range map[string]string{
+		"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_CONFIG_FILE": file + ".none", "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_PROFILE": "backup", "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
+	} {
+		t.Setenv(name, value)
+	}
+	var store objectstore.Store
+	for _, step := range [][2]string{
+		{"aws_access_key_id=ONE\naws_secret_access_key=first", "ONE"},
+		{"aws_access_key_id=TWO\naws_secret_access_key=second", "TWO"},
+		{"aws_access_key_id=HAL", "TWO"},
+		{"aws_access_key_id=HALF\naws_secret_access_key=the rest", "HALF"},
+	} {
+		err := os.WriteFile(file, []byte("[backup]\n"+step[0]), 0o600)
+		if err == nil && store == nil {
+			store, err = s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL})
+		}
+		if err == nil {
+			err = store.Delete(t.Context(), "k")
+		}
+		if got, _ := signed.Load().(string); err != nil || !strings.Contains(got, "Credential="+step[1]+"/") {
+			t.Fatalf("want %s: %s, %v", step[1], got, err)
+		}
+	}
+}
+
+func TestAnExpiredTokenIsNamedAlsoByAHead(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, "<Error><Code>ExpiredToken</Code></Error>")
+	}))
+	defer server.Close()
+	store, err := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true})
+	if err == nil {
+		_, err = objectstore.Head(t.Context(), store, "k")
+	}
+	if !errors.Is(err, objectstore.ErrUnauthenticated) || !strings.Contains(err.Error(), "ExpiredToken") {
+		t.Error(err)
+	}
+}
