@@ -128,7 +128,7 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	if err := f.checkExposure(listener.Addr()); err != nil {
 		return err
 	}
-	store, end, err := open.StoreWithoutRetries(ctx, f.upstream)
+	store, end, err := e.StoreWithoutRetries(ctx, f.upstream)
 	if err != nil {
 		return err
 	}

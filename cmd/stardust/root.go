@@ -34,7 +34,8 @@ func newRootCommand(e *env) *cobra.Command {
 it occurs, every change is a commit, and every earlier version stays readable.
 
 Most commands take the database FILE first and then paths in it, such as /a/b or
-a/b. - stands for standard input or output. Exit codes: 0 done, 1 something failed,
+a/b. Those that only read files and history also take a bucket's URL as FILE.
+- stands for standard input or output. Exit codes: 0 done, 1 something failed,
 2 invalid usage, 130 interrupted.`,
 		Args:              arguments(0, -1),
 		SilenceErrors:     true,
@@ -51,6 +52,7 @@ a/b. - stands for standard input or output. Exit codes: 0 done, 1 something fail
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
 	e.Keys.AddFlags(flags)
+	addBandwidthFlags(e, flags)
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
 	flags.BoolVarP(&e.Verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
@@ -125,6 +127,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 				return err
 			}
 			sayReadings(e, cmd)
+			e.ReadsBuckets = readsBuckets(cmd)
 			return checkNewPaths(cmd, args)
 		}
 		checkBeforeRunning(e, cmd)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Opener opens databases and stores as the flags of a command line say. Only one goroutine
@@ -24,6 +25,10 @@ type Opener struct {
 	Upstream string
 	Keys     KeySources
 	NoCreate bool // a missing database is an error
+	// Bandwidth limits each store that is opened.
+	Bandwidth objectstore.Bandwidth
+	// ReadsBuckets lets Read take a bucket's URL in place of a file.
+	ReadsBuckets bool
 }
 
 // New returns an opener that asks and tells at a terminal, with the passphrase of the

@@ -18,15 +18,15 @@ func (o *Opener) WithStore(ctx context.Context, rawURL string, fn func(objectsto
 
 // StoreWithoutRetries opens the store of a URL, which must exist, for a caller that retries by
 // itself and calls end when it is done.
-func StoreWithoutRetries(ctx context.Context, rawURL string) (_ objectstore.Store, end func() error, _ error) {
-	return openURL(ctx, rawURL, rawURL, file.Options{MustExist: true}, objectstore.NoRetries)
+func (o *Opener) StoreWithoutRetries(ctx context.Context, rawURL string) (_ objectstore.Store, end func() error, _ error) {
+	return o.openURL(ctx, rawURL, rawURL, file.Options{MustExist: true}, objectstore.NoRetries)
 }
 
 // openStore opens the store at storeURL, which stands for what text says, and calls fn
 // with it. Transient failures are retried a few times. A local directory that is
 // missing is made, unless it must exist.
 func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bool, fn func(objectstore.Store) error) error {
-	store, end, err := openURL(ctx, text, storeURL, file.Options{MustExist: exists}, CommandRetries)
+	store, end, err := o.openURL(ctx, text, storeURL, file.Options{MustExist: exists}, CommandRetries)
 	if err != nil {
 		return err
 	}
@@ -39,8 +39,8 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 
 // openURL is openStore for a store that the caller closes. Failed calls are
 // repeated up to retries times.
-func openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := Registry(files).Open(ctx, storeURL, &storeurl.Options{
+func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
+	store, closer, err := registry(files, o.Bandwidth).Open(ctx, storeURL, &storeurl.Options{
 		Retry: &retry.Options{MaxRetries: retries},
 	})
 	if err != nil {
@@ -57,7 +57,7 @@ func (o *Opener) WithPrefix(ctx context.Context, rawURL string, write bool, fn f
 
 // WithPrefixOptions is withPrefix with options for a local directory.
 func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files file.Options, fn func(objectstore.Store) error) error {
-	store, end, err := openPrefix(ctx, rawURL, files, CommandRetries)
+	store, end, err := o.openPrefix(ctx, rawURL, files, CommandRetries)
 	if err != nil {
 		return err
 	}
@@ -70,12 +70,12 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 
 // openPrefix is withPrefixOptions for a store that the caller closes. Failed calls are
 // repeated up to retries times.
-func openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
+func (o *Opener) openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	l, err := Locate(rawURL, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	store, end, err := openURL(ctx, rawURL, l.store, files, retries)
+	store, end, err := o.openURL(ctx, rawURL, l.store, files, retries)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -61,7 +61,7 @@ func (o *Opener) track(ctx context.Context, db *Database) {
 
 // trackOnce is a Track with a store of its own.
 func (o *Opener) trackOnce(ctx context.Context, db *Database, options *bucketdb.TrackOptions) error {
-	store, end, err := openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, upstreamRetries)
+	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, upstreamRetries)
 	if err != nil {
 		return err
 	}

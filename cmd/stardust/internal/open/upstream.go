@@ -67,6 +67,9 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 // bucket answers. A file that has only a part of its content reads the rest from
 // --upstream, or from its origin.
 func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if o.ReadsBuckets && o.Upstream == "" && isBucket(file) {
+		return o.openBucket(ctx, file)
+	}
 	if err := o.GiveKeys(ctx, options); err != nil {
 		return nil, err
 	}
@@ -149,7 +152,7 @@ func (o *Opener) refresh(ctx context.Context, db *Database) error {
 	if err != nil {
 		return err
 	}
-	store, end, err := openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
+	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
 	if err != nil {
 		return err
 	}
@@ -205,7 +208,7 @@ func (o *Opener) storeOnDemand(url string, db *Database) func(context.Context) (
 		mu.Lock()
 		defer mu.Unlock()
 		if store == nil {
-			made, end, err := openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
+			made, end, err := o.openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
 			if err != nil {
 				return nil, err
 			}
@@ -264,7 +267,7 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 	if err != nil {
 		return nil, err
 	}
-	store, end, err := openPrefix(ctx, o.Upstream, filestore.Options{MustExist: o.NoCreate}, upstreamRetries)
+	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: o.NoCreate}, upstreamRetries)
 	if err != nil {
 		return nil, err
 	}
