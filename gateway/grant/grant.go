@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/stardustdb/stardust"
 )
 
 // Grant is what a request may do. It must not change once a request has it.
@@ -36,9 +38,10 @@ type (
 	checkKey struct{}
 )
 
-// With returns a context whose requests have a grant.
+// With returns a context whose requests have a grant, and whose commits name its holder
+// as their author.
 func With(ctx context.Context, g *Grant) context.Context {
-	return context.WithValue(ctx, key{}, g)
+	return context.WithValue(stardust.WithAuthor(ctx, g.Name), key{}, g)
 }
 
 // From returns the grant of a context. A context without one may do everything,

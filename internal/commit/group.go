@@ -129,6 +129,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				judged = judged || !r.Local
 				continue
 			}
+			p.noteAuthor(r.ctx)
 			t := p.transaction(at)
 			if err := tx.Apply(t); err != nil {
 				return err

@@ -67,6 +67,7 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 		if err = r.Plan(p); err == nil && r.run != nil {
 			proposal.Time, err = r.run.time, r.run.sign(r, p, p.tx.AddedBytes())
 		}
+		p.noteAuthor(r.ctx)
 		proposal.First, proposal.Next, proposal.Facts = last+1, p.next, p.facts
 		return err
 	})

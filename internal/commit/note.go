@@ -1,6 +1,12 @@
 package commit
 
-import "github.com/stardustdb/stardust/internal/catalog"
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/tree"
+)
 
 // Note plans an attribute of the root directory, which has no node: something
 // about the database or about the commit itself. A nil value removes it.
@@ -10,4 +16,19 @@ func (p *Plan) Note(name string, json []byte) {
 		return
 	}
 	p.add(catalog.Raw(catalog.Root, name, json))
+}
+
+type authorKey struct{}
+
+// WithAuthor returns a context whose writes name their author, unless the name is empty.
+func WithAuthor(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, authorKey{}, name)
+}
+
+// noteAuthor adds the author that a context names to a plan that changes anything.
+func (p *Plan) noteAuthor(ctx context.Context) {
+	if name, _ := ctx.Value(authorKey{}).(string); name != "" && len(p.facts) > 0 {
+		text, _ := json.Marshal(name) // never fails for a string
+		p.Note(tree.AttributeAuthor, text)
+	}
 }

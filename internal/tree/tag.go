@@ -18,6 +18,8 @@ const (
 	TagPrefix = "stardust/tag/"
 	// AttributeMessage describes the commit that writes it.
 	AttributeMessage = "stardust/message"
+	// AttributeAuthor names who made the commit that writes it.
+	AttributeAuthor = "stardust/author"
 	// AttributePolicy is the retention policy.
 	AttributePolicy = "stardust/retention"
 )
