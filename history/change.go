@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -80,10 +81,13 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 	if err != nil {
 		return all, err
 	}
+	after.exact = now.Revision() == t.ID
+	moved := false
 	for _, c := range actions(t, old.Revision()) {
+		moved = moved || c.Action == Moved
 		listed := o.Limit == 0 || len(all.List) < o.Limit
 		if listed || !o.Scope.whole() {
-			switch seen, err := c.locate(before, after); {
+			switch seen, err := c.locate(before, after, listed); {
 			case err != nil:
 				return all, err
 			case !seen && o.Scope.whole():
@@ -101,8 +105,29 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 		all.Counts[c.Action]++
 		all.Total++
 	}
+	if all.Total == 0 && moved && !t.Forgotten {
+		return carried(all, before, after)
+	}
 	return all, nil
 }
+
+// carried adds the scope's own node, if the move of a directory above it brought it or took it away.
+func carried(all Changes, before, after *view) (Changes, error) {
+	old, errOld := before.top()
+	now, errNow := after.top()
+	if err := cmp.Or(errOld, errNow); err != nil || (old == nil) == (now == nil) {
+		return all, err
+	}
+	c := Change{Action: Removed, Record: *cmp.Or(old, now)}
+	if now != nil {
+		c.Action = Created
+	}
+	all.List, all.Counts[c.Action], all.Total = []Change{c}, 1, 1
+	return all, nil
+}
+
+// unknownParent is that of a change whose facts name none.
+const unknownParent = -1
 
 // actions reads from a transaction's facts what it did to each entity. Entities and revisions
 // come from one sequence, so an entity above the previous revision is new.
@@ -117,7 +142,7 @@ func actions(t *stardust.Transaction, previous int64) []Change {
 		at, seen := positions[fact.Entity]
 		if !seen {
 			at, positions[fact.Entity] = len(changes), len(changes)
-			changes = append(changes, Change{Action: Patched, Record: stardust.Record{Entity: fact.Entity}})
+			changes = append(changes, Change{Action: Patched, Record: stardust.Record{Entity: fact.Entity, Parent: unknownParent}})
 		}
 		c := &changes[at]
 		placed := fact.Attribute == attributeParent || fact.Attribute == attributeName
@@ -126,6 +151,11 @@ func actions(t *stardust.Transaction, previous int64) []Change {
 			c.Action = Removed
 		case placed && fact.Entity > previous:
 			c.Action = Created
+			if parent, ok := fact.Value.(int64); ok {
+				c.Record.Parent = parent
+			} else {
+				c.Record.Name, _ = fact.Value.(string)
+			}
 		case placed:
 			c.Action = Moved
 		case fact.Attribute == attributeDigest && c.Action == Patched:
@@ -136,7 +166,13 @@ func actions(t *stardust.Transaction, previous int64) []Change {
 }
 
 // locate fills in a change's record and paths, and reports whether the scope has the node.
-func (c *Change) locate(before, after *view) (seen bool, err error) {
+// A new node's facts say where it is, so it is read only if its record is wanted.
+func (c *Change) locate(before, after *view, wanted bool) (seen bool, err error) {
+	if c.Action == Created && after.exact && c.Record.Parent != unknownParent && c.Record.Name != "" {
+		if node, err := after.place(c.Record); node == nil || !wanted {
+			return node != nil, err
+		}
+	}
 	var old, now *located
 	entity := c.Record.Entity
 	if c.Action != Removed {

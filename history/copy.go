@@ -57,32 +57,43 @@ func Restore(ctx context.Context, db *stardust.DB, revision int64, from, to stri
 // CodeNameTaken when to exists and Merge is not set, StatusInvalidArgument for a file in
 // place of the root, and the errors of a commit. It is safe for concurrent use.
 func Copy(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string, options *CopyOptions) (*CopyReport, error) {
-	c := copier{source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), to: absolute(to), report: new(CopyReport)}
+	return CopyAll(ctx, db, source, []Pair{{from, to}}, options)
+}
+
+// Pair is a path to copy, and the path of its copy.
+type Pair struct{ From, To string }
+
+// CopyAll is [Copy] of several paths, whose new nodes share commits. No copy may lie within
+// another. The report's Top is the first copy.
+func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs []Pair, options *CopyOptions) (*CopyReport, error) {
+	c := copier{source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), report: new(CopyReport)}
 	if options != nil {
 		c.options = *options
 	}
-	c.inPlace = c.to == absolute(from)
-	top, err := c.source.Resolve(from)
-	if err != nil {
-		return c.report, err
-	}
-	if c.to == "" && (top.Kind == stardust.KindFile || !c.options.Merge) {
-		return c.report, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
+	tops := make([]stardust.Record, len(pairs))
+	for i, pair := range pairs {
+		var err error
+		if tops[i], err = c.source.Resolve(pair.From); err != nil {
+			return c.report, err
+		}
+		if absolute(pair.To) == "" && (tops[i].Kind == stardust.KindFile || !c.options.Merge) {
+			return c.report, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(tops[i].Kind) + " cannot take the place of the root directory"}
+		}
 	}
 	c.updates.SetLimit(parallelUpdates)
-	err = db.Run(ctx, &stardust.RunOptions{Command: "copy"}, func(inRun context.Context) error {
+	err := db.Run(ctx, &stardust.RunOptions{Command: "copy"}, func(inRun context.Context) error {
 		c.alone, c.tree, c.patch = c.tree, db.Tree().WithContext(inRun), func(entity int64, attributes *stardust.Document) error {
 			_, err := db.PatchContext(inRun, entity, attributes, 0)
 			return err
 		}
-		if top.Kind == stardust.KindFile {
+		if len(tops) == 1 && tops[0].Kind == stardust.KindFile {
 			c.tree = c.alone
 		}
-		return cmp.Or(c.walk(ctx, top), c.updates.Wait(), ctx.Err())
+		return cmp.Or(c.all(ctx, pairs, tops), c.updates.Wait(), ctx.Err())
 	})
-	if err != nil && !c.options.Merge && c.report.Top.Entity != 0 {
+	if err != nil && !c.options.Merge && len(c.made) > 0 {
 		// Part of a copy is of no use, even when the caller has gone.
-		err = errors.Join(err, c.alone.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.report.Top.Entity))
+		err = errors.Join(err, c.alone.WithContext(context.WithoutCancel(ctx)).RemoveAll(c.made...))
 	}
 	return c.report, err
 }
@@ -94,12 +105,15 @@ type copier struct {
 	tree, alone stardust.Tree
 	patch       func(entity int64, attributes *stardust.Document) error
 	several     bool   // something else than the last batch may be written
-	to          string // absolute
+	to          string // absolute, of the present pair
+	first       bool   // it is the first pair
 	inPlace     bool   // the copy goes where the source was, and so keeps its hard links
 	options     CopyOptions
 
 	batch   []stardust.NewNode
 	parents []*directory // of the walk's current node, from the one above the top
+	tops    []int        // the indexes in the batch of the pairs' own nodes
+	made    []int64      // those of earlier batches
 	updates errgroup.Group
 
 	mu     sync.Mutex // guards the report's counts of updates
@@ -110,6 +124,21 @@ type copier struct {
 type directory struct {
 	entity   int64
 	position int // from 1, in the batch; zero when it exists
+}
+
+func (c *copier) all(ctx context.Context, pairs []Pair, tops []stardust.Record) error {
+	for i, pair := range pairs {
+		c.to, c.first = absolute(pair.To), i == 0
+		c.inPlace = c.to == absolute(pair.From)
+		if err := c.walk(ctx, tops[i]); err != nil {
+			return err
+		}
+	}
+	if !c.several {
+		_ = c.updates.Wait() // they wrote nothing, and the caller asks again
+		c.tree = c.alone
+	}
+	return c.flush()
 }
 
 func (c *copier) walk(ctx context.Context, top stardust.Record) error {
@@ -144,11 +173,7 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 			}
 		}
 	}
-	if !c.several {
-		_ = c.updates.Wait() // they wrote nothing, and the caller asks again
-		c.tree = c.alone
-	}
-	return c.flush()
+	return nil
 }
 
 // copy decides what becomes of one node, and returns the directory for its children.
@@ -173,14 +198,17 @@ func (c *copier) copy(entry stardust.Entry, parent *directory) (*directory, erro
 	if r.Kind == stardust.KindFile {
 		node.Digest = &r.Digest
 	}
+	if entry.Path == "" {
+		c.tops = append(c.tops, len(c.batch))
+	}
 	c.batch = append(c.batch, node)
 	return &directory{position: len(c.batch)}, nil
 }
 
 // merge makes a node that exists like the source's.
 func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *stardust.Document) *directory {
-	at := path.Join(c.to, source.Path)
-	if source.Path == "" {
+	at, top := path.Join(c.to, source.Path), c.first && source.Path == ""
+	if top {
 		c.report.Top = now
 	}
 	if now.Kind != source.Record.Kind {
@@ -201,7 +229,7 @@ func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *s
 			err = c.patch(now.Entity, attributes)
 		}
 		if err == nil && now.Kind == stardust.KindFile {
-			c.count(source.Path == "", now, after)
+			c.count(top, now, after)
 		}
 		return err
 	})
@@ -230,15 +258,20 @@ func (c *copier) flush() error {
 	if err != nil {
 		return err
 	}
-	if c.report.Top.Entity == 0 && c.to != "" {
-		c.report.Top = records[0]
+	for _, i := range c.tops {
+		c.made = append(c.made, records[i].Entity)
 	}
+	c.mu.Lock()
+	if c.report.Top.Entity == 0 && len(c.tops) > 0 {
+		c.report.Top = records[c.tops[0]]
+	}
+	c.mu.Unlock()
 	for _, d := range c.parents {
 		if d != nil && d.position > 0 {
 			d.entity, d.position = records[d.position-1].Entity, 0
 		}
 	}
 	c.report.Created += int64(len(c.batch))
-	c.batch = c.batch[:0]
+	c.batch, c.tops = c.batch[:0], c.tops[:0]
 	return nil
 }

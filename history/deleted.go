@@ -36,7 +36,7 @@ func walkDeleted(past stardust.PathHistory, at string, yield func(DeletedPath, e
 	if n := len(versions); n > 0 && versions[n-1].Until != 0 && !yield(DeletedPath{at, versions[n-1]}, nil) {
 		return false
 	}
-	if at != "" && !slices.ContainsFunc(versions, func(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }) {
+	if at != "" && !slices.ContainsFunc(versions, isDirectory) {
 		return true
 	}
 	for child, err := range past.Children("") {

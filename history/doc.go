@@ -4,5 +4,6 @@
 //   - [Resolve] finds the revision that a number, a tag or a time names.
 //   - [ChangesOf] says what a commit did, and [Diff] how two revisions differ.
 //   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
-//   - [Restore] and [Copy] bring files and directories back, without moving content.
+//   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
+//   - [Restore], [Copy] and [Undo] bring files and directories back, without moving content.
 package history

@@ -40,6 +40,7 @@ type view struct {
 	scope       Scope
 	tree        stardust.Tree
 	visible     bool
+	exact       bool             // it is the very revision whose facts are looked at
 	directories map[int64]string // absolute paths
 }
 
@@ -68,6 +69,23 @@ func (v *view) find(entity int64) (*located, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	return v.place(record)
+}
+
+// top returns the scope's own node, or nil.
+func (v *view) top() (*stardust.Record, error) {
+	record, err := v.tree.Resolve(v.scope.Path)
+	if !v.visible || isAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
+		return nil, nil
+	}
+	return &record, err
+}
+
+// place finds a node by its parent and name; nil if that is not in the scope.
+func (v *view) place(record stardust.Record) (*located, error) {
+	if !v.visible {
+		return nil, nil
 	}
 	directory, known := v.directories[record.Parent]
 	if !known {
