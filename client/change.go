@@ -30,11 +30,12 @@ type Commit struct {
 	Revision int64
 	Time     time.Time
 	Changes  []Change
-	More     int // changes that were left out
+	More     int    // changes that were left out
+	Author   string // the user or token that made it, if that is known
 }
 
 // Commits returns the changes committed beneath a path before a revision (zero: now),
-// newest first. It looks at limit commits (zero: 100).
+// newest first: at most limit (zero: 100), and fewer after thousands that changed nothing there.
 func (c *Client) Commits(ctx context.Context, path string, before int64, limit int) (commits []Commit, err error) {
 	query := url.Values{}
 	setRevision(query, "before", before)

@@ -161,6 +161,8 @@ type Version struct {
 	// Path is where it was from the revision Since on.
 	Path  string
 	Since int64
+	// Author committed the revision Since; it is empty if that is not known.
+	Author string
 }
 
 // UnmarshalJSON reads a version.
@@ -171,6 +173,7 @@ func (v *Version) UnmarshalJSON(text []byte) error {
 		Removed bool      `json:"removed"`
 		Path    string    `json:"path"`
 		Since   int64     `json:"since"`
+		Author  string    `json:"author"`
 	}{}
 	if err := json.Unmarshal(text, &v.Record); err != nil {
 		return err
@@ -178,6 +181,6 @@ func (v *Version) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &rest); err != nil {
 		return err
 	}
-	v.Time, v.Until, v.Removed, v.Path, v.Since = rest.Time, rest.Until, rest.Removed, rest.Path, rest.Since
+	v.Time, v.Until, v.Removed, v.Path, v.Since, v.Author = rest.Time, rest.Until, rest.Removed, rest.Path, rest.Since, rest.Author
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -84,12 +85,14 @@ func (c *Client) Archive(ctx context.Context, path, format string, at int64) (io
 	return c.read(ctx, under("files", path), query, 0, 0)
 }
 
-// WriteOptions are the conditions of a write. Nil means the zero value.
+// WriteOptions are the options of a write. Nil means the zero value.
 type WriteOptions struct {
 	// New refuses to replace a file.
 	New bool
 	// Replaces refuses to write unless the file has this content.
 	Replaces *stardust.Digest
+	// Modified, if not zero, is stored as the file's modification time.
+	Modified time.Time
 }
 
 // header returns the conditions as HTTP headers.
@@ -104,10 +107,21 @@ func (o *WriteOptions) header() http.Header {
 	return header
 }
 
+// modified returns the modification time as it is sent, empty if there is none.
+func (o *WriteOptions) modified() string {
+	if o == nil || o.Modified.IsZero() {
+		return ""
+	}
+	return o.Modified.UTC().Format(time.RFC3339Nano)
+}
+
 // Write stores what a reader yields as a file, and makes missing directories on
 // the way. After an error nothing has changed, unless the answer was lost.
 func (c *Client) Write(ctx context.Context, path string, from io.Reader, options *WriteOptions) (record stardust.Record, err error) {
 	header := options.header()
+	if modified := options.modified(); modified != "" {
+		header.Set("Stardust-Modified", modified)
+	}
 	header.Set("Content-Type", "application/octet-stream")
 	err = c.call(ctx, &request{method: http.MethodPut, path: under("files", path), header: header, body: from}, &record)
 	return record, err

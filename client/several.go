@@ -19,6 +19,12 @@ func (c *Client) MoveInto(ctx context.Context, into string, paths ...string) err
 	return c.post(ctx, "/v1/move-into", map[string]any{"paths": paths, "into": into}, nil)
 }
 
+// CopyInto copies files and directories, as they were at a revision (zero: now), into a
+// directory, keeping their names.
+func (c *Client) CopyInto(ctx context.Context, into string, at int64, paths ...string) error {
+	return c.post(ctx, "/v1/copy-into", map[string]any{"paths": paths, "at": at, "into": into}, nil)
+}
+
 // Outline says how much is in a directory and where its pages begin.
 type Outline struct {
 	Revision int64    `json:"revision"` // the database's latest revision, which the outline describes

@@ -34,7 +34,11 @@ func (c *Client) BeginUpload(ctx context.Context, path string, size int64, optio
 	header := options.header()
 	header.Set("Tus-Resumable", tusVersion)
 	header.Set("Upload-Length", strconv.FormatInt(size, 10))
-	header.Set("Upload-Metadata", "path "+base64.StdEncoding.EncodeToString([]byte(path)))
+	metadata := "path " + base64.StdEncoding.EncodeToString([]byte(path))
+	if modified := options.modified(); modified != "" {
+		metadata += ",stardust-modified " + base64.StdEncoding.EncodeToString([]byte(modified))
+	}
+	header.Set("Upload-Metadata", metadata)
 	resp, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/uploads", header: header})
 	if err != nil {
 		return "", err

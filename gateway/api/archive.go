@@ -9,14 +9,20 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
+const (
+	typeTar = "application/x-tar"
+	typeZip = "application/zip"
+)
+
 // archive streams everything beneath a directory as it is at one revision.
-func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory stardust.Record, format string) {
+func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory stardust.Record, format string, only []string) {
 	snapshot, err := h.snapshot(r)
 	if err != nil {
 		writeProblem(w, r, err)
@@ -29,13 +35,13 @@ func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory star
 	sent := &sentWriter{w: w}
 	var archive archiveWriter
 	if format == "tar" {
-		header.Set("Content-Type", "application/x-tar")
+		header.Set("Content-Type", typeTar)
 		archive = &tarWriter{tar.NewWriter(sent)}
 	} else {
-		header.Set("Content-Type", "application/zip")
+		header.Set("Content-Type", typeZip)
 		archive = &zipWriter{zip.NewWriter(sent)}
 	}
-	err = h.writeArchive(r.Context(), tree, directory, r.URL.Query()["only"], archive)
+	err = h.writeArchive(r.Context(), tree, directory, only, archive)
 	if err == nil {
 		err = archive.Close()
 	}
@@ -76,27 +82,44 @@ type archiveEntry struct {
 	target   string // of a link
 }
 
-// writeArchive writes everything beneath a directory, or only some of its children.
+// writeArchive writes everything beneath a directory, or only some paths there.
 func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, directory stardust.Record, only []string, archive archiveWriter) error {
 	if len(only) == 0 {
-		return h.writeTree(ctx, tree, directory, "", archive)
+		return h.writeTree(ctx, tree, directory.Entity, "", archive)
 	}
+	// All are looked up first: once the answer has begun, an error can only break it off.
+	names, entities, seen := make([]string, 0, len(only)), make([]int64, 0, len(only)), make(map[int64]bool)
 	for _, name := range only {
-		child, err := tree.Lookup(directory.Entity, name)
-		if err == nil {
-			err = h.writeTree(ctx, tree, child, name, archive)
-		}
+		node, err := lookUp(tree, directory, name)
 		if err != nil {
+			return err
+		}
+		if !seen[node.Entity] {
+			names, entities, seen[node.Entity] = append(names, trim(name)), append(entities, node.Entity), true
+		}
+	}
+	for i, name := range names {
+		if err := h.writeTree(ctx, tree, entities[i], name, archive); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// lookUp returns the node at a path beneath a directory.
+func lookUp(tree stardust.Tree, node stardust.Record, path string) (_ stardust.Record, err error) {
+	for name := range strings.SplitSeq(trim(path), "/") {
+		if node, err = tree.Lookup(node.Entity, name); err != nil {
+			break
+		}
+	}
+	return node, err
+}
+
 // writeTree writes a node and what is beneath it under a name; the empty one leaves
 // the node itself out.
-func (h *Handler) writeTree(ctx context.Context, tree stardust.Tree, node stardust.Record, name string, archive archiveWriter) error {
-	for entry, err := range tree.Walk(node.Entity) {
+func (h *Handler) writeTree(ctx context.Context, tree stardust.Tree, entity int64, name string, archive archiveWriter) error {
+	for entry, err := range tree.Walk(entity) {
 		if err != nil {
 			return err
 		}

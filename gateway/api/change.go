@@ -22,6 +22,7 @@ type Change struct {
 type Commit struct {
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
+	Author   string    `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
 	Changes  []Change  `json:"changes"`
 	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
 }
@@ -33,9 +34,25 @@ const maxChanges = 200
 // paths relative to the path. ok reports whether it did anything there.
 func (h *Handler) tellChanges(ctx context.Context, t *stardust.Transaction, top root, path string) (c Commit, ok bool, err error) {
 	changes, err := history.ChangesOf(ctx, h.db, t, &history.ChangesOptions{Scope: top.scope(path), Limit: maxChanges})
-	c = Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
+	return newCommit(ctx, t, changes), len(changes.List) > 0, err
+}
+
+func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
+	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
+	if !isLink(ctx) {
+		c.Author = t.Author()
+	}
 	for _, one := range changes.List {
 		c.Changes = append(c.Changes, Change{string(one.Action), one.Record.Entity, string(one.Record.Kind), one.Path, one.From, one.Record.Size})
 	}
-	return c, len(c.Changes) > 0, err
+	return c
+}
+
+// author returns who committed a revision, as far as a request is told: the holder of a link
+// must not learn the names with which people log in.
+func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
+	if isLink(ctx) {
+		return "", nil
+	}
+	return h.db.RevisionAuthor(revision)
 }

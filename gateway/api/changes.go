@@ -93,8 +93,12 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if last, err := strconv.ParseInt(r.Header.Get("Last-Event-ID"), 10, 64); err == nil && last >= 0 {
-		return last + 1, nil
+	if text := r.Header.Get("Last-Event-ID"); text != "" {
+		last, err := strconv.ParseUint(text, 10, 62)
+		if err != nil {
+			return 0, badRequest("Last-Event-ID: give the id of an event, which is a revision")
+		}
+		return int64(last) + 1, nil
 	}
 	if from > 0 {
 		return from, nil

@@ -68,6 +68,8 @@ func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	driveHistory(t, c)
 	driveUploads(t, c)
 	driveSeveral(t, c)
+	driveListing(t, c)
+	driveUndo(t, c)
 	d.all()
 }
 

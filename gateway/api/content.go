@@ -18,6 +18,11 @@ func disposition(kind, name string) string {
 // binaryType is the type of files that are only saved.
 const binaryType = "application/octet-stream"
 
+// shownTypes returns the media ranges of what shown returns.
+func shownTypes() []string {
+	return []string{"image/*", "audio/*", "video/*", "application/pdf", "text/plain"}
+}
+
 // shown returns the content type for displaying a file in a browser, based on its name.
 // It is never a type that the browser would execute, whatever the content. Files of
 // other types are download-only.
@@ -49,6 +54,8 @@ func shown(name string) string {
 		return "audio/ogg"
 	case ".mp4", ".m4v":
 		return "video/mp4"
+	case ".mov":
+		return "video/quicktime"
 	case ".webm":
 		return "video/webm"
 	case ".ogv":

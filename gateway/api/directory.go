@@ -67,11 +67,15 @@ func answer(record stardust.Record, err error) (*recordOutput, error) {
 	if err != nil {
 		return nil, problemOf(err)
 	}
+	return &recordOutput{newRecord(record)}, nil
+}
+
+func newRecord(record stardust.Record) Record {
 	out := Record{Entity: record.Entity, Parent: record.Parent, Revision: record.Revision, Name: record.Name, Kind: string(record.Kind)}
 	if record.Kind == stardust.KindFile {
 		out.Size, out.Digest = &record.Size, &Digest{record.Digest.String()}
 	}
-	return &recordOutput{out}, nil
+	return out
 }
 
 func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {

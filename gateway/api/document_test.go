@@ -158,10 +158,13 @@ func TestTheClientsTypesHaveTheMembersOfTheDocument(t *testing.T) {
 	for _, value := range []any{
 		client.Change{},
 		client.Commit{},
+		client.Deletion{},
+		client.Entry{},
 		client.Fact{},
 		client.Found{},
 		client.GrowthPoint{},
 		client.Info{},
+		client.Listing{},
 		client.Outline{},
 		client.SharedChunk{},
 		client.SharedFile{},

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"net/http"
 	"strconv"
 
@@ -23,7 +24,7 @@ func (h *Handler) addFiles() {
 			pathParam(), atParam(), headerParam("Range"), headerParam("If-None-Match"),
 			queryParam("inline", &huma.Schema{Type: "boolean"}, "For a file: display it rather than save it."),
 			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "For a directory: everything beneath it as one stream."),
-			queryParam("only", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, "For an archive: only the children of these names, with what is beneath them."),
+			queryParam("only", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, "For an archive: only these paths within the directory, with what is beneath them."),
 			queryParam("after", &huma.Schema{Type: "string"}, "For a directory: only children whose names follow this one, by bytes."),
 			queryParam("limit", integerSchema(1), "For a directory: the most children to return."),
 			queryParam("times", &huma.Schema{Type: "boolean"}, "For a directory: add to each record the time of its revision."),
@@ -35,8 +36,8 @@ func (h *Handler) addFiles() {
 		Summary: "Write a file whole.",
 		Description: "The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing " +
 			"directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: " +
-			"sha-256=:BASE64: what the body must be.",
-		Parameters:  []*huma.Param{pathParam(), headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest")},
+			"sha-256=:BASE64: what the body must be. Stardust-Modified is the file's modification time, in RFC 3339.",
+		Parameters:  []*huma.Param{pathParam(), headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest"), headerParam(modifiedHeader)},
 		RequestBody: &huma.RequestBody{Required: true, Content: binary()},
 		Responses:   h.responses(h.schema(Record{}), "200", "201"),
 	}, h.putFile)
@@ -56,8 +57,9 @@ func (h *Handler) fileResponses() map[string]*huma.Response {
 	responses := h.bytesResponses("The file's bytes, a directory's records, or its archive")
 	content := responses["200"].Content
 	content[typeJSON] = &huma.MediaType{Schema: h.schema([]TimedRecord{})}
-	content["application/x-tar"] = content["application/octet-stream"]
-	content["application/zip"] = content["application/octet-stream"]
+	maps.Copy(content, binary(typeTar, typeZip))
+	maps.Copy(content, binary(shownTypes()...))
+	maps.Copy(responses["206"].Content, binary(shownTypes()...))
 	return responses
 }
 
@@ -79,7 +81,7 @@ func (h *Handler) getFile(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) getDirectory(w http.ResponseWriter, r *http.Request, tree stardust.Tree, record stardust.Record) {
 	switch format := r.URL.Query().Get("format"); format {
 	case "tar", "zip":
-		h.archive(w, r, record, format)
+		h.archive(w, r, record, format, r.URL.Query()["only"])
 	case "":
 		h.list(w, r, tree, record)
 	default:

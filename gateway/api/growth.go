@@ -32,14 +32,17 @@ const maxPoints = 400
 // attributeDigest is the attribute whose facts say that a file has new content.
 const attributeDigest = "stardust/object/digest"
 
-// growth is what is known of the history so far. It continues from there, since
-// past history does not change.
+// growth is what is known of the history so far. It continues from there, until
+// some of it is forgotten.
 type growth struct {
 	mu     sync.Mutex
 	now    GrowthPoint
 	points []GrowthPoint
 	every  int // commits per point kept
 	since  int // commits since the last
+
+	payloadBytes int64 // when it was last asked for
+	oldest       int64 // the first revision that was kept then
 }
 
 func (h *Handler) addGrowth() {
@@ -60,9 +63,14 @@ func (h *Handler) grow(r *http.Request) (*Growth, error) {
 	g := &h.growth
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.every == 0 {
-		g.every = 1
+	info, err := h.db.Info()
+	if err != nil {
+		return nil, err
 	}
+	if h.forgot(g) || g.every == 0 || info.PayloadBytes < g.payloadBytes {
+		g.now, g.points, g.every, g.since = GrowthPoint{}, nil, 1, 0
+	}
+	g.payloadBytes = info.PayloadBytes
 	until := time.Now().Add(maxSearch) //nolint:forbidigo // bounds the work, decides nothing
 	complete := true
 	for t, err := range h.db.Transactions(g.now.Revision + 1) {
@@ -89,6 +97,17 @@ func (h *Handler) grow(r *http.Request) (*Growth, error) {
 		out.Points = append(out.Points, g.now)
 	}
 	return out, nil
+}
+
+// forgot reports whether the oldest revision that was read has been forgotten since.
+func (h *Handler) forgot(g *growth) bool {
+	first, err := h.db.KeptFrom(1)
+	if err != nil {
+		return false // there is none yet
+	}
+	was := g.oldest
+	g.oldest = first.Revision()
+	return was != g.oldest
 }
 
 func (g *growth) keep() {

@@ -69,6 +69,7 @@ type Handler struct {
 
 	lanes    patience.Lanes
 	outlines outlines
+	orders   orders
 	growth   growth
 }
 
@@ -104,10 +105,15 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addDirectories()
 	h.addSeveral()
 	h.addOutlines()
+	h.addListings()
+	h.addArchives()
 	h.addLargest()
 	h.addSharing()
 	h.addGrowth()
 	h.addHistory()
+	h.addCommits()
+	h.addDeleted()
+	h.addUndo()
 	h.addChanges()
 	h.addSearch()
 	h.addInfo()
@@ -130,6 +136,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	h.Sweep()
 	r = r.WithContext(context.WithValue(r.Context(), loggerKey{}, h.options.Logger)) // a copy, whose body may be replaced
+	if err := checkAddress(r.URL); err != nil {
+		writeProblem(w, r, err)
+		return
+	}
 	if route, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
 		done, err := h.admit(w, r, route)
 		defer done()

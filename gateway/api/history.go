@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -40,6 +38,7 @@ type Version struct {
 	Since   int64  `json:"since" doc:"Its own revision, or the later one that moved a directory above it there."`
 	Until   int64  `json:"until,omitempty" doc:"The revision that ended it; absent for the current version."`
 	Removed bool   `json:"removed,omitempty" doc:"The revision in until removed the node rather than changing it."`
+	Author  string `json:"author,omitempty" doc:"The user or token that committed the revision in since."`
 }
 
 type transactionsInput struct {
@@ -72,17 +71,6 @@ func (h *Handler) addHistory() {
 		},
 		Responses: h.responses(h.schema([]Version{}), "200"),
 	}, fresh(h.versions))
-	h.describe(huma.Operation{
-		OperationID: "commits-list", Method: http.MethodGet, Path: "/v1/commits/{path}", Tags: []string{"history"},
-		Summary:     "List what commits did beneath a path, the newest first.",
-		Description: "Commits that did nothing there are left out; a page may then be empty and still have a Link header of rel=next.",
-		Parameters: []*huma.Param{
-			pathParam(),
-			queryParam("before", revisionSchema(), "Only commits before this revision; 0 begins with the latest."),
-			queryParam("limit", integerSchema(1), "How many commits to look at; the default is 100."),
-		},
-		Responses: h.responses(h.schema([]Commit{}), "200"),
-	}, h.commits)
 }
 
 func (h *Handler) transactions(ctx context.Context, first revisionName, limit int) ([]Transaction, error) {
@@ -122,6 +110,7 @@ type timedVersion struct {
 	Since   int64  `json:"since"`
 	Until   int64  `json:"until,omitempty"`
 	Removed bool   `json:"removed,omitempty"`
+	Author  string `json:"author,omitempty"`
 }
 
 func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
@@ -155,99 +144,14 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 		if g.At != 0 && v.Since > g.At || v.Until != 0 && v.Until <= since {
 			continue
 		}
-		versions = append(versions, timedVersion{newTimedRecord(v.Record, v.Time.UTC()), cmp.Or(v.Path, "/"), v.Since, v.Until, v.Removed})
+		author, err := h.author(ctx, v.Since)
+		if err != nil {
+			return nil, err
+		}
+		versions = append(versions, timedVersion{newTimedRecord(v.Record, v.Time.UTC()), cmp.Or(v.Path, "/"), v.Since, v.Until, v.Removed, author})
 	}
 	if len(versions) == 0 && absent != nil {
 		return nil, absent
 	}
 	return versions, nil
-}
-
-func (h *Handler) commits(w http.ResponseWriter, r *http.Request) {
-	page, next, err := h.commitsPage(r)
-	if err != nil {
-		writeProblem(w, r, err)
-		return
-	}
-	w.Header().Set("Cache-Control", "no-cache")
-	if next > 0 {
-		query := r.URL.Query()
-		query.Set("before", strconv.FormatInt(next, 10))
-		w.Header().Set("Link", "<?"+query.Encode()+`>; rel="next"`)
-	}
-	writeValue(w, r, http.StatusOK, page)
-}
-
-func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err error) {
-	limit, err := limitOf(r.URL.Query(), 100)
-	if err != nil {
-		return nil, 0, err
-	}
-	before, err := h.revisionOf(r, "before")
-	if err != nil {
-		return nil, 0, err
-	}
-	latest, err := h.db.Snapshot()
-	if err != nil {
-		return nil, 0, err
-	}
-	if before == 0 || before > latest.Revision() {
-		before = latest.Revision() + 1
-	}
-	g := grant.From(r.Context())
-	if g.At != 0 {
-		before = min(before, g.At+1)
-	}
-	last, err := h.transactionsBefore(r.Context(), before, limit)
-	if err != nil || len(last) == 0 {
-		return []Commit{}, 0, err
-	}
-	top, since, err := h.visible(r.Context(), last[0].ID-1)
-	if err != nil {
-		return nil, 0, err
-	}
-	last = slices.DeleteFunc(last, func(t stardust.Transaction) bool { return t.ID <= since })
-	page = []Commit{}
-	for i := range slices.Backward(last) {
-		c, there, err := h.tellChanges(r.Context(), &last[i], top, trim(pathOf(r)))
-		if err != nil {
-			return nil, 0, err
-		}
-		if there {
-			page = append(page, c)
-		}
-	}
-	if len(last) == limit {
-		next = last[0].ID
-	}
-	return page, next, nil
-}
-
-// transactionsBefore returns the last transactions before a revision, the oldest
-// first.
-func (h *Handler) transactionsBefore(ctx context.Context, before int64, limit int) ([]stardust.Transaction, error) {
-	// A commit has at least one revision, and often takes more: it looks further
-	// and further back until there are enough.
-	for span := int64(4 * limit); ; span *= 8 {
-		from := max(0, before-span)
-		var last []stardust.Transaction
-		for t, err := range h.db.Transactions(from) {
-			if err == nil {
-				err = ctx.Err()
-			}
-			if err != nil {
-				return nil, err
-			}
-			if t.ID >= before {
-				break
-			}
-			if len(last) == limit {
-				last = append(last[:0], last[1:]...)
-			}
-			last = append(last, t)
-		}
-		if len(last) == limit || from == 0 {
-			return last, nil
-		}
-	}
 }

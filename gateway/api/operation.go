@@ -12,7 +12,13 @@ import (
 // which OpenAPI lacks.
 func (h *Handler) describe(op huma.Operation, serve http.HandlerFunc) {
 	h.api.OpenAPI().AddOperation(&op)
-	h.mux.HandleFunc(op.Method+" "+strings.Replace(op.Path, "{path}", "{path...}", 1), serve)
+	h.mux.HandleFunc(op.Method+" "+strings.Replace(op.Path, "{path}", "{path...}", 1), func(w http.ResponseWriter, r *http.Request) {
+		if err := checkQuery(r.URL.Query(), op.Parameters); err != nil {
+			writeProblem(w, r, err)
+			return
+		}
+		serve(w, r)
+	})
 }
 
 func pathParam() *huma.Param {
@@ -38,15 +44,20 @@ func integerSchema(least float64) *huma.Schema {
 	return &huma.Schema{Type: "integer", Format: "int64", Minimum: &least}
 }
 
-func binary() map[string]*huma.MediaType {
-	return map[string]*huma.MediaType{binaryType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}}
+// binary is content of bytes, of no particular type or of some others.
+func binary(others ...string) map[string]*huma.MediaType {
+	content := make(map[string]*huma.MediaType)
+	for _, kind := range append(others, binaryType) {
+		content[kind] = &huma.MediaType{Schema: &huma.Schema{Type: "string", Format: "binary"}}
+	}
+	return content
 }
 
 // bytesResponses describe answers with bytes.
 func (h *Handler) bytesResponses(description string) map[string]*huma.Response {
 	return map[string]*huma.Response{
 		"200":     {Description: description, Content: binary()},
-		"206":     {Description: "The range asked for", Content: binary()},
+		"206":     {Description: "The range or ranges asked for", Content: binary("multipart/byteranges")},
 		"304":     {Description: "The client has it already"},
 		"default": h.problem(),
 	}

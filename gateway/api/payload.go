@@ -82,7 +82,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	}
 }
 
-// rangeProblem turns a rejected range into a problem document.
+// rangeProblem turns a rejected range or condition into a problem document.
 type rangeProblem struct {
 	http.ResponseWriter
 
@@ -94,12 +94,16 @@ type rangeProblem struct {
 func (p *rangeProblem) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
 func (p *rangeProblem) WriteHeader(status int) {
-	if status != http.StatusRequestedRangeNotSatisfiable {
+	switch status {
+	case http.StatusRequestedRangeNotSatisfiable:
+		p.refused = true
+		writeProblem(p.ResponseWriter, p.r, newProblem(stardust.StatusInvalidArgument, "range", "the range "+p.r.Header.Get("Range")+" lies outside of the payload", status))
+	case http.StatusPreconditionFailed:
+		p.refused = true
+		writeProblem(p.ResponseWriter, p.r, staleDigest())
+	default:
 		p.ResponseWriter.WriteHeader(status)
-		return
 	}
-	p.refused = true
-	writeProblem(p.ResponseWriter, p.r, newProblem(stardust.StatusInvalidArgument, "range", "the range "+p.r.Header.Get("Range")+" lies outside of the payload", status))
 }
 
 func (p *rangeProblem) Write(b []byte) (int, error) {

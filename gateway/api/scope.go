@@ -37,6 +37,12 @@ func whole(ctx context.Context) error {
 	return nil
 }
 
+// isLink reports whether a request comes by a share link.
+func isLink(ctx context.Context) bool {
+	g := grant.From(ctx)
+	return g.At != 0 || g.HideRemoved
+}
+
 // revisionFor returns the revision that a request sees when it asks for one, zero being
 // the present.
 func revisionFor(ctx context.Context, asked int64) (int64, error) {
@@ -84,16 +90,21 @@ func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
 // snapshot is like at, for a response that takes several reads of one revision.
 func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
 	at, err := h.revisionOf(r, "at")
-	if err == nil {
-		at, err = revisionFor(r.Context(), at)
+	if err != nil {
+		return nil, err
 	}
-	switch {
+	return h.snapshotAt(r.Context(), at)
+}
+
+func (h *Handler) snapshotAt(ctx context.Context, asked int64) (*stardust.Snapshot, error) {
+	switch at, err := revisionFor(ctx, asked); {
 	case err != nil:
 		return nil, err
 	case at == 0:
 		return h.db.Snapshot()
+	default:
+		return h.past(ctx, at)
 	}
-	return h.past(r.Context(), at)
 }
 
 // pathOf returns the path in the tree that a request is about.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust"
 )
@@ -31,7 +32,7 @@ func (h *Handler) addSearch() {
 	h.describe(huma.Operation{
 		OperationID: "search", Method: http.MethodGet, Path: "/v1/search/{path}", Tags: []string{"files"},
 		Summary:     "Find files and directories beneath a path by a part of their names.",
-		Description: "Upper and lower case are the same. It stops at limit, or after ten seconds, and says so.",
+		Description: "Upper and lower case are the same, as are composed and decomposed accents. It stops at limit, or after ten seconds, and says so.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(),
 			{Name: "name", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "A part of the name."},
@@ -56,7 +57,7 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	if err != nil {
 		return nil, err
 	}
-	part := strings.ToLower(r.URL.Query().Get("name"))
+	part := searchable(r.URL.Query().Get("name"))
 	if part == "" {
 		return nil, badRequest("name: give a part of the name to look for")
 	}
@@ -66,7 +67,7 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	}
 	result := &findings{Found: []found{}}
 	result.Complete, err = walk(r.Context(), tree, record, func(entry stardust.Entry) bool {
-		if entry.Path == "" || !strings.Contains(strings.ToLower(entry.Record.Name), part) {
+		if entry.Path == "" || !strings.Contains(searchable(entry.Record.Name), part) {
 			return true
 		}
 		if len(result.Found) == limit {
@@ -77,6 +78,9 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	})
 	return result, err
 }
+
+// searchable returns a name in one case, and with accents in one form: macOS writes them apart.
+func searchable(name string) string { return norm.NFC.String(strings.ToLower(name)) }
 
 // walk visits a node and what is beneath it, for as long as a search may take or until
 // see has seen enough. It reports whether it visited everything.

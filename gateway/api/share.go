@@ -92,7 +92,7 @@ func (h *Handler) mayShare(ctx context.Context) error {
 	switch g := grant.From(ctx); {
 	case h.options.Site.Accounts == nil:
 		return newProblem(stardust.StatusUnavailable, "", "links are kept in the accounts file: start the server with --users", http.StatusForbidden)
-	case g.Name == "" || g.At != 0 || g.HideRemoved:
+	case g.Name == "" || isLink(ctx):
 		return newProblem(stardust.StatusUnavailable, codeForbidden, "only users and tokens have links", http.StatusForbidden)
 	}
 	return nil

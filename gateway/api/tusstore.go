@@ -69,7 +69,7 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 			}
 			changes.Storage[storedPromised] = hex.EncodeToString(want)
 		}
-		u := &staging.Upload{Path: path, New: changes.Storage[storedNew] != "", Replaces: changes.Storage[storedReplaces]}
+		u := &staging.Upload{Path: path, Metadata: event.Upload.MetaData, New: changes.Storage[storedNew] != "", Replaces: changes.Storage[storedReplaces]}
 		tree := s.h.now(ctx)
 		options, err := tusOptions(tree, u)
 		if err == nil {
@@ -202,9 +202,10 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 
 // tusOptions are those of the write that an upload becomes.
 func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, error) {
-	options := &stardust.PutOptions{Parents: true, New: u.New}
-	if u.Replaces == "" {
-		return options, nil
+	file, err := withModified(tree, u.Path, u.Metadata[strings.ToLower(modifiedHeader)])
+	options := &stardust.PutOptions{Parents: true, New: u.New, File: file}
+	if u.Replaces == "" || err != nil {
+		return options, err
 	}
 	record, err := tree.Resolve(u.Path)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/patience"
@@ -46,9 +47,31 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 	if options.ExpectedRevision, err = expected(tree, r); err != nil {
 		return record, false, err
 	}
+	if options.File, err = withModified(tree, pathOf(r), r.Header.Get(modifiedHeader)); err != nil {
+		return record, false, err
+	}
 	_, missing := tree.Resolve(pathOf(r))
 	record, err = h.lanes.Put(r.Context(), tree, pathOf(r), body, options, patience.Interrupt(w))
 	return record, missing != nil, preconditionFailed(r, bodyError(err))
+}
+
+// modifiedHeader has a written file's modification time. In Upload-Metadata it is in lower case.
+const modifiedHeader = "Stardust-Modified"
+
+// withModified returns the attributes that give the file at a path a time; nil if the text is empty.
+func withModified(tree stardust.Tree, path, text string) (*stardust.FileAttributes, error) {
+	if text == "" {
+		return nil, nil
+	}
+	modified, err := time.Parse(time.RFC3339, text)
+	if year := modified.UTC().Year(); err != nil || year < 0 || year > 9999 {
+		return nil, badRequest(modifiedHeader + ": give a time such as 2026-12-26T14:30:05Z")
+	}
+	var kept stardust.FileAttributes
+	if old, absent := tree.Resolve(path); absent == nil {
+		kept, err = tree.FileAttributes(old.Entity)
+	}
+	return &stardust.FileAttributes{ModTime: modified, Mode: kept.Mode, HasMode: kept.HasMode && !kept.Symlink}, err
 }
 
 // mustBeNew reads the If-None-Match of a write.

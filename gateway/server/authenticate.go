@@ -11,10 +11,15 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/gateway/web"
 )
 
-// refuse answers with a problem document.
-func (s *Site) refuse(w http.ResponseWriter, _ *http.Request, status int, code, message string) {
+// refuse answers with a problem document, or with a page if a browser asks for one.
+func (s *Site) refuse(w http.ResponseWriter, r *http.Request, status int, code, message string) {
+	if s.page != nil && status != http.StatusUnauthorized && r.Method == http.MethodGet && strings.HasPrefix(r.Header.Get("Accept"), "text/html") {
+		web.Notice(w, s.prefix, status, message)
+		return
+	}
 	word := stardust.StatusUnavailable
 	switch status {
 	case http.StatusNotFound:

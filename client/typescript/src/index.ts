@@ -9,6 +9,10 @@ export type TimedNode = Schemas['TimedRecord'];
 export type Version = Schemas['Version'];
 export type Change = Schemas['Change'];
 export type Commit = Schemas['Commit'];
+export type Entry = Schemas['Entry'];
+export type Listing = Schemas['Listing'];
+export type Deletion = Schemas['Deletion'];
+export type Share = Schemas['Share'];
 export type Found = Schemas['Found'];
 export type Info = Schemas['Info'];
 export type Outline = Schemas['Outline'];
@@ -67,6 +71,22 @@ export interface WriteOptions {
   isNew?: boolean;
   /** Refuses to write a file that has another content than this SHA-256. */
   replaces?: string;
+  /** Is stored as the file's modification time. */
+  modified?: Date;
+  signal?: AbortSignal;
+}
+
+export interface ListingOptions {
+  /** A revision, a tag or a time; the present when it is left out. */
+  at?: number | string;
+  sort?: 'name' | 'size' | 'time';
+  descending?: boolean;
+  offset?: number;
+  limit?: number;
+  /** Asks for names alone. */
+  names?: boolean;
+  /** Asks for the position of this name. */
+  find?: string;
   signal?: AbortSignal;
 }
 
@@ -92,7 +112,7 @@ export class Stardust {
   info(): Promise<Info> { return this.#json('v1/info'); }
 
   /** Opens a file, a range of it, or a payload by {@link open}. */
-  read(path: string, options: ReadOptions = {}): Promise<Response> {
+  async read(path: string, options: ReadOptions = {}): Promise<Response> {
     return this.#bytes(address('files', path, { at: options.at }), options);
   }
 
@@ -112,46 +132,71 @@ export class Stardust {
     }
   }
 
+  /** Any part of a directory, in an order for people. */
+  async listing(path: string, options: ListingOptions = {}): Promise<Listing> {
+    const { at, sort, descending, offset, limit, names, find } = options;
+    return this.#json(address('listing', path, { at, sort, descending, offset, limit, names, find }), signalOf(options));
+  }
+
+  /** Some paths within a directory, as one stream. */
+  async archiveOf(directory: string, paths: string[], format: 'tar' | 'zip', at?: number): Promise<Response> {
+    return this.request(address('archive', directory, { format, at }), { method: 'POST', body: new URLSearchParams({ only: JSON.stringify(paths) }) });
+  }
+
   /** A directory and everything beneath it, as one stream. */
-  archive(path: string, format: 'tar' | 'zip', at?: number): Promise<Response> {
+  async archive(path: string, format: 'tar' | 'zip', at?: number): Promise<Response> {
     return this.request(address('files', path, { format, at }));
   }
 
   /** Writes a file whole, or leaves everything as it was. */
-  write(path: string, body: BodyInit, options: WriteOptions = {}): Promise<Node> {
+  async write(path: string, body: BodyInit, options: WriteOptions = {}): Promise<Node> {
     const stream = body instanceof ReadableStream ? { duplex: 'half' } : {}; // which fetch asks for
-    return this.#json(address('files', path), { method: 'PUT', body, headers: conditions(options), ...signalOf(options), ...stream } as RequestInit);
+    return this.#json(address('files', path), { method: 'PUT', body, headers: { ...conditions(options), ...modified(options) }, ...signalOf(options), ...stream } as RequestInit);
   }
 
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
     await this.request(address('files', path, options), { method: 'DELETE' });
   }
 
-  /** Removes files and directories with everything in them, in one commit. */
-  async removeAll(paths: string[]): Promise<void> { await this.#send('v1/remove', { paths, recursive: true }); }
+  /** Removes files and directories with everything in them, in one commit, and returns its revision. */
+  async removeAll(paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/remove', { paths, recursive: true })); }
 
-  /** Moves files and directories into a directory, in one commit. */
-  async moveInto(into: string, paths: string[]): Promise<void> { await this.#send('v1/move-into', { paths, into }); }
+  /** Moves files and directories into a directory, in one commit, and returns its revision; 0 if they were there. */
+  async moveInto(into: string, paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/move-into', { paths, into })); }
+
+  /** Copies files and directories into a directory, also from the past. */
+  async copyInto(into: string, paths: string[], at = 0): Promise<void> { await this.#send('v1/copy-into', { paths, into, at }); }
+
+  /** Gives paths the state that they had at a revision. What was added since stays. */
+  async restore(paths: string[], at: number): Promise<void> { await this.#send('v1/restore', { paths, at }); }
+
+  /** Takes back what a commit did at and beneath a path, unless that has changed since. */
+  async undo(revision: number, path = ''): Promise<void> { await this.#send('v1/undo', { revision, path }); }
+
+  /** What was deleted beneath a directory, the latest first. */
+  async deleted(path: string, options: { limit?: number; signal?: AbortSignal } = {}): Promise<Schemas['Deletions']> {
+    return this.#json(address('deleted', path, { limit: options.limit }), signalOf(options));
+  }
 
   /** How much is in a directory, and where its pages begin. */
-  outline(path: string, options: { at?: number; signal?: AbortSignal } = {}): Promise<Outline> {
+  async outline(path: string, options: { at?: number; signal?: AbortSignal } = {}): Promise<Outline> {
     return this.#json(address('outline', path, { at: options.at }), signalOf(options));
   }
 
   /** The largest files beneath a path. */
-  largest(path: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
+  async largest(path: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
     return this.#json(address('largest', path, { ...options }));
   }
 
   /** The files that share chunks with a file. */
-  sharing(path: string, options: { at?: number; effort?: number } = {}): Promise<Sharing> {
+  async sharing(path: string, options: { at?: number; effort?: number } = {}): Promise<Sharing> {
     return this.#json(address('sharing', path, { ...options }));
   }
 
   /** How the database grew over its revisions. */
   growth(): Promise<{ points: GrowthPoint[]; complete: boolean }> { return this.#json('v1/growth'); }
 
-  makeDirectory(path: string): Promise<Node> { return this.#json(address('directories', path), { method: 'PUT' }); }
+  async makeDirectory(path: string): Promise<Node> { return this.#json(address('directories', path), { method: 'PUT' }); }
 
   move(request: Schemas['MoveRequest']): Promise<Node> { return this.#post('v1/move', request); }
 
@@ -162,9 +207,16 @@ export class Stardust {
     return await this.#json<Version[] | null>(address('history', path, { at, entity: options.entity ? 'true' : undefined })) ?? [];
   }
 
-  /** What commits did beneath a path, the newest first. */
-  async commits(path: string, options: { before?: number; limit?: number } = {}): Promise<Commit[]> {
-    return await this.#json<Commit[] | null>(address('commits', path, { ...options })) ?? [];
+  /** What commits did beneath a path, the newest first: limit of them (100), unless there are no more. */
+  async commits(path: string, options: { before?: number; limit?: number; signal?: AbortSignal } = {}): Promise<Commit[]> {
+    const all: Commit[] = [], limit = options.limit || 100;
+    for (let before = options.before; all.length < limit;) {
+      const answer = await this.request(address('commits', path, { before, limit: limit - all.length }), signalOf(options));
+      all.push(...await answer.json() as Commit[]);
+      before = Number(answer.headers.get('Link')?.match(/before=(\d+)/)?.[1]);
+      if (!before) break;
+    }
+    return all;
   }
 
   /** The facts of each commit from a revision on, the oldest first. */
@@ -173,7 +225,7 @@ export class Stardust {
   }
 
   /** Finds what has a text in its name. */
-  search(path: string, name: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
+  async search(path: string, name: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
     return this.#json(address('search', path, { name, ...options }));
   }
 
@@ -183,7 +235,7 @@ export class Stardust {
     const answer = await this.request(address('changes', path), { headers, ...signalOf(options) });
     const lines = answer.body!.pipeThrough(new TextDecoderStream());
     let event = '', data = '', rest = '';
-    for await (const piece of lines as unknown as AsyncIterable<string>) {
+    for await (const piece of pieces(lines)) {
       const whole = (rest + piece).split('\n');
       rest = whole.pop()!;
       for (const line of whole) {
@@ -213,7 +265,7 @@ export class Stardust {
 
   /** Begins an upload that goes on after a break, and returns its id. */
   async beginUpload(path: string, size: number, options: WriteOptions & { metadata?: Record<string, string> } = {}): Promise<string> {
-    const metadata = Object.entries({ ...options.metadata, path }).map(([key, value]) => `${key} ${base64(value)}`);
+    const metadata = Object.entries({ ...options.metadata, ...modified(options), path }).map(([key, value]) => `${key} ${base64(value)}`);
     const headers = { ...tus, ...conditions(options), 'Upload-Length': String(size), 'Upload-Metadata': metadata.join(',') };
     const answer = await this.request('v1/uploads', { method: 'POST', headers, ...signalOf(options) });
     return answer.headers.get('Location')!.split('/').at(-1)!;
@@ -272,8 +324,20 @@ function search(query: Query): string {
   return given.length ? `?${new URLSearchParams(given)}` : '';
 }
 
-/** The address of a path under /v1/KIND, relative to the database's. */
+// Not every browser iterates over a stream.
+async function* pieces(stream: ReadableStream<string>): AsyncGenerator<string> {
+  const reader = stream.getReader();
+  try {
+    for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
+  } finally {
+    await reader.cancel().catch(() => {}); // it has failed already
+  }
+}
+
+/** The address of a path under /v1/KIND, relative to the database's. It throws for . and .., which would lead elsewhere. */
 export function address(kind: string, path: string, query: Query = {}): string {
+  const dots = path.split('/').find(name => name === '.' || name === '..');
+  if (dots) throw new Problem(400, { status: 'invalid_argument', message: `path: "${dots}" is not a name` });
   return `v1/${kind}/${path.split('/').filter(Boolean).map(encodeURIComponent).join('/')}${search(query)}`;
 }
 
@@ -284,6 +348,8 @@ function conditions(options: WriteOptions): Record<string, string> {
   return headers;
 }
 
+const modified = (options: WriteOptions): Record<string, string> => (options.modified ? { 'stardust-modified': options.modified.toISOString() } : {});
+const revisionOf = (answer: Response): number => Number(answer.headers.get('Stardust-Revision'));
 const signalOf = (options: { signal?: AbortSignal }): RequestInit => (options.signal ? { signal: options.signal } : {});
 
 const base64 = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));

@@ -55,6 +55,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/archive/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Read some of a directory as an archive.
+         * @description It is file-read with format and only, for more paths than an address holds. The request is a form, so that a browser saves the answer as it comes.
+         */
+        post: operations["archive"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/changes/{path}": {
         parameters: {
             query?: never;
@@ -84,7 +104,7 @@ export interface paths {
         };
         /**
          * List what commits did beneath a path, the newest first.
-         * @description Commits that did nothing there are left out; a page may then be empty and still have a Link header of rel=next.
+         * @description Commits that did nothing there are left out. Only the lack of a Link header of rel=next says that there are no more: a page may be short, or empty.
          */
         get: operations["commits-list"];
         put?: never;
@@ -109,6 +129,46 @@ export interface paths {
          * @description No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed.
          */
         post: operations["copy"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/copy-into": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Copy several files and directories into a directory.
+         * @description No bytes are stored again. A name that is taken there is a conflict, and then no copy remains.
+         */
+        post: operations["copy-into"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/deleted/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List what was deleted beneath a directory and can be restored, the latest first.
+         * @description A deleted directory stands for its contents. A name that is in use again is left out: versions-list has its past. Links see none.
+         */
+        get: operations["deleted-list"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -149,7 +209,7 @@ export interface paths {
         get: operations["file-read"];
         /**
          * Write a file whole.
-         * @description The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: sha-256=:BASE64: what the body must be.
+         * @description The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: sha-256=:BASE64: what the body must be. Stardust-Modified is the file's modification time, in RFC 3339.
          */
         put: operations["file-write"];
         post?: never;
@@ -232,6 +292,26 @@ export interface paths {
          * @description It looks at every file, for ten seconds at most, and says whether it has seen all.
          */
         get: operations["largest"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/listing/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List any part of a directory, sorted by name, size or time.
+         * @description Directories come first. Names are sorted as people expect: case and accents count last, and 2 comes before 10.
+         */
+        get: operations["listing"];
         put?: never;
         post?: never;
         delete?: never;
@@ -598,6 +678,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/restore": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Give paths the state that they had at a revision.
+         * @description Missing directories above them are made. Files that exist get a new version, and what was added since stays.
+         */
+        post: operations["restore"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/search/{path}": {
         parameters: {
             query?: never;
@@ -607,7 +707,7 @@ export interface paths {
         };
         /**
          * Find files and directories beneath a path by a part of their names.
-         * @description Upper and lower case are the same. It stops at limit, or after ten seconds, and says so.
+         * @description Upper and lower case are the same, as are composed and decomposed accents. It stops at limit, or after ten seconds, and says so.
          */
         get: operations["search"];
         put?: never;
@@ -717,6 +817,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/undo": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Take back what a commit did, by new commits.
+         * @description It is a conflict, with the code changed_since, if a later commit changed the same files, and with nothing_to_undo if nothing is left to take back.
+         */
+        post: operations["undo"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/uploads": {
         parameters: {
             query?: never;
@@ -729,7 +849,7 @@ export interface paths {
         put?: never;
         /**
          * Begin an upload that can be resumed, by the tus protocol 1.0.
-         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
+         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead; stardust-modified is as the header of file-write. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
          */
         post: operations["upload-create"];
         delete?: never;
@@ -765,6 +885,10 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        ArchiveForm: {
+            /** @description A JSON array of paths within the directory. */
+            only: string;
+        };
         Change: {
             /**
              * @description patched: an attribute other than its name and content.
@@ -795,6 +919,8 @@ export interface components {
             size: number;
         };
         Commit: {
+            /** @description The user or token that made it. Links are not told. */
+            author?: string;
             changes: components["schemas"]["Change"][] | null;
             /**
              * Format: int64
@@ -808,6 +934,17 @@ export interface components {
              * @description By the writer's clock; nothing is ordered by it.
              */
             time: string;
+        };
+        CopyIntoRequest: {
+            /**
+             * Format: int64
+             * @description Copy them as they were at this revision; 0 means now.
+             */
+            at?: number;
+            /** @description The path of a directory; empty for the root. */
+            into: string;
+            /** @description The paths of files and directories, whose copies have the same names. */
+            paths: string[] | null;
         };
         CopyRequest: {
             /**
@@ -825,6 +962,41 @@ export interface components {
         CreateRequest: {
             nodes: components["schemas"]["Node"][] | null;
         };
+        Deletion: {
+            /**
+             * Format: int64
+             * @description The last revision that has it.
+             */
+            at: number;
+            /** @description The user or token that deleted it. */
+            author?: string;
+            /** @description Where it was at the revision in at; another path if its directory has moved since. */
+            from: string;
+            /** @enum {string} */
+            kind: "file" | "directory";
+            /** @description Where it would be now. It begins with a slash. */
+            path: string;
+            /**
+             * Format: int64
+             * @description The revision that deleted it.
+             */
+            revision: number;
+            /**
+             * Format: int64
+             * @description A file's size in bytes.
+             */
+            size?: number;
+            /**
+             * Format: date-time
+             * @description When that was committed.
+             */
+            time?: string;
+        };
+        Deletions: {
+            /** @description There are no earlier ones. */
+            complete: boolean;
+            deleted: components["schemas"]["Deletion"][];
+        };
         Digest: {
             /** @description The SHA-256, 64 hexadecimal digits in either case. */
             "#sha256": string;
@@ -835,6 +1007,38 @@ export interface components {
         EntityRequest: {
             /** Format: int64 */
             entity: number;
+        };
+        Entry: {
+            /** @description A file's payload. */
+            digest?: components["schemas"]["Digest"];
+            /**
+             * Format: int64
+             * @description The node's entity.
+             */
+            entity: number;
+            /** @enum {string} */
+            kind: "file" | "directory";
+            /**
+             * Format: date-time
+             * @description The time that was stored with it, or else that of its revision.
+             */
+            modified?: string;
+            name: string;
+            /**
+             * Format: int64
+             * @description The parent directory's entity, 0 for the root.
+             */
+            parent: number;
+            /**
+             * Format: int64
+             * @description The transaction that last changed the node.
+             */
+            revision: number;
+            /**
+             * Format: int64
+             * @description A file's size in bytes.
+             */
+            size?: number;
         };
         ErrorDetail: {
             /** @description Where the error occurred, e.g. 'body.items[3].tags' or 'path.thing-id' */
@@ -972,6 +1176,39 @@ export interface components {
             storedBytes?: number;
             /** @description Changes are allowed. */
             write: boolean;
+        };
+        Listing: {
+            /**
+             * Format: int64
+             * @description The sizes of the files among them, added up.
+             */
+            bytes: number;
+            /**
+             * Format: int64
+             * @description How many children there are.
+             */
+            count: number;
+            /**
+             * Format: int64
+             * @description How many of them are directories, which come first.
+             */
+            directories: number;
+            /** @description Those from offset on; empty with names=true. */
+            entries: components["schemas"]["Entry"][];
+            /** @description Their names, with names=true. */
+            names?: string[];
+            /** @description What is at the path. A file has no entries. */
+            node: components["schemas"]["Entry"];
+            /**
+             * Format: int64
+             * @description The offset of the child that find names, if there is one.
+             */
+            position?: number;
+            /**
+             * Format: int64
+             * @description The revision of the database that this shows; pass it as at for other parts.
+             */
+            revision: number;
         };
         Login: {
             password: string;
@@ -1151,6 +1388,15 @@ export interface components {
             /** @description Also remove the contents of directories. */
             recursive?: boolean;
         };
+        RestoreRequest: {
+            /**
+             * Format: int64
+             * @description The revision whose state they get.
+             */
+            at: number;
+            /** @description The paths of files and directories; an empty one is the root. */
+            paths: string[] | null;
+        };
         Share: {
             /**
              * Format: int64
@@ -1254,6 +1500,15 @@ export interface components {
              */
             time: string;
         };
+        UndoRequest: {
+            /** @description Take back only what it did at and beneath this path. */
+            path?: string;
+            /**
+             * Format: int64
+             * @description The commit's revision.
+             */
+            revision: number;
+        };
         Unfinished: {
             /** @description Bytes are arriving now. */
             active: boolean;
@@ -1292,6 +1547,8 @@ export interface components {
             expectedRevision: number;
         };
         Version: {
+            /** @description The user or token that committed the revision in since. */
+            author?: string;
             /** @description A file's payload. */
             digest?: components["schemas"]["Digest"];
             /**
@@ -1433,6 +1690,49 @@ export interface operations {
             };
         };
     };
+    archive: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The default is zip. */
+                format?: "tar" | "zip";
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/x-www-form-urlencoded": components["schemas"]["ArchiveForm"];
+            };
+        };
+        responses: {
+            /** @description The archive */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/octet-stream": string;
+                    "application/x-tar": string;
+                    "application/zip": string;
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "changes-follow": {
         parameters: {
             query?: {
@@ -1475,7 +1775,7 @@ export interface operations {
             query?: {
                 /** @description Only commits before this revision; 0 begins with the latest. */
                 before?: number | string;
-                /** @description How many commits to look at; the default is 100. */
+                /** @description The most to return; the default is 100. */
                 limit?: number;
             };
             header?: never;
@@ -1541,6 +1841,73 @@ export interface operations {
             };
         };
     };
+    "copy-into": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["CopyIntoRequest"];
+            };
+        };
+        responses: {
+            /** @description Done */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "deleted-list": {
+        parameters: {
+            query?: {
+                /** @description The most to return; the default is 1000. */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Deletions"];
+                    "application/json": components["schemas"]["Deletions"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "directory-make": {
         parameters: {
             query?: never;
@@ -1593,7 +1960,7 @@ export interface operations {
                 inline?: boolean;
                 /** @description For a directory: everything beneath it as one stream. */
                 format?: "tar" | "zip";
-                /** @description For an archive: only the children of these names, with what is beneath them. */
+                /** @description For an archive: only these paths within the directory, with what is beneath them. */
                 only?: string[];
                 /** @description For a directory: only children whose names follow this one, by bytes. */
                 after?: string;
@@ -1622,17 +1989,28 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["TimedRecord"][] | null;
                     "application/octet-stream": string;
+                    "application/pdf": string;
                     "application/x-tar": string;
                     "application/zip": string;
+                    "audio/*": string;
+                    "image/*": string;
+                    "text/plain": string;
+                    "video/*": string;
                 };
             };
-            /** @description The range asked for */
+            /** @description The range or ranges asked for */
             206: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "application/octet-stream": string;
+                    "application/pdf": string;
+                    "audio/*": string;
+                    "image/*": string;
+                    "multipart/byteranges": string;
+                    "text/plain": string;
+                    "video/*": string;
                 };
             };
             /** @description The client has it already */
@@ -1660,6 +2038,7 @@ export interface operations {
                 "If-Match"?: string;
                 "If-None-Match"?: string;
                 "Content-Digest"?: string;
+                "Stardust-Modified"?: string;
             };
             path: {
                 /** @description Names separated by slashes; empty for the root directory. */
@@ -1874,6 +2253,54 @@ export interface operations {
             };
         };
     };
+    listing: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The default is name. */
+                sort?: "name" | "size" | "time";
+                /** @description Reverse the order. */
+                descending?: boolean;
+                /** @description How many children to skip. */
+                offset?: number;
+                /** @description The most to return; the default is 100. */
+                limit?: number;
+                /** @description Return only names, which is much faster. */
+                names?: boolean;
+                /** @description Say where the child of this name is. */
+                find?: string;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Listing"];
+                    "application/json": components["schemas"]["Listing"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     move: {
         parameters: {
             query?: never;
@@ -1923,6 +2350,7 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    "Stardust-Revision"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -2540,13 +2968,14 @@ export interface operations {
                     "application/octet-stream": string;
                 };
             };
-            /** @description The range asked for */
+            /** @description The range or ranges asked for */
             206: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
                     "application/octet-stream": string;
+                    "multipart/byteranges": string;
                 };
             };
             /** @description The client has it already */
@@ -2577,6 +3006,38 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": components["schemas"]["RemoveRequest"];
+            };
+        };
+        responses: {
+            /** @description Done */
+            204: {
+                headers: {
+                    "Stardust-Revision"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    restore: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RestoreRequest"];
             };
         };
         responses: {
@@ -2849,6 +3310,37 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["Transaction"][] | null;
                 };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    undo: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["UndoRequest"];
+            };
+        };
+        responses: {
+            /** @description Done */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description An error */
             default: {

@@ -94,6 +94,21 @@ assert.equal(seen[0]?.changes?.[0]?.action, 'changed');
 assert.ok(stop.signal.aborted);
 ok('changes are told from the past on and as they happen');
 
+const modified = new Date('2020-02-03T04:05:06Z');
+for (const name of ['10', '9']) await stardust.write(`sorted/${name}`, name, { modified });
+const listing = await stardust.listing('sorted');
+assert.deepEqual(listing.entries.map(entry => [entry.name, new Date(entry.modified!)]), [['9', modified], ['10', modified]]);
+assert.ok((await text(stardust.archiveOf('sorted', ['9'], 'tar'))).startsWith('9\0'));
+await stardust.copyInto('', ['sorted/9']);
+await stardust.undo(await stardust.removeAll(['9']));
+await stardust.remove('sorted/10');
+const [deleted] = (await stardust.deleted('sorted')).deleted;
+assert.equal(deleted?.author, 'program');
+await stardust.restore([deleted.path], deleted.at);
+assert.equal(await text(stardust.read('9')) + await text(stardust.read('sorted/10')), '910');
+await assert.rejects(stardust.write('sorted/../elsewhere', 'x'), (error: Problem) => error.http === 400);
+ok('directories are sorted, and what was deleted comes back');
+
 const link = await (await stardust.request('v1/shares', { method: 'POST', body: '{"path": "live.txt"}' })).json() as { id: string };
 assert.ok((await text(stardust.request('v1/shares'))).includes(link.id));
 for (const line of [`DELETE v1/shares/${link.id}`, 'DELETE v1/session', 'OPTIONS v1/uploads', 'GET healthz', 'GET readyz', 'GET metrics',

@@ -69,7 +69,16 @@ assert.equal((await ok(POST('/v1/move', { body: { from: 'copy', to: 'moved' } })
 await ok(POST('/v1/move-into', { body: { paths: ['moved'], into: directory } }));
 await ok(DELETE('/v1/files/{path}', of(path)));
 assert.deepEqual(await names(directory), ['moved']);
-await ok(POST('/v1/remove', { body: { paths: [`${directory}/moved`] } }));
+const both = [`${directory}/moved`];
+assert.equal((await ok(GET('/v1/listing/{path}', of(directory)))).entries[0]?.name, 'moved');
+const form = { body: { only: '["moved"]' }, bodySerializer: (body: { only: string }) => new URLSearchParams(body).toString(), headers: { 'Content-Type': 'application/x-www-form-urlencoded' } };
+assert.match(await ok(POST('/v1/archive/{path}', { ...of(directory), ...form, parseAs: 'text' })), /^PK/);
+await ok(POST('/v1/copy-into', { body: { paths: both, into: '' } }));
+await ok(POST('/v1/undo', { body: { revision: (await ok(GET('/v1/info'))).lastRevision } }));
+const [deleted] = (await ok(GET('/v1/deleted/{path}', of(directory)))).deleted;
+assert.ok(deleted);
+await ok(POST('/v1/restore', { body: { paths: [deleted.path], at: deleted.at } }));
+await ok(POST('/v1/remove', { body: { paths: [...both, path] } }));
 assert.deepEqual(await names(directory), []);
 assert.deepEqual(await names(''), ['a b']);
 

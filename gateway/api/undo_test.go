@@ -1,0 +1,89 @@
+package api_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/client"
+	"github.com/stardustdb/stardust/gateway/api"
+	"github.com/stardustdb/stardust/gateway/grant"
+)
+
+func driveUndo(t *testing.T, c *client.Client) {
+	t.Helper()
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, path := range []string{"undo/a/one", "undo/a/two", "undo/b/two"} {
+		_, err := c.Write(ctx, path, strings.NewReader(path), nil)
+		must(err)
+	}
+	if err := c.CopyInto(ctx, "undo/b", 0, "undo/a/one", "undo/a/two"); !errors.Is(err, stardust.StatusConflict) {
+		t.Errorf("a copy onto a name that is taken: %v", err)
+	}
+	must(c.CopyInto(ctx, "undo", 0, "undo/a/one", "undo/a/two"))
+	must(c.RemoveAll(ctx, "undo/a", "undo/b/two", "undo/one"))
+	deleted, complete, err := c.Deleted(ctx, "undo", 0)
+	if must(err); !complete || len(deleted) != 3 || deleted[0].Path != "/undo/a" {
+		t.Fatalf("deleted: %+v", deleted)
+	}
+	must(c.Undo(ctx, deleted[0].Revision, "undo/b"))
+	must(c.Restore(ctx, deleted[0].At, "undo/a/one", "undo/a", "undo/a"))
+	if left, _, err := c.Deleted(ctx, "undo", 0); err != nil || len(left) != 1 || left[0].Path != "/undo/one" {
+		t.Errorf("still deleted: %+v, %v", left, err)
+	}
+}
+
+func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
+	h := api.New(openDB(t), nil)
+	as := func(g *grant.Grant) *client.Client {
+		c, _ := client.New(serve(t, h, g), nil)
+		return c
+	}
+	ctx, owner, guest := t.Context(), as(&grant.Grant{Name: "ann", Write: true}), as(&grant.Grant{Name: "bob", Write: true, Root: "home"})
+	write := func(path string) int64 {
+		record, err := owner.Write(ctx, path, strings.NewReader(path), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return record.Revision
+	}
+	earlier := write("home/predecessor")
+	err := owner.RemoveAll(ctx, "home")
+	outside := write("outside")
+	write("home/own")
+	if err := errors.Join(err, owner.RemoveAll(ctx, "outside", "home/own")); err != nil {
+		t.Fatal(err)
+	}
+	deleted, _, err := guest.Deleted(ctx, "", 0)
+	if err != nil || len(deleted) != 1 || deleted[0].Path != "/own" || deleted[0].Author != "ann" {
+		t.Fatalf("deleted: %+v, %v", deleted, err)
+	}
+	if guest.Restore(ctx, earlier, "predecessor") == nil || guest.CopyInto(ctx, "", earlier, "predecessor") == nil || guest.Undo(ctx, outside, "") == nil || guest.Undo(ctx, earlier+1, "") == nil {
+		t.Error("the guest reached beyond the root")
+	}
+	if as(&grant.Grant{Name: "reader"}).Undo(ctx, deleted[0].Revision, "") == nil {
+		t.Error("a reader undid a commit")
+	}
+	if err := guest.Undo(ctx, deleted[0].Revision, ""); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := owner.Listing(ctx, "", nil); err != nil || got.Count != 1 {
+		t.Errorf("the guest brought back %+v, %v", got.Entries, err)
+	}
+	link := as(&grant.Grant{Name: "link", Root: "home", HideRemoved: true})
+	for c, want := range map[*client.Client]string{owner: "bob", link: ""} {
+		if commits, err := c.Commits(ctx, "", 0, 1); err != nil || len(commits) != 1 || commits[0].Author != want {
+			t.Errorf("the last commit is %+v, %v; want it by %q", commits, err, want)
+		}
+	}
+	if deleted, _, err := link.Deleted(ctx, "", 0); err != nil || len(deleted) != 0 {
+		t.Errorf("a link sees %+v, %v", deleted, err)
+	}
+}
