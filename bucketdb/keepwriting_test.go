@@ -16,6 +16,7 @@ import (
 	"testing/iotest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -46,7 +47,7 @@ func openBounded(t *testing.T) (*DB, *measuring) {
 }
 
 func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
-	const size, piece = 48 << 20, 96 << 10
+	const size, piece = 48 << 20, 32 << 10
 	data := noise.Bytes(1, size)
 	for name, files := range map[string]int{"one file": 1, "many files": size / piece} {
 		t.Run(name, func(t *testing.T) {
@@ -61,6 +62,9 @@ func TestKeepBoundsAFileWhileItIsWritten(t *testing.T) {
 			put(t, db.DB, "again", data) // of chunks that have been evicted
 			if peak := store.peak.Load(); peak > size/2 {
 				t.Errorf("the file grew to %d bytes", peak)
+			}
+			if batches := len(pathsUnder(t, store, batchlog.Prefix)); batches > 60 {
+				t.Errorf("it took %d batches", batches)
 			}
 			clone := mustClone(t, store)
 			mustBeWhole(t, clone)

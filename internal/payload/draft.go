@@ -39,8 +39,8 @@ type Draft struct {
 	ended     bool
 	number    uint64 // by which a holder knows it
 
-	held    atomic.Int64 // bytes that count toward Spill.Held
-	spilled atomic.Bool
+	held atomic.Int64          // bytes that count toward Spill.Held
+	pool atomic.Pointer[Draft] // that it last spilled into, or nil
 
 	mu       sync.Mutex
 	order    []uint32 // the payload's chunks as positions in chunks

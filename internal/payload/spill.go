@@ -56,7 +56,7 @@ func (p *spiller) keep(ctx context.Context, d *Draft, name digest.Digest, data [
 	p.held.Add(-size)
 	p.turn.RLock()
 	defer p.turn.RUnlock()
-	if !d.spilled.Swap(true) {
+	if d.pool.Swap(p.pool) == nil {
 		p.users.Add(1)
 	}
 	return draftChunk{digest: name, size: size, stored: stored{state: intact}, spilled: true}, p.pool.adopt(ctx, name, data)
@@ -119,19 +119,22 @@ func (d *Draft) publishChunks(tx *catalog.Tx) error {
 // CommitSpilled commits the chunks that the draft has spilled, if any. It must succeed before
 // the commit that publishes the draft begins.
 func (d *Draft) CommitSpilled(ctx context.Context) error {
-	if !d.spilled.Load() {
+	if d.pool.Load() == nil {
 		return nil
 	}
 	p := d.store.spiller.Load()
 	p.turn.Lock()
 	defer p.turn.Unlock()
+	if d.pool.Load() != p.pool {
+		return nil // it was committed; this one has only what others spilled since
+	}
 	return p.commit(ctx)
 }
 
 // leave is told that a draft has ended. What only abandoned drafts have spilled is dropped.
 func (p *spiller) leave(d *Draft) {
 	p.held.Add(-d.held.Load())
-	if !d.spilled.Load() || p.users.Add(-1) > 0 {
+	if d.pool.Load() == nil || p.users.Add(-1) > 0 {
 		return
 	}
 	p.turn.Lock()
