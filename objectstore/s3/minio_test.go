@@ -32,7 +32,7 @@ func TestStoreConformsOnMinIO(t *testing.T) {
 		}
 		return store
 	}, storetest.Features{
-		LooseDelete: true, MinPartSize: 5 << 20, ListKeys: 30, LooseKeyPaths: true, NoDotPaths: true, LooseUploads: true,
+		LooseDelete: true, MinPartSize: 5 << 20, ListKeys: 30, MaxSegment: 255, LooseKeyPaths: true, NoDotPaths: true, LooseUploads: true,
 		Excused: map[string]string{
 			"Get/holds its conditions":                 "it lets If-Modified-Since overrule If-None-Match",
 			"Put/does not update what is missing":      missing,
