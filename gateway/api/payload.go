@@ -78,7 +78,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	}
 	if err := patience.Serve(&rangeProblem{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
 		h.options.Logger.Error("read aborted", "digest", d.String(), "error", err)
-		panic(http.ErrAbortHandler)
+		unsent, ok := errors.AsType[*patience.UnsentError](err)
+		if !ok {
+			panic(http.ErrAbortHandler)
+		}
+		writeProblem(w, r, unsent.Err)
 	}
 }
 

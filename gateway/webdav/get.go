@@ -3,6 +3,7 @@ package webdav
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/stardustdb/stardust"
@@ -47,6 +48,9 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	header.Set("ETag", tag(record))
 	header.Set("Content-Type", contentType(record))
 	if err := patience.Serve(w, r, about.ModTime(), reader); err != nil {
+		if unsent, ok := errors.AsType[*patience.UnsentError](err); ok {
+			return unsent.Err
+		}
 		f.handler.options.Logger.Error("webdav: read aborted", "path", r.URL.Path, "error", err)
 		panic(http.ErrAbortHandler)
 	}

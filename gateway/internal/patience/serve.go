@@ -15,8 +15,8 @@ import (
 // select, as http.ServeContent does: the header has the type and the ETag already, and
 // modified may be zero.
 //
-// An error means that reading the payload failed. The response has begun by then, so
-// the only way to tell the client is to close the connection.
+// An error means that reading the payload failed. If it is an [UnsentError], the caller can
+// still answer; otherwise the only way to tell the client is to close the connection.
 func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *Reader) error {
 	if strings.TrimSpace(r.Header.Get("Range")) == "bytes=-0" {
 		// For a zero-length suffix range, http.ServeContent answers with a range that
@@ -24,9 +24,23 @@ func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *R
 		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.Size(), 10)+"-")
 	}
 	content := &content{reader: reader}
-	http.ServeContent(&sender{w}, r, "", modified, content)
-	return content.err
+	s := &sender{ResponseWriter: w}
+	http.ServeContent(s, r, "", modified, content)
+	if content.err == nil || s.held == 0 {
+		s.begin()
+		return content.err
+	}
+	for _, name := range []string{"Cache-Control", "Content-Disposition", "Content-Length", "Content-Range", "Content-Type", "ETag", "Last-Modified"} {
+		w.Header().Del(name) // they describe the payload
+	}
+	return &UnsentError{content.err}
 }
+
+// UnsentError is the failure to read a payload before the response began.
+type UnsentError struct{ Err error }
+
+// Error implements error.
+func (e *UnsentError) Error() string { return e.Err.Error() }
 
 // content remembers that a read failed, which http.ServeContent does not report.
 type content struct {
@@ -50,8 +64,30 @@ func (c *content) Seek(offset int64, whence int) (int64, error) {
 	return c.reader.Seek(offset, whence)
 }
 
-// sender sends a payload in larger writes than http.ServeContent would.
-type sender struct{ http.ResponseWriter }
+// sender sends a payload in larger writes than http.ServeContent would, and announces success
+// only once it has bytes to send.
+type sender struct {
+	http.ResponseWriter
+	held int // the status that waits for them, or zero
+}
+
+func (s *sender) WriteHeader(status int) {
+	if s.held = status; status != http.StatusOK && status != http.StatusPartialContent {
+		s.begin()
+	}
+}
+
+func (s *sender) begin() {
+	if s.held != 0 {
+		s.ResponseWriter.WriteHeader(s.held)
+		s.held = 0
+	}
+}
+
+func (s *sender) Write(p []byte) (int, error) {
+	s.begin()
+	return s.ResponseWriter.Write(p)
+}
 
 // Unwrap lets http.ResponseController reach the connection.
 func (s *sender) Unwrap() http.ResponseWriter { return s.ResponseWriter }
@@ -61,10 +97,10 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 	part, ok := from.(*io.LimitedReader)
 	if ok {
 		if c, ok := part.R.(*content); ok {
-			n, err := c.reader.WriteN(s.ResponseWriter, part.N)
+			n, err := c.reader.WriteN(s, part.N)
 			part.N -= n
 			return n, c.note(err)
 		}
 	}
-	return io.Copy(struct{ io.Writer }{s.ResponseWriter}, from)
+	return io.Copy(struct{ io.Writer }{s}, from)
 }

@@ -2,6 +2,7 @@ package patience
 
 import (
 	"bytes"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -69,5 +70,25 @@ func compareWithServeContent(t *testing.T, lanes *Lanes) {
 		if got.Header().Get("Content-Range") != "" && !bytes.Equal(got.Body.Bytes(), want.Body.Bytes()) {
 			t.Errorf("%v: other bytes", header)
 		}
+	}
+}
+
+func TestAReadThatFailsAtOnceLeavesTheAnswerToTheCaller(t *testing.T) {
+	db := open(t, 64<<20)
+	record, err := db.Tree().Put("file", bytes.NewReader(random(100)), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader, err := new(Lanes).Open(t.Context(), db.Tree(), record.Digest)
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "text/plain")
+	w.Header().Set("Cache-Control", "immutable")
+	_, unsent := errors.AsType[*UnsentError](Serve(w, httptest.NewRequest(http.MethodGet, "/", nil), time.Time{}, reader))
+	if w.WriteHeader(http.StatusServiceUnavailable); !unsent || w.Code != http.StatusServiceUnavailable || w.Header().Get("Cache-Control")+w.Header().Get("Content-Length") != "" {
+		t.Errorf("%v, %d, %v", unsent, w.Code, w.Header())
 	}
 }
