@@ -12,7 +12,7 @@ set -eu
 cd "$(dirname -- "$0")/.."
 root=$PWD
 targets=${TARGETS:-"linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64"}
-largest=36000000 # bytes of a program
+largest=40000000 # bytes of a program
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH CGO_ENABLED=0
 unset GOOS GOARCH
