@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// condition is what If-Match and If-None-Match ask of the file that a request changes.
+// condition is what If-Match, If-None-Match and If-Unmodified-Since ask of the file that a request changes.
 // The protocol's library supports them only for reads.
 type condition struct {
 	revision int64 // that the file must still have, when not zero
@@ -19,19 +19,30 @@ type condition struct {
 func (c condition) set() bool { return c.revision != 0 || c.absent }
 
 // errPrecondition says that a file is not as the client knows it.
-var errPrecondition = errors.New("the file does not satisfy If-Match or If-None-Match: read it again")
+var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
 
 // condition reads the headers and compares them with the current file. A put checks the
 // condition again within its commit.
 func (f *files) condition(r *http.Request, name string) (c condition, err error) {
 	match, none := r.Header.Get("If-Match"), r.Header.Get("If-None-Match")
-	if reads(r.Method) || match == "" && none == "" {
+	since, _ := http.ParseTime(r.Header.Get("If-Unmodified-Since")) // one that is not valid is ignored
+	if reads(r.Method) || match == "" && none == "" && since.IsZero() {
 		return c, nil
 	}
 	record, err := f.resolve(name)
 	absent := errors.Is(err, stardust.StatusNotFound)
 	if err != nil && !absent {
 		return c, f.fail("condition", name, err)
+	}
+	if match == "" && !absent && !since.IsZero() {
+		about, err := f.info(record)
+		if err != nil {
+			return c, err
+		}
+		if about.ModTime().Unix() > since.Unix() {
+			return c, errPrecondition
+		}
+		c.revision = record.Revision
 	}
 	switch {
 	case match != "" && (absent || !names(match, record)), none != "" && !absent && names(none, record):

@@ -11,26 +11,55 @@ import (
 // errWithin says that a copy or move would never end, or remove its own source.
 var errWithin = errors.New("a directory cannot be copied or moved into itself, nor over one that it is in")
 
-// apart refuses a copy or move between a directory and its contents. The protocol's
-// library copies a directory into itself until the client disconnects, and removes the
-// old destination before it moves anything there, the source with it.
-func (h *Handler) apart(r *http.Request) error {
-	if r.Method != "COPY" && r.Method != "MOVE" {
-		return nil
+var (
+	errElsewhere = errors.New("the URL is not of this WebDAV server")
+	errDots      = errors.New(`a path cannot have "." or ".." as a name`)
+)
+
+// nameOf returns the name that the path of a URL stands for.
+func (h *Handler) nameOf(urlPath string) (string, error) {
+	name, ok := strings.CutPrefix(urlPath, h.options.Prefix)
+	switch {
+	case !ok || name != "" && name[0] != '/' && !strings.HasSuffix(h.options.Prefix, "/"):
+		return "", errElsewhere
+	case strings.Contains("/"+name+"/", "/../"), strings.Contains("/"+name+"/", "/./"):
+		return name, errDots
+	}
+	return name, nil
+}
+
+// namesOf returns the name of a request and, for a copy or move, that of its destination. An
+// error comes with its status.
+func (h *Handler) namesOf(r *http.Request) (name, destination string, status int, err error) {
+	switch name, err = h.nameOf(r.URL.Path); {
+	case errors.Is(err, errElsewhere):
+		return "", "", http.StatusNotFound, err
+	case err != nil:
+		return "", "", http.StatusConflict, err // as for other names that the tree refuses
+	case r.Method != "COPY" && r.Method != "MOVE":
+		return name, "", 0, nil
 	}
 	to, err := url.Parse(r.Header.Get("Destination"))
-	if err != nil {
-		return nil // the library refuses it
+	if overwrite := r.Header.Get("Overwrite"); err != nil || to.Path == "" || overwrite != "" && overwrite != "T" && overwrite != "F" {
+		return "", "", http.StatusBadRequest, errors.New("the header Destination must be a URL, and Overwrite T or F")
 	}
-	place := func(p string) string {
-		return strings.TrimSuffix(path.Clean("/"+strings.TrimPrefix(p, h.options.Prefix)), "/") + "/"
+	switch destination, err = h.nameOf(to.Path); {
+	case errors.Is(err, errElsewhere), to.Host != "" && to.Host != r.Host:
+		return "", "", http.StatusBadGateway, errElsewhere
+	case !apart(r, name, destination):
+		return "", "", http.StatusForbidden, errWithin
 	}
-	source, destination := place(r.URL.Path), place(to.Path)
+	return name, destination, http.StatusConflict, err
+}
+
+// apart reports whether a copy or move is not between a directory and its contents. The protocol's
+// library copies a directory into itself until the client disconnects, and removes the
+// old destination before it moves anything there, the source with it.
+func apart(r *http.Request, from, to string) bool {
+	place := func(name string) string { return strings.TrimSuffix(path.Clean("/"+name), "/") + "/" }
+	source, destination := place(from), place(to)
 	if source != destination && r.Method == "COPY" && r.Header.Get("Depth") == "0" && strings.HasPrefix(destination, source) {
-		return nil // of the directory alone
+		return true // of the directory alone
 	}
-	if strings.HasPrefix(destination, source) || strings.HasPrefix(source, destination) {
-		return errWithin
-	}
-	return nil
+	return !strings.HasPrefix(destination, source) && !strings.HasPrefix(source, destination)
 }

@@ -120,15 +120,12 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 	} else {
 		expected := n.files.expected
 		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision}
-		n.record, err = n.files.handler.lanes.Put(n.files.ctx, n.files.tree, n.files.grant.Path(n.name), from, options, n.files.interrupt)
+		if options.File, err = n.files.timed(n.name); err == nil {
+			n.record, err = n.files.handler.lanes.Put(n.files.ctx, n.files.tree, n.files.grant.Path(n.name), from, options, n.files.interrupt)
+		}
 		if expected.set() && (errors.Is(err, stardust.StatusConflict) || errors.Is(err, stardust.StatusNotFound)) {
 			n.files.failed = http.StatusPreconditionFailed
 			return 0, &fs.PathError{Op: "write", Path: n.name, Err: err}
-		}
-	}
-	if err == nil {
-		if err = n.files.keepTime(n.record); errors.Is(err, stardust.StatusNotFound) {
-			err = nil // it was written, and somebody else removed it
 		}
 	}
 	return n.record.Size, n.files.fail("write", n.name, err)
@@ -143,6 +140,9 @@ func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 	}
 	n.files.replaced = ""
 	kept, err := n.files.tree.AttributesToCopy(source.Entity, false)
+	if err == nil {
+		kept, err = n.files.withTime(kept)
+	}
 	if err != nil {
 		return stardust.Record{}, err
 	}
@@ -180,9 +180,6 @@ func (n *newFile) Stat() (os.FileInfo, error) {
 func (n *newFile) Close() error {
 	if n.done {
 		return nil
-	}
-	if n.files.method == "LOCK" { // it found no file, and must not empty one that is there after all
-		n.files.expected.absent = true
 	}
 	_, err := n.ReadFrom(strings.NewReader(""))
 	return err

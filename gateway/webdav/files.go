@@ -29,6 +29,7 @@ type files struct {
 	interrupt func()
 	modified  time.Time // of the uploaded file; zero if not given
 	expected  condition // of what the request changes
+	existed   bool      // the request's file, before a PUT or LOCK
 	overwrite bool      // what is at the destination of a move or copy
 
 	// replaced is the path of a node that the request has removed to put another
@@ -113,7 +114,7 @@ func (f *files) parent(name string) (stardust.Record, string, error) {
 	dir, base := path.Split(full)
 	record, err := f.tree.Resolve(dir)
 	if err == nil && record.Kind != stardust.KindDirectory {
-		err = fs.ErrInvalid
+		err = &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "webdav", Message: "the path leads through a file"}
 	}
 	return record, base, err
 }
@@ -197,6 +198,7 @@ func (f *files) removeReplaced() error {
 func (f *files) Rename(_ context.Context, from, to string) error {
 	record, err := f.resolve(from)
 	if err != nil {
+		f.failed = http.StatusNotFound // unless it is another error
 		return f.fail("rename", from, err)
 	}
 	if f.replaced != "" && f.replaced == clean(to) {
@@ -210,7 +212,9 @@ func (f *files) Rename(_ context.Context, from, to string) error {
 		}
 	}
 	parent, base, err := f.parent(to)
-	if err == nil {
+	if err != nil {
+		f.failed = http.StatusConflict // the directory is missing, unless it is another error
+	} else {
 		// With Overwrite, also replace a node that someone else just put there.
 		_, err = f.tree.Move(record.Entity, parent.Entity, base, 0, f.overwrite)
 	}
@@ -234,11 +238,3 @@ func (f *files) Stat(_ context.Context, name string) (os.FileInfo, error) {
 }
 
 func clean(name string) string { return strings.Trim(name, "/") }
-
-// keepTime gives a file the time that the client sent.
-func (f *files) keepTime(record stardust.Record) error {
-	if f.modified.IsZero() {
-		return nil
-	}
-	return f.change(record, "stardust/file", map[string]any{"mtime": f.modified.UTC().Format(time.RFC3339Nano)})
-}

@@ -90,3 +90,22 @@ func FuzzLocksFile(f *testing.F) {
 		}
 	})
 }
+
+// No header If opens a lock without its token.
+func FuzzIfHeader(f *testing.F) {
+	for _, seed := range []string{"(<lock:a>)", `<http://example.com/f> (Not <a> ["b"]) (<c>)`, "(Not <DAV:no-lock>)", "()", "(<", "<%> ([W/", "<a>"} {
+		f.Add(seed)
+	}
+	db := run(f, nil, nil).db
+	h := webdav.New(db, nil)
+	if code := call(h, httptest.NewRequest("LOCK", "/f", strings.NewReader(lockBody)), "Depth", "0"); code != http.StatusCreated {
+		f.Fatal(code)
+	}
+	f.Fuzz(func(t *testing.T, header string) {
+		switch code := call(h, httptest.NewRequest("DELETE", "/f", nil), "If", header); code {
+		case http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusLocked:
+		default:
+			t.Errorf("%q: %d", header, code)
+		}
+	})
+}

@@ -1,7 +1,7 @@
 // Package webdav serves a database's tree over WebDAV, so that file managers and other
 // programs can mount it.
 //
-// The protocol is implemented by golang.org/x/net/webdav, except for GET and PROPFIND;
+// The protocol is implemented by golang.org/x/net/webdav, except for GET, PROPFIND and locks;
 // the rest of this package provides the tree behind it. A listing shows one revision,
 // whole, or fails. A file that is put appears whole or not at all, a copy duplicates no
 // content, and a move over a file is one commit. Names are case-sensitive, so a rename
@@ -13,9 +13,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"strconv"
-	"strings"
-	"time"
 
 	"golang.org/x/net/webdav"
 
@@ -97,8 +94,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
 	}
-	if err := h.apart(r); err != nil {
-		http.Error(w, err.Error(), http.StatusForbidden)
+	name, destination, status, err := h.namesOf(r)
+	if err != nil {
+		http.Error(w, err.Error(), status)
 		return
 	}
 	if r.Method == http.MethodPut && r.Header.Get("Content-Range") != "" {
@@ -108,7 +106,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	files, err := h.files(r, g)
 	if err != nil {
-		files.refuse(w, "open", strings.TrimPrefix(r.URL.Path, h.options.Prefix), err)
+		files.refuse(w, "open", name, err)
 		return
 	}
 	files.interrupt = patience.Interrupt(w)
@@ -116,41 +114,33 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	switch files.expected, err = files.condition(r, strings.TrimPrefix(r.URL.Path, h.options.Prefix)); {
+	switch files.expected, err = files.condition(r, name); {
 	case errors.Is(err, errPrecondition):
 		http.Error(w, err.Error(), http.StatusPreconditionFailed)
 		return
 	case err != nil:
-		http.Error(w, err.Error(), files.failed)
+		http.Error(w, err.Error(), cmp.Or(files.failed, http.StatusNotFound))
 		return
 	}
 	if !files.modified.IsZero() && r.Method == http.MethodPut {
 		w.Header().Set("X-OC-Mtime", "accepted")
 	}
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		files.get(w, r, strings.TrimPrefix(r.URL.Path, h.options.Prefix))
-		return
-	}
-	if r.Method == "PROPFIND" {
-		files.propfind(w, r, strings.TrimPrefix(r.URL.Path, h.options.Prefix))
-		return
-	}
-	if r.Method == "LOCK" {
-		boundTimeout(r.Header)
-	}
 	if r.Method == "MOVE" && r.Header.Get("Overwrite") == "" {
 		r.Header.Set("Overwrite", "T") // what RFC 4918 says of a request without it
 	}
 	files.overwrite = r.Header.Get("Overwrite") != "F"
-	answer := &answer{ResponseWriter: w, files: files}
-	(&webdav.Handler{
-		Prefix: h.options.Prefix, FileSystem: files, LockSystem: &requestLocks{h.locks, g.Path(""), r.Method},
-		Logger: func(r *http.Request, err error) {
-			if err != nil {
-				h.options.Logger.Debug("webdav", "method", r.Method, "path", r.URL.Path, "error", err)
-			}
-		},
-	}).ServeHTTP(answer, r)
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		files.get(w, r, name)
+	case "PROPFIND":
+		files.propfind(w, r, name)
+	case "LOCK":
+		files.lock(w, r, name)
+	case "UNLOCK":
+		files.unlock(w, r)
+	default:
+		files.write(w, r, name, destination)
+	}
 }
 
 // reads reports whether a method changes nothing.
@@ -175,36 +165,27 @@ func (h *Handler) files(r *http.Request, g *grant.Grant) (*files, error) {
 	return f, nil
 }
 
-// modified returns the time that a client gives a file, zero when it gives none.
-func modified(r *http.Request) (time.Time, error) {
-	text := r.Header.Get("X-OC-Mtime")
-	if text == "" {
-		return time.Time{}, nil
-	}
-	seconds, err := strconv.ParseFloat(text, 64)
-	if err != nil || seconds < 0 || seconds > 253402300799 { // the end of the year 9999
-		return time.Time{}, &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "webdav", Message: "X-OC-Mtime: " + strconv.Quote(text) + " is not a time in seconds"}
-	}
-	return time.Unix(0, int64(seconds*1e9)), nil
-}
-
 // answer gives an error of the tree its HTTP status and text: the protocol's library uses
 // one status for all errors.
 type answer struct {
 	http.ResponseWriter
 
-	files *files
-	sent  bool // the whole answer; what the library writes is the text of its own status
+	files     *files
+	sent      bool // the whole answer; what the library writes is the text of its own status
+	succeeded bool
 }
 
 // Unwrap lets http.ResponseController reach the connection.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 func (a *answer) WriteHeader(status int) {
-	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusForbidden || status == http.StatusInternalServerError) {
+	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusNotFound || status == http.StatusForbidden || status == http.StatusInternalServerError) {
 		a.sent = true
 		http.Error(a.ResponseWriter, cmp.Or(a.files.reason, http.StatusText(failed)), failed)
 		return
+	}
+	if a.succeeded = status < http.StatusMultipleChoices; status == http.StatusCreated && a.files.existed {
+		status, a.sent = http.StatusNoContent, true // a PUT has replaced the file
 	}
 	a.ResponseWriter.WriteHeader(status)
 }

@@ -30,17 +30,19 @@ func run(t testing.TB, options *webdav.Options, g *grant.Grant) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := webdav.New(db, options)
+	t.Cleanup(func() { _ = db.Close() })
+	return serve(t, db, webdav.New(db, options), g)
+}
+
+// serve gives a client with a grant, nil for any, a server of its own for a handler.
+func serve(t testing.TB, db *stardust.DB, h *webdav.Handler, g *grant.Grant) *world {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g != nil {
 			r = r.WithContext(grant.With(r.Context(), g))
 		}
 		h.ServeHTTP(w, r)
 	}))
-	t.Cleanup(func() {
-		server.Close()
-		_ = db.Close()
-	})
+	t.Cleanup(server.Close)
 	return &world{t, db, server.URL}
 }
 
@@ -89,7 +91,7 @@ func TestConditionsKeepWhatOthersWrote(t *testing.T) {
 	w.want(201, "PUT", "/f", "first", "If-None-Match", "*")
 	w.want(412, "PUT", "/f", "x", "If-None-Match", "*")
 	first := tag()
-	w.want(201, "PUT", "/f", "second", "If-Match", first)
+	w.want(204, "PUT", "/f", "second", "If-Match", first)
 	for _, method := range []string{"PUT", "DELETE", "MOVE", "PROPPATCH"} {
 		w.want(412, method, "/f", "x", "If-Match", first, "Destination", w.base+"/g")
 	}
@@ -132,7 +134,7 @@ func TestAConditionHoldsUntilTheBodyHasCome(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.want(423, "LOCK", "/f", lockBody)   // not while somebody writes
-	w.want(201, "PUT", "/f", "another's") // but without a lock no one is kept out
+	w.want(204, "PUT", "/f", "another's") // but without a lock no one is kept out
 	if err := rest.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -290,9 +292,9 @@ func TestALockKeepsOthersOutByWhateverName(t *testing.T) {
 	w.want(423, "PUT", "/team/f", "y")
 	_, token, _ := strings.Cut(text, "<D:href>")
 	token, _, _ = strings.Cut(token, "<")
-	w.want(201, "PUT", "/team/f", "z", "If", "(<"+token+">)")
+	w.want(204, "PUT", "/team/f", "z", "If", "(<"+token+">)")
 	w.want(204, "UNLOCK", "/team/f", "", "Lock-Token", "<"+token+">")
-	w.want(201, "PUT", "/team/f", "y")
+	w.want(204, "PUT", "/team/f", "y")
 }
 
 func TestAGrantBoundsPathsAndWrites(t *testing.T) {

@@ -9,10 +9,9 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-// unsupported lists the litmus tests that golang.org/x/net/webdav fails on any file system:
-// it accepts a namespace declaration that XML forbids, has no shared locks, and accepts a
-// complex condition that does not hold.
-var unsupported = []string{"propfind_invalid2", "fail_complex_cond_put", "lock_shared"}
+// unsupported lists the litmus tests that fail: encoding/xml accepts a namespace declaration
+// that XML forbids, and there are no shared locks.
+var unsupported = []string{"propfind_invalid2", "lock_shared"}
 
 func TestLitmusFindsNothingNew(t *testing.T) {
 	program := need.Program(t, need.Litmus)

@@ -1,188 +1,222 @@
 package webdav
 
 import (
-	"crypto/rand"
-	"encoding/json"
 	"errors"
-	"io/fs"
-	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/net/webdav"
 )
 
-// maxLocks is how many locks there may be.
-const maxLocks = 4096
+const (
+	// maxLocks is how many locks there may be.
+	maxLocks = 4096
+	// movedFor is how long a lock that has moved waits for its token to be used again.
+	movedFor = time.Minute
+)
 
-// tokenScheme begins tokens, which are URIs. Short tokens help: litmus, and possibly
-// other clients, allow only 200 bytes for a condition with a token and two entity tags.
-const tokenScheme = "lock:"
+var (
+	errTooManyLocks = errors.New("there are too many locks: unlock some, or wait until they expire")
+	errNoSuchLock   = errors.New("there is no such lock here: it has ended, or is of another file")
+	errNotHolder    = errors.New("the lock is another user's")
+)
+
+// lockedError says that a lock is in the way.
+type lockedError struct{ root string }
+
+func (*lockedError) Error() string { return "it is locked" }
+
+// scope is a node of the tree, by its clean path with a slash in front, and perhaps all beneath it.
+type scope struct {
+	Root      string `json:"root"`
+	ZeroDepth bool   `json:"zeroDepth,omitempty"`
+}
+
+func (s scope) covers(path string) bool {
+	return path == s.Root || !s.ZeroDepth && strings.HasPrefix(path, strings.TrimSuffix(s.Root, "/")+"/")
+}
+
+func (s scope) overlaps(other scope) bool { return s.covers(other.Root) || other.covers(s.Root) }
 
 // lock is what a client holds.
 type lock struct {
-	Token     string    `json:"token"`
-	Root      string    `json:"root"`
-	Owner     string    `json:"owner,omitempty"` // XML
-	ZeroDepth bool      `json:"zeroDepth,omitempty"`
-	Ends      time.Time `json:"ends"`
+	scope
+	Token string    `json:"token"`
+	Owner string    `json:"owner,omitempty"` // XML
+	User  string    `json:"user,omitempty"`  // who alone may use the token; empty for anybody
+	Ends  time.Time `json:"ends"`
 
-	inner string // its token in memory
+	// mover is the client that moved the file, until the token is used again; Ends then
+	// becomes granted. Under RFC 4918 a move ends a lock, so that client may have dropped it.
+	mover   string
+	granted time.Time
 }
 
-// locks are the locks of clients. The protocol's library keeps them in memory under
-// tokens that anybody can guess; here they get different tokens, and outlast the
-// process.
+func (o *lock) heldBy(user string) bool { return o.User == "" || o.User == user }
+
+// change is a request that writes, as locks concern it.
+type change struct {
+	user   string
+	client string // tells clients apart as far as a request does
+	scopes []scope
+	tokens []string // that it submits
+	exists func(path string) bool
+}
+
+func (c *change) touches(s scope) bool { return slices.ContainsFunc(c.scopes, s.overlaps) }
+
+// locks are the locks of clients, all exclusive. It is safe for concurrent use.
 type locks struct {
-	memory webdav.LockSystem
-	path   string // of the file that keeps them, if any
+	path string // of the file that keeps them, if any
+	now  func() time.Time
 
 	mu   sync.Mutex
-	held []lock
-	// writers are the requests without a lock of their own that write just now.
-	writers map[string]*writers
+	held []*lock
+	// changes are under way. They keep others from locking, but don't exclude each other, since
+	// no client asked for that.
+	changes map[*change]bool
 }
 
-// writers are the requests writing to one path. They prevent others from locking it
-// until the last one ends. They don't exclude each other, since no client asked for
-// that.
-type writers struct {
-	inner string // their lock in memory
-	n     int
-}
-
-// openLocks reads the locks that have not ended. With an error there are none.
-func openLocks(path string) (*locks, error) {
-	l := &locks{memory: webdav.NewMemLS(), path: path, writers: make(map[string]*writers)}
-	if path == "" {
-		return l, nil
-	}
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
-	}
-	var kept []lock
-	if err == nil {
-		err = json.Unmarshal(text, &kept)
-	}
-	if err != nil {
-		return l, err
-	}
-	now := time.Now() //nolint:forbidigo // the protocol's library knows no other clock
-	for _, one := range kept {
-		if left := one.Ends.Sub(now); left > 0 {
-			if one.inner, err = l.memory.Create(now, one.details(left)); err == nil {
-				l.held = append(l.held, one)
-			}
+// all returns copies of the locks that have not expired.
+func (l *locks) all() []lock {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var all []lock
+	now := l.now()
+	for _, one := range l.held {
+		if one.Ends.After(now) {
+			all = append(all, *one)
 		}
 	}
-	return l, nil
+	return all
 }
 
-func (o *lock) details(left time.Duration) webdav.LockDetails {
-	return webdav.LockDetails{Root: o.Root, Duration: left, OwnerXML: o.Owner, ZeroDepth: o.ZeroDepth}
-}
-
-// save writes the file, if there is one, and drops locks that have ended. The caller
-// holds mu.
-func (l *locks) save(now time.Time) error {
-	l.dropEnded(now)
-	if l.path == "" {
-		return nil
+// busy reports whether a change of a scope is under way. The caller holds mu.
+func (l *locks) busy(s scope) bool {
+	for c := range l.changes {
+		if c.touches(s) {
+			return true
+		}
 	}
-	if len(l.held) == 0 {
-		if err := os.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	return false
+}
+
+// drop ends the locks that have expired, and those that a function names. The caller holds mu.
+func (l *locks) drop(ends func(*lock) bool) (changed bool) {
+	now, before := l.now(), len(l.held)
+	l.held = slices.DeleteFunc(l.held, func(one *lock) bool { return !one.Ends.After(now) || ends(one) })
+	return len(l.held) < before
+}
+
+// begin admits a change that has the tokens of all locks in its way, and with it grants a new
+// lock, unless that is nil. After success, call end.
+func (l *locks) begin(c *change, wanted *lock) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	submits := func(one *lock) bool { return one.heldBy(c.user) && slices.Contains(c.tokens, one.Token) }
+	conflicts := func(one *lock) bool { return wanted != nil && wanted.overlaps(one.scope) }
+	changed := l.drop(func(one *lock) bool {
+		if !c.touches(one.scope) && !conflicts(one) {
+			return false
+		}
+		// Other doors remove and move files without regard to locks.
+		return one.mover == c.client && !submits(one) || !l.busy(one.scope) && !c.exists(one.Root)
+	})
+	for _, one := range l.held {
+		if conflicts(one) || c.touches(one.scope) && !submits(one) {
+			return &lockedError{one.Root}
+		}
+		if one.mover != "" && submits(one) {
+			one.mover, one.Ends, changed = "", one.granted, true
+		}
+	}
+	switch {
+	case wanted == nil:
+		if changed {
+			_ = l.save() // a full disk must not keep a file from being deleted
+		}
+	case l.busy(wanted.scope):
+		return &lockedError{wanted.Root}
+	case len(l.held) >= maxLocks:
+		return errTooManyLocks
+	default:
+		l.held = append(l.held, new(*wanted))
+		if err := l.save(); err != nil {
+			l.held = l.held[:len(l.held)-1]
 			return err
 		}
-		return nil
 	}
-	text, err := json.Marshal(l.held)
-	if err != nil {
-		return err
-	}
-	written := l.path + ".new"
-	if err := os.WriteFile(written, text, 0o600); err != nil {
-		return errors.Join(err, os.Remove(written))
-	}
-	return os.Rename(written, l.path)
+	l.changes[c] = true
+	return nil
 }
 
-// dropEnded forgets the locks that have ended. The caller holds mu.
-func (l *locks) dropEnded(now time.Time) {
-	l.held = slices.DeleteFunc(l.held, func(one lock) bool { return !one.Ends.After(now) })
-}
-
-// create locks something for a client.
-func (l *locks) create(now time.Time, details webdav.LockDetails) (string, error) {
+// end undoes begin.
+func (l *locks) end(c *change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.held) >= maxLocks {
-		l.dropEnded(now)
-	}
-	if len(l.held) >= maxLocks {
-		return "", errors.New("there are too many locks: unlock some, or wait until they expire")
-	}
-	inner, err := l.memory.Create(now, details)
-	if err != nil {
-		return "", err
-	}
-	one := lock{tokenScheme + rand.Text(), details.Root, details.OwnerXML, details.ZeroDepth, now.Add(details.Duration), inner}
-	l.held = append(l.held, one)
-	if err := l.save(now); err != nil {
-		l.held = l.held[:len(l.held)-1]
-		return "", errors.Join(err, l.memory.Unlock(now, inner))
-	}
-	return one.Token, nil
+	delete(l.changes, c)
 }
 
-// find returns the index of a client's lock. The caller holds mu.
-func (l *locks) find(token string) (int, error) {
-	i := slices.IndexFunc(l.held, func(one lock) bool { return one.Token == token })
-	if i < 0 {
-		return 0, webdav.ErrNoSuchLock
-	}
-	return i, nil
-}
-
-// inner maps a client's token to its in-memory token, or to an invalid one if unknown.
-func (l *locks) inner(token string) string {
+// removed ends the locks of a path and of all beneath it.
+func (l *locks) removed(path string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i, err := l.find(token); err == nil {
-		return l.held[i].inner
+	if l.drop(func(one *lock) bool { return scope{Root: path}.covers(one.Root) }) {
+		return l.save()
 	}
-	return ""
+	return nil
 }
 
-// join adds a request to those that write at a path, unless a client locked it.
-func (l *locks) join(now time.Time, details webdav.LockDetails) (string, error) {
+// replaced follows a move of a client to a path, or a copy if from is empty. The path keeps its
+// own lock, which is what a save through a temporary file holds; those beneath it end. The
+// source's locks move along, unless that lock or one above it is in their way.
+func (l *locks) replaced(from, to, client string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if w := l.writers[details.Root]; w != nil {
-		w.n++
-		return w.inner, nil
-	}
-	inner, err := l.memory.Create(now, details)
-	if err == nil {
-		l.writers[details.Root] = &writers{inner, 1}
-	}
-	return inner, err
-}
-
-// leave is the end of a request that joined.
-func (l *locks) leave(now time.Time, inner string) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for root, w := range l.writers {
-		if w.inner != inner {
-			continue
+	changed := l.drop(func(one *lock) bool { return one.Root != to && scope{Root: to}.covers(one.Root) })
+	over := slices.DeleteFunc(slices.Clone(l.held), func(one *lock) bool { return !one.covers(to) })
+	l.drop(func(one *lock) bool {
+		if from == "" || !(scope{Root: from}).covers(one.Root) {
+			return false
 		}
-		if w.n--; w.n > 0 {
-			return nil
+		changed, one.Root = true, to+one.Root[len(from):]
+		one.mover, one.granted = client, one.Ends
+		if soon := l.now().Add(movedFor); soon.Before(one.Ends) {
+			one.Ends = soon
 		}
-		delete(l.writers, root)
-		return l.memory.Unlock(now, inner)
+		return slices.ContainsFunc(over, func(other *lock) bool { return other.overlaps(one.scope) })
+	})
+	if changed {
+		return l.save()
 	}
-	return webdav.ErrNoSuchLock
+	return nil
+}
+
+// refresh gives a new end to the lock of a path whose token a change submits.
+func (l *locks) refresh(c *change, path string, ends time.Time) (lock, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.drop(func(one *lock) bool { return one.covers(path) && !l.busy(one.scope) && !c.exists(one.Root) })
+	for _, one := range l.held {
+		if one.covers(path) && one.heldBy(c.user) && slices.Contains(c.tokens, one.Token) {
+			one.Ends, one.mover = ends, ""
+			return *one, l.save()
+		}
+	}
+	return lock{}, errNoSuchLock
+}
+
+// unlock ends a user's lock within a scope.
+func (l *locks) unlock(token, user string, within scope) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.held, func(one *lock) bool { return one.Token == token && within.covers(one.Root) })
+	switch {
+	case i < 0 || !l.held[i].Ends.After(l.now()):
+		return errNoSuchLock
+	case !l.held[i].heldBy(user):
+		return errNotHolder
+	}
+	l.held = slices.Delete(l.held, i, i+1)
+	return l.save()
 }

@@ -25,10 +25,7 @@ type property struct {
 	Lang string `json:"lang,omitempty"`
 }
 
-var (
-	_ webdav.DeadPropsHolder = (*file)(nil)
-	_ webdav.DeadPropsHolder = (*newFile)(nil)
-)
+var _ webdav.DeadPropsHolder = (*file)(nil)
 
 // DeadProps implements webdav.DeadPropsHolder.
 func (f *file) DeadProps() (map[xml.Name]webdav.Property, error) {
@@ -40,26 +37,15 @@ func (f *file) Patch(patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	return f.files.patch(f.record, patches)
 }
 
-// DeadProps implements webdav.DeadPropsHolder.
-func (n *newFile) DeadProps() (map[xml.Name]webdav.Property, error) { return nil, nil }
-
-// Patch implements webdav.DeadPropsHolder. A copy is made with the properties of
-// its source.
-func (n *newFile) Patch(patches []webdav.Proppatch) ([]webdav.Propstat, error) {
-	if _, err := n.Stat(); err != nil {
-		return nil, err
-	}
-	return n.files.patch(n.record, patches)
-}
-
 // liveProperties returns what the server itself says of a node (RFC 4918, section 15).
-func liveProperties(record stardust.Record, modified time.Time) []webdav.Property {
+func liveProperties(record stardust.Record, modified time.Time, activeLock string) []webdav.Property {
 	list := make([]webdav.Property, 0, 8)
 	add := func(name, value string) {
 		list = append(list, webdav.Property{XMLName: xml.Name{Space: davSpace, Local: name}, InnerXML: []byte(value)})
 	}
 	add("displayname", escape(record.Name))
 	add("getlastmodified", modified.UTC().Format(http.TimeFormat))
+	add("lockdiscovery", activeLock)
 	add("supportedlock", "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>")
 	if record.Kind == stardust.KindDirectory {
 		add("resourcetype", "<D:collection/>")
@@ -112,6 +98,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 // patch sets and removes properties, all or none.
 func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	changes := map[string]any{}
+	members := map[string]any{attribute: changes}
 	done := webdav.Propstat{Status: http.StatusOK}
 	for _, patch := range patches {
 		for _, p := range patch.Props {
@@ -122,6 +109,13 @@ func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]web
 				changes[key] = nil
 			case !wellFormed(p.XMLName, string(p.InnerXML)):
 				done.Status = http.StatusConflict // as RFC 4918 says of a value that makes no sense
+			case p.XMLName == windowsTime, p.XMLName == ownCloudTime:
+				at, ok := parseTime(p.XMLName, string(p.InnerXML))
+				if !ok {
+					done.Status = http.StatusConflict
+				}
+				members[attributes.NameFile] = map[string]string{"mtime": storedTime(at)}
+				changes[key] = property{} // a listing fills in the time that the node has then
 			default:
 				changes[key] = property{string(p.InnerXML), p.Lang}
 			}
@@ -133,7 +127,7 @@ func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]web
 	if done.Status != http.StatusOK {
 		return []webdav.Propstat{done}, nil
 	}
-	err := f.change(record, attribute, changes)
+	err := f.merge(record, members)
 	switch {
 	case errors.Is(err, stardust.StatusInvalidArgument): // too much, or no text
 		done.Status = http.StatusInsufficientStorage
@@ -143,13 +137,18 @@ func (f *files) patch(record stardust.Record, patches []webdav.Proppatch) ([]web
 	return []webdav.Propstat{done}, nil
 }
 
-// change merges members into an attribute of a node.
-func (f *files) change(record stardust.Record, name string, members any) error {
-	text, err := json.Marshal(map[string]any{name: members})
+// document returns members as the database takes them.
+func document(members any) (*stardust.Document, error) {
+	text, err := json.Marshal(members)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	patch, err := stardust.Parse(text, stardust.JSON)
+	return stardust.Parse(text, stardust.JSON)
+}
+
+// merge merges members into the attributes of a node.
+func (f *files) merge(record stardust.Record, members any) error {
+	patch, err := document(members)
 	if err != nil {
 		return err
 	}

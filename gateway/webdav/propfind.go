@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 
 	"golang.org/x/net/webdav"
 
@@ -80,7 +80,7 @@ func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	l := listing{files: f, question: q, named: q.named(), out: &multistatus{w: w}}
+	l := listing{files: f, question: q, named: q.named(), out: &multistatus{w: w}, lockOf: f.discovery()}
 	switch err := l.run(name, depth); {
 	case err == nil:
 	case !l.out.begun:
@@ -99,6 +99,7 @@ type listing struct {
 	question *propfind
 	named    []xml.Name
 	out      *multistatus
+	lockOf   func(name string) string
 }
 
 func (l *listing) run(name string, depth int) (err error) {
@@ -151,7 +152,7 @@ func (l *listing) describe(href string, node *stardust.Described) error {
 	if err != nil {
 		return err
 	}
-	has := liveProperties(node.Record, modified)
+	has := liveProperties(node.Record, modified, l.lockOf(strings.TrimPrefix(href, l.handler.options.Prefix)))
 	lacks := func(name xml.Name) bool {
 		return !slices.ContainsFunc(has, func(p webdav.Property) bool { return p.XMLName == name })
 	}
@@ -160,7 +161,12 @@ func (l *listing) describe(href string, node *stardust.Described) error {
 		if err != nil {
 			return err
 		}
-		has = slices.AppendSeq(has, maps.Values(dead))
+		for name, p := range dead {
+			if name == windowsTime || name == ownCloudTime {
+				p.InnerXML = []byte(formatTime(name, modified))
+			}
+			has = append(has, p)
+		}
 	}
 	var missing []webdav.Property
 	for _, name := range l.named {

@@ -1,0 +1,197 @@
+package webdav
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/net/webdav"
+
+	"github.com/stardustdb/stardust"
+)
+
+var errIfFails = errors.New("the header If does not hold: the lock has ended, or the file has changed")
+
+// place returns the path by which locks know a name of the request.
+func (f *files) place(name string) string { return path.Join("/", f.grant.Path(name)) }
+
+// href is the reverse of place, as a URL. A path outside of the grant becomes its top.
+func (f *files) href(place string) string {
+	name, _ := f.grant.Relative(place)
+	return escape((&url.URL{Path: f.handler.options.Prefix + name}).EscapedPath())
+}
+
+// exists reports whether a place has a node; in doubt it has.
+func (f *files) exists(place string) bool {
+	_, err := f.tree.Resolve(place)
+	return !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument)
+}
+
+// changeOf returns what a request would change of a name and its destination, if its header If
+// holds. Whoever adds or removes a name changes its directory, too.
+func (f *files) changeOf(r *http.Request, name, destination string) (*change, error) {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	c := &change{user: f.grant.Name, client: fmt.Sprintf("%q %q %q", f.grant.Name, host, r.UserAgent()), exists: f.exists}
+	add := func(place string, deep, ofDirectory bool) {
+		c.scopes = append(c.scopes, scope{place, !deep})
+		if ofDirectory {
+			c.scopes = append(c.scopes, scope{path.Dir(place), true})
+		}
+	}
+	place := f.place(name)
+	switch r.Method {
+	case http.MethodPut, "MKCOL", "LOCK":
+		f.existed = f.exists(place)
+		add(place, false, !f.existed)
+	case "PROPPATCH":
+		add(place, false, false)
+	case http.MethodDelete, "MOVE":
+		add(place, true, true)
+	}
+	if destination != "" {
+		add(f.place(destination), true, !f.exists(f.place(destination)))
+	}
+	lists, err := parseIf(strings.Join(r.Header.Values("If"), " "))
+	if err != nil || len(lists) == 0 {
+		return c, err
+	}
+	held := f.handler.locks.all()
+	for _, list := range lists {
+		for _, term := range list.terms {
+			c.tokens = append(c.tokens, term.token)
+		}
+	}
+	if !slices.ContainsFunc(lists, func(list ifList) bool { return f.holds(list, name, c, held) }) {
+		return c, errIfFails
+	}
+	return c, nil
+}
+
+// holds evaluates a list of the header If. An entity tag of the request's own file is checked
+// again within the commit.
+func (f *files) holds(list ifList, own string, c *change, held []lock) bool {
+	name, served := own, true
+	if list.resource != "" {
+		u, err := url.Parse(list.resource)
+		if served = err == nil; served {
+			name, err = f.handler.nameOf(u.Path)
+			served = err == nil
+		}
+	}
+	var record stardust.Record
+	if served {
+		record, _ = f.resolve(name) // what is missing has no entity tag
+	}
+	compared := false
+	for _, term := range list.terms {
+		var is bool
+		if term.token == "" {
+			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == tag(record)
+			compared = compared || is
+		} else if i := slices.IndexFunc(held, func(one lock) bool { return one.Token == term.token }); i >= 0 && served {
+			// Clients name the locks of a destination or a directory without their URLs, too.
+			is = held[i].covers(f.place(name)) || list.resource == "" && c.touches(held[i].scope)
+		}
+		if is == term.not {
+			return false
+		}
+	}
+	if compared && f.place(name) == f.place(own) {
+		f.expected.revision = record.Revision
+	}
+	return true
+}
+
+// refuseChange answers with an error of conditions or locks.
+func (f *files) refuseChange(w http.ResponseWriter, err error) {
+	if locked, ok := errors.AsType[*lockedError](err); ok {
+		reason := "lock-token-submitted"
+		if f.method == "LOCK" {
+			reason = "no-conflicting-lock"
+		}
+		writeXML(w, http.StatusLocked, "error", "<D:"+reason+"><D:href>"+f.href(locked.root)+"</D:href></D:"+reason+">")
+		return
+	}
+	status := http.StatusInternalServerError
+	switch {
+	case errors.Is(err, errIfHeader):
+		status = http.StatusBadRequest
+	case errors.Is(err, errIfFails), errors.Is(err, errNoSuchLock) && f.method == "LOCK":
+		status = http.StatusPreconditionFailed
+	case errors.Is(err, errNoSuchLock):
+		status = http.StatusConflict
+	case errors.Is(err, errNotHolder):
+		status = http.StatusForbidden
+	case errors.Is(err, errTooManyLocks):
+		status = http.StatusInsufficientStorage
+	default:
+		f.handler.options.Logger.Error("webdav: cannot save locks", "error", err)
+		err = errors.New("the server cannot save its locks")
+	}
+	http.Error(w, err.Error(), status)
+}
+
+// writeXML answers with an element of the namespace DAV:.
+func writeXML(w http.ResponseWriter, status int, element, inner string) {
+	w.Header().Set("Content-Type", "application/xml; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, `<?xml version="1.0" encoding="utf-8"?>`+"\n<D:"+element+` xmlns:D="DAV:">`+inner+"</D:"+element+">") // the client has gone, then
+}
+
+// write has the protocol's library make a change that no lock forbids, and makes the locks follow it.
+func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination string) {
+	h := f.handler
+	c, err := f.changeOf(r, name, destination)
+	if err == nil {
+		err = h.locks.begin(c, nil)
+	}
+	if err != nil {
+		f.refuseChange(w, err)
+		return
+	}
+	defer h.locks.end(c)
+	r.Header.Del("If")
+	answer := &answer{ResponseWriter: w, files: f}
+	(&webdav.Handler{
+		Prefix: h.options.Prefix, FileSystem: f, LockSystem: admitted{},
+		Logger: func(r *http.Request, err error) {
+			if err != nil {
+				h.options.Logger.Debug("webdav", "method", r.Method, "path", r.URL.Path, "error", err)
+			}
+		},
+	}).ServeHTTP(answer, r)
+	switch {
+	case !answer.succeeded:
+	case r.Method == http.MethodDelete:
+		err = h.locks.removed(f.place(name))
+	case r.Method == "MOVE":
+		err = h.locks.replaced(f.place(name), f.place(destination), c.client)
+	case r.Method == "COPY":
+		err = h.locks.replaced("", f.place(destination), c.client)
+	}
+	if err != nil {
+		h.options.Logger.Error("webdav: cannot save locks", "error", err)
+	}
+}
+
+// admitted is the library's lock system for a request that [locks.begin] has admitted. Its own
+// knows nothing of what a move or delete does to locks.
+type admitted struct{}
+
+func (admitted) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }
+func (admitted) Unlock(time.Time, string) error                       { return nil }
+
+func (admitted) Confirm(time.Time, string, string, ...webdav.Condition) (func(), error) {
+	return func() {}, nil
+}
+
+func (admitted) Refresh(time.Time, string, time.Duration) (webdav.LockDetails, error) {
+	return webdav.LockDetails{}, webdav.ErrNoSuchLock
+}
