@@ -44,6 +44,7 @@ func (d *directory) make(name string, digest *stardust.Digest, m *meta) (*stardu
 		return nil, errnoOf(err)
 	}
 	d.view.touch(d.entity)
+	m.revision = made[0].Revision
 	return &made[0], 0
 }
 
@@ -86,7 +87,7 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 		return nil, errno
 	}
 	defer f.release()
-	if err := f.commit(); err != nil {
+	if err := f.commit(ctx); err != nil {
 		f.giveUp()
 		return nil, errnoOf(err)
 	}
@@ -224,7 +225,7 @@ func (v *view) forget(entity int64) {
 }
 
 // Rename implements fs.NodeRenamer.
-func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
+func (d *directory) Rename(ctx context.Context, name string, newParent fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
 	to, ok := newParent.(*directory)
 	if !ok || !d.view.writable || !to.view.writable {
 		return syscall.EROFS
@@ -237,7 +238,11 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {
 		// Commit it under its original name first, then rename it.
-		if err := f.commit(); errors.Is(err, errConflict) {
+		commit := f.commit // what replaces a file is whole, also after a crash
+		if _, err := d.view.tree.Lookup(to.entity, newName); errnoOf(err) == syscall.ENOENT {
+			commit = f.commitName
+		}
+		if err := commit(ctx); errors.Is(err, errConflict) {
 			return syscall.EEXIST // after ESTALE the kernel would rename the other writer's file
 		} else if err != nil {
 			return errnoOf(err)
@@ -271,6 +276,9 @@ func (d *directory) Rename(_ context.Context, name string, newParent fs.InodeEmb
 	}
 	d.view.touch(d.entity)
 	d.view.touch(to.entity)
+	if f := d.view.openFile(record.Entity); f != nil {
+		f.renamed()
+	}
 	switch {
 	case over != nil:
 		over.bury()

@@ -4,9 +4,11 @@ package mount
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"syscall"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -15,38 +17,54 @@ import (
 // Shells open a file for a command, duplicate the descriptor and close the first one: a
 // file that was only made or emptied waits for the last close. Child processes also
 // close the descriptors they inherit.
-func (f *file) flush(thread uint32) error {
+func (f *file) flush(request context.Context) error {
+	thread := threadOf(request)
 	f.mu.RLock()
 	edited, unsaved, writer := f.edited, f.unsaved() || f.untold != nil, f.writer
 	f.mu.RUnlock()
 	if !unsaved || isOther(thread, writer) || !edited && hasOther(thread, number(f.who.number, 0)) {
 		return nil
 	}
-	return f.commit()
+	return f.commit(request)
 }
 
 // commit writes all pending changes to the database in one commit. After an error other
 // than errConflict they remain pending.
-func (f *file) commit() error {
+func (f *file) commit(request context.Context) error {
+	if err := f.turn.take(request); err != nil {
+		return err
+	}
+	defer f.turn.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	untold := f.untold
 	if f.untold = nil; !f.unsaved() {
 		return untold
 	}
-	err := cmp.Or(f.save(), untold)
-	if f.failed = nil; f.unsaved() {
+	err := cmp.Or(f.save(request), untold)
+	f.interrupted = errnoOf(err) == syscall.EINTR
+	if f.failed = nil; f.unsaved() && !f.interrupted {
 		f.failed = err
 	}
 	return err
 }
 
-// save is commit for a caller who holds mu.
-func (f *file) save() error {
-	digest, base, err := f.publish()
+// save is commit for a caller who holds the turn and mu. It lets go of mu for the long part.
+func (f *file) save(request context.Context) error {
+	if f.view.ending.Load() && f.onlyLengthened() {
+		return errLengthened
+	}
+	digest, base, err := f.publish(request)
+	if !f.unsaved() { // it was removed meanwhile
+		if base != nil {
+			_ = base.Close() // it was not read
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}
+	defer f.freeze()()
 	if f.who.entity.Load() == 0 {
 		err = f.bear(digest)
 	} else {
@@ -59,6 +77,7 @@ func (f *file) save() error {
 		return err
 	}
 	f.pending, f.edited, f.emptied, f.looks = change{}, false, false, 0
+	f.noteRevision()
 	if digest != nil {
 		f.meta.digest = *digest
 		f.who.content.Store(digest)
@@ -70,9 +89,24 @@ func (f *file) save() error {
 	return err
 }
 
+// freeze lets listings pass a file while mu is held for a write of the database, which may
+// wait for other writes or a bucket.
+func (f *file) freeze() (thaw func()) {
+	f.describe()
+	f.frozen.Store(new(f.meta))
+	return func() { f.frozen.Store(nil) }
+}
+
+// noteRevision makes the change time that of the file's last commit. The caller holds mu.
+func (f *file) noteRevision() {
+	if record, err := f.view.tree.Get(f.who.entity.Load()); err == nil {
+		f.meta.revision, f.meta.changed = record.Revision, time.Time{}
+	}
+}
+
 // publish stores the content, unless the database has it, and returns its digest
 // and a reader of it. An empty content needs no reader.
-func (f *file) publish() (*stardust.Digest, *stardust.Reader, error) {
+func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Reader, error) {
 	if !f.written {
 		if f.who.entity.Load() != 0 {
 			return nil, nil, nil
@@ -80,7 +114,13 @@ func (f *file) publish() (*stardust.Digest, *stardust.Reader, error) {
 		digest, err := f.view.emptyPayload()
 		return digest, nil, err
 	}
-	published, err := f.upload()
+	ctx, cancel := interruptible(request)
+	defer cancel()
+	f.stopCommit = cancel
+	content := io.NewSectionReader(draftOf{f}, 0, f.draft.size)
+	f.mu.Unlock()
+	defer func() { f.mu.Lock(); f.stopCommit = nil }()
+	published, err := upload(f.view.tree.WithContext(ctx), content)
 	if err != nil || published.Size == 0 {
 		return &published.Digest, nil, err
 	}
@@ -105,22 +145,66 @@ func (f *file) stored() io.ReaderAt {
 	return f.base
 }
 
-func (f *file) upload() (stardust.Published, error) {
-	upload, err := f.view.tree.Upload()
+// draftOf reads the draft of a file that may be freed meanwhile.
+type draftOf struct{ *file }
+
+func (f draftOf) ReadAt(p []byte, offset int64) (int, error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.draft == nil {
+		return 0, syscall.ESTALE
+	}
+	return f.draft.ReadAt(p, offset)
+}
+
+func upload(tree stardust.Tree, content io.Reader) (stardust.Published, error) {
+	upload, err := tree.Upload()
 	if err != nil {
 		return stardust.Published{}, err
 	}
 	defer upload.Close()
-	if _, err := upload.ReadFrom(io.NewSectionReader(f.draft, 0, f.draft.size)); err != nil {
+	if _, err := upload.ReadFrom(content); err != nil {
 		return stardust.Published{}, err
 	}
 	return upload.Finish()
 }
 
+// longZeros is how many bytes of zeros take too long to wait for when a program or the mount is stopped.
+const longZeros = 1 << 30
+
+var errLengthened = errors.New("the mount ended before the file's new length was committed; nothing had been written to it")
+
+// onlyLengthened reports whether a commit would be long, and bring nothing but zeros that no
+// program wrote. The caller holds mu.
+func (f *file) onlyLengthened() bool {
+	return f.written && len(f.draft.spans) == 0 && f.draft.size-f.draft.baseSize > longZeros
+}
+
+// stop ends the commit that is reading the file, if any. The caller holds mu.
+func (f *file) stop() {
+	if f.stopCommit != nil {
+		f.stopCommit()
+	}
+}
+
+// leave is release for a request that must not wait for a long commit: one that is under way, or
+// that was interrupted.
+func (f *file) leave() {
+	f.mu.RLock()
+	long := f.stopCommit != nil || f.interrupted
+	f.mu.RUnlock()
+	if long {
+		f.view.releasing.Go(f.release)
+	} else {
+		f.release()
+	}
+}
+
 // release undoes open. The last release commits any pending changes; no program sees
 // the result. Changes that fail to commit are kept for fsync, the next close, or
 // unmount to retry, except when the disk is full: programs already got the error, and
-// their data would take space from all others.
+// their data would take space from all others. An interrupted commit is made again, unless it
+// is only that of a long truncate.
 func (f *file) release() {
 	f.view.mu.Lock()
 	f.opens--
@@ -131,9 +215,14 @@ func (f *file) release() {
 	}
 	f.mu.RLock()
 	err := f.failed // already reported by close
+	unwanted := f.interrupted && f.onlyLengthened()
 	f.mu.RUnlock()
+	if unwanted {
+		f.giveUp()
+		return
+	}
 	if err == nil {
-		err = f.commit()
+		err = f.commit(context.Background())
 	}
 	switch {
 	case err == nil, errors.Is(err, errConflict):
@@ -164,6 +253,7 @@ func (f *file) giveUp() bool {
 		f.view.unborn.drop(f)
 	}
 	f.view.unlist(f)
+	f.stop()
 	f.close()
 	return true
 }

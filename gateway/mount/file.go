@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"sync"
@@ -33,6 +34,11 @@ type file struct {
 	// node is the kernel's, once a program has opened it for writing.
 	node atomic.Pointer[fs.Inode]
 
+	// turn is held to change the content or to commit it, and taken before mu.
+	turn turn
+	// frozen is meta while mu is held for a write of the database.
+	frozen atomic.Pointer[meta]
+
 	mu      sync.RWMutex // reads share it
 	meta    meta         // with what is not committed yet
 	base    *stardust.Reader
@@ -47,12 +53,20 @@ type file struct {
 	failed    error  // of the last commit, until there is something new
 	looks     int    // of writeBack, since the last commit
 	untold    error  // of a commit that no program asked for
+	// interrupted says that the last commit was, until there is something new.
+	interrupted bool
+	stopCommit  context.CancelFunc // not nil while a commit reads the content
+}
+
+// newFile returns the state of a file that is open once.
+func newFile(v *view, who *identity) *file {
+	return &file{view: v, who: who, opens: 1, turn: make(turn, 1)}
 }
 
 // open returns the state of a file, which release ends.
 func (v *view) open(who *identity) (*file, error) {
 	if !v.live {
-		f := &file{view: v, who: who, opens: 1}
+		f := newFile(v, who)
 		return f, f.load()
 	}
 	v.current(who.entity.Load())
@@ -65,7 +79,7 @@ func (v *view) open(who *identity) (*file, error) {
 		f.opens++
 		return f, nil
 	}
-	f := &file{view: v, who: who, opens: 1}
+	f := newFile(v, who)
 	if err := f.load(); err != nil {
 		return nil, err
 	}
@@ -143,6 +157,9 @@ func (f *file) what() string {
 }
 
 func (f *file) stat() meta {
+	if m := f.frozen.Load(); m != nil {
+		return *m
+	}
 	f.mu.RLock()
 	m, described := f.meta, f.described
 	f.mu.RUnlock()
@@ -191,7 +208,11 @@ func (f *file) readAt(p []byte, offset int64) (n int, err error) {
 }
 
 // writeAt writes to the draft; at its end with fusemount.Append.
-func (f *file) writeAt(p []byte, offset int64, thread uint32) (int, error) {
+func (f *file) writeAt(request context.Context, p []byte, offset int64) (int, error) {
+	if err := f.turn.take(request); err != nil {
+		return 0, err
+	}
+	defer f.turn.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.edit(); err != nil {
@@ -203,7 +224,7 @@ func (f *file) writeAt(p []byte, offset int64, thread uint32) (int, error) {
 	if offset > maxSize-int64(len(p)) {
 		return 0, syscall.EFBIG
 	}
-	f.edited, f.writer = true, thread
+	f.edited, f.writer = true, threadOf(request)
 	n, err := f.draft.WriteAt(p, offset)
 	f.meta.size = f.draft.size
 	return n, err
@@ -213,7 +234,11 @@ func (f *file) writeAt(p []byte, offset int64, thread uint32) (int, error) {
 // with no limit, a slip in a program's arithmetic would keep it busy for years.
 const maxSize = 16 << 40
 
-func (f *file) truncate(size int64) error {
+func (f *file) truncate(request context.Context, size int64) error {
+	if err := f.turn.take(request); err != nil {
+		return err
+	}
+	defer f.turn.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if size > maxSize {
@@ -246,10 +271,25 @@ func (f *file) edit() error {
 	return nil
 }
 
+// willChange prepares for something new to commit. The caller holds mu.
+func (f *file) willChange() {
+	f.describe()
+	f.failed, f.interrupted = nil, false
+	f.meta.changed = f.view.now()
+}
+
+// renamed moves the change time of a file that is open.
+func (f *file) renamed() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.meta.changed = f.view.now(); !f.unsaved() {
+		f.noteRevision()
+	}
+}
+
 // touch sets the time of the content. The caller holds mu.
 func (f *file) touch(t time.Time) {
-	f.describe()
-	f.failed = nil
+	f.willChange()
 	f.meta.mtime = t
 	f.pending.mtime = &t
 }
@@ -258,8 +298,7 @@ func (f *file) touch(t time.Time) {
 func (f *file) setMode(mode uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.describe()
-	f.failed = nil
+	f.willChange()
 	f.meta.mode = mode
 	f.pending.mode = &mode
 }
@@ -282,4 +321,5 @@ func (f *file) remove() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.meta.removed = true
+	f.stop()
 }

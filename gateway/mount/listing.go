@@ -124,9 +124,9 @@ func (l *listing) old() bool {
 
 // Fsyncdir implements fs.FileFsyncdirer: the names of files that are still open come
 // into the database, too.
-func (l *listing) Fsyncdir(context.Context, uint32) syscall.Errno {
+func (l *listing) Fsyncdir(ctx context.Context, _ uint32) syscall.Errno {
 	for _, f := range l.view.allWaiting(l.directory.entity) {
-		if err := f.commit(); err != nil {
+		if err := f.commitName(ctx); err != nil {
 			return errnoOf(err)
 		}
 	}

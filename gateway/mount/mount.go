@@ -106,25 +106,42 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 // and everything that can be committed has been. The error reports any failed commits.
 func (m *Mount) Wait() error {
 	m.mount.Wait()
-	m.shared.stopWriteBack()
-	return m.shared.commitAll()
+	return m.shared.finish()
 }
 
 // Unmount commits what programs wrote, and unmounts. Programs that still have
-// files open there get an error from then on. It returns what Wait does.
+// files open there get an error from then on. It returns what Wait does, and an error for a
+// file that was only lengthened by more than 1 GiB, for which it does not wait.
 func (m *Mount) Unmount() error {
+	m.shared.ending.Store(true)
 	for f := range m.shared.allFiles() {
+		f.mu.RLock()
+		if f.onlyLengthened() {
+			f.stop()
+		}
+		f.mu.RUnlock()
 		if node := f.node.Load(); node != nil {
 			_ = node.NotifyContent(0, 0) // the kernel writes what programs changed in mapped pages
 		}
 	}
 	first := m.shared.commitAll()
 	if err := m.mount.Unmount(); err != nil {
+		m.shared.ending.Store(false)
 		return errors.Join(first, err)
 	}
-	m.shared.stopWriteBack()
 	// What failed is tried again, and programs may have written since.
-	return m.shared.commitAll()
+	err := m.shared.finish()
+	if errors.Is(first, errLengthened) {
+		return cmp.Or(err, first) // the file may have been dropped since
+	}
+	return err
+}
+
+// finish commits what is left after the mount has ended.
+func (s *shared) finish() error {
+	s.stopWriteBack()
+	s.releasing.Wait()
+	return s.commitAll()
 }
 
 // shared is what all nodes of a mount have in common.
@@ -137,10 +154,13 @@ type shared struct {
 	started  time.Time // used for unknown timestamps
 	log      *slog.Logger
 
-	stopWriteBack func() // waits for it to end
+	stopWriteBack func()         // waits for it to end
+	releasing     sync.WaitGroup // releases that no request waits for
+	ending        atomic.Bool    // Unmount was called
 
 	times   committed.Times
 	changes atomic.Int64 // commits of this mount
+	empty   atomic.Pointer[stardust.Digest]
 
 	mu       sync.Mutex
 	files    map[int64]*file // open or not committed, by entity and by number, of the latest state
@@ -149,7 +169,6 @@ type shared struct {
 	made     map[int64]*identity // of the files that this mount made and the kernel knows, by entity
 	lastMade int64               // the number of the last one
 	moved    map[int64]time.Time // when entries of directories changed, by entity
-	empty    *stardust.Digest
 }
 
 func newShared(db *stardust.DB, path string, options *Options) *shared {
@@ -186,7 +205,7 @@ func (s *shared) allFiles() map[*file]bool {
 func (s *shared) commitAll() error {
 	var failed []error
 	for f := range s.allFiles() {
-		if err := f.commit(); err != nil {
+		if err := f.commit(context.Background()); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", f.what(), err))
 		}
 	}
@@ -198,16 +217,14 @@ func (s *shared) commitAll() error {
 
 // emptyPayload returns the digest of the payload without bytes, published.
 func (s *shared) emptyPayload() (*stardust.Digest, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.empty == nil {
+	if s.empty.Load() == nil {
 		published, err := publish(s.db.Tree(), nil)
 		if err != nil {
 			return nil, err
 		}
-		s.empty = &published.Digest
+		s.empty.Store(&published.Digest)
 	}
-	return s.empty, nil
+	return s.empty.Load(), nil
 }
 
 // publish stores bytes as a payload.

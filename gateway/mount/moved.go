@@ -32,17 +32,14 @@ func (s *shared) untouch(directory int64) {
 	delete(s.moved, directory)
 }
 
-// movedAt returns when entries of a directory changed, or else its stored time.
-func (v *view) movedAt(directory int64, kept time.Time) time.Time {
+// movedAt returns when entries of a directory changed, zero if its stored time counts.
+func (v *view) movedAt(directory int64) time.Time {
 	if !v.live {
-		return kept
+		return time.Time{}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if t, ok := v.moved[directory]; ok {
-		return t
-	}
-	return kept
+	return v.moved[directory]
 }
 
 // keepMoved stores directory times as attributes. The root has none.

@@ -23,8 +23,8 @@ var errConflict = fmt.Errorf("another writer changed the file, so this version i
 // its content or removed it, the state is detached first, unless it has writes of its own.
 func (v *view) current(entity int64) *file {
 	f := v.openFile(entity)
-	if f == nil {
-		return nil
+	if f == nil || f.frozen.Load() != nil {
+		return f
 	}
 	f.mu.RLock() // no commit of its own is under way
 	defer f.mu.RUnlock()

@@ -65,17 +65,17 @@ func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32
 		_ = r.NotifyContent(-1, 0)
 		if !again {
 			r.refused.Store(threadOf(ctx), true)
-			f.release()
+			f.leave()
 			return nil, 0, syscall.ESTALE
 		}
 	}
 	if empties {
-		err := f.truncate(0)
+		err := f.truncate(ctx, 0)
 		if f.setWriter(threadOf(ctx)); err == nil && reads && !f.awaitsClose() {
-			err = f.commit() // a reader's close does not
+			err = f.commit(ctx) // a reader's close does not
 		}
 		if err != nil {
-			f.release()
+			f.leave()
 			return nil, 0, errnoOf(err)
 		}
 	}
@@ -100,7 +100,7 @@ func (r *regular) Read(_ context.Context, h fs.FileHandle, p []byte, offset int6
 
 // Write implements fs.NodeWriter.
 func (r *regular) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
-	n, err := h.(*handle).file.writeAt(p, offset, threadOf(ctx))
+	n, err := h.(*handle).file.writeAt(ctx, p, offset)
 	if n > 0 {
 		return uint32(n), 0
 	}
@@ -113,7 +113,7 @@ func (r *regular) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
 	if !opened.writes {
 		return 0
 	}
-	return opened.file.outcome(opened.file.flush(threadOf(ctx)))
+	return opened.file.outcome(opened.file.flush(ctx))
 }
 
 // threadOf returns the number of the thread that made a request.
@@ -128,9 +128,9 @@ func threadOf(ctx context.Context) uint32 {
 func (r *regular) OnForget() { r.view.forgotten(r.who) }
 
 // Fsync implements fs.NodeFsyncer.
-func (r *regular) Fsync(_ context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
+func (r *regular) Fsync(ctx context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
 	f := h.(*handle).file
-	return f.outcome(f.commit())
+	return f.outcome(f.commit(ctx))
 }
 
 // Release implements fs.NodeReleaser.
@@ -139,7 +139,7 @@ func (r *regular) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
 	if opened.writes {
 		opened.file.writers.Add(-1)
 	}
-	opened.file.release()
+	opened.file.leave()
 	return 0
 }
 
@@ -159,7 +159,7 @@ func (r *regular) Getattr(_ context.Context, h fs.FileHandle, out *fuse.AttrOut)
 }
 
 // Setattr implements fs.NodeSetattrer.
-func (r *regular) Setattr(_ context.Context, h fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if errno := r.view.mayChange(in); errno != 0 {
 		return errno
 	}
@@ -171,10 +171,10 @@ func (r *regular) Setattr(_ context.Context, h fs.FileHandle, in *fuse.SetAttrIn
 		if f, err = r.view.open(r.who); err != nil {
 			return errnoOf(err)
 		}
-		defer f.release()
+		defer f.leave()
 	}
 	if size, ok := in.GetSize(); ok {
-		if err := f.truncate(int64(size)); err != nil {
+		if err := f.truncate(ctx, int64(size)); err != nil {
 			return errnoOf(err)
 		}
 	}
@@ -186,7 +186,7 @@ func (r *regular) Setattr(_ context.Context, h fs.FileHandle, in *fuse.SetAttrIn
 	}
 	if h == nil && !f.awaitsClose() {
 		// No close follows a change made by path, so commit now.
-		if err := f.commit(); err != nil {
+		if err := f.commit(ctx); err != nil {
 			return errnoOf(err)
 		}
 	}

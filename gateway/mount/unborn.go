@@ -3,6 +3,8 @@
 package mount
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"syscall"
 	"time"
@@ -70,8 +72,9 @@ func (v *view) conceive(parent int64, name string, mode uint32, now time.Time) *
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.lastMade--
-	f := &file{view: v, who: &identity{number: v.lastMade}, parent: parent, name: name, opens: 1, described: true}
-	f.meta = meta{mode: mode, mtime: now}
+	f := newFile(v, &identity{number: v.lastMade})
+	f.parent, f.name, f.described = parent, name, true
+	f.meta = meta{mode: mode, mtime: now, changed: now}
 	v.files[f.who.number] = f
 	v.unborn.add(f)
 	return f
@@ -97,6 +100,29 @@ func (f *file) bear(digest *stardust.Digest) error {
 	return nil
 }
 
+// largeFile is the size from which a commit is too long for a directory to wait for it.
+const largeFile = 64 << 20
+
+// commitName is commit for a request during which the kernel lets nobody list the directory. Of
+// a large file it commits only the name, as an empty file.
+func (f *file) commitName(request context.Context) error {
+	if f.stat().size < largeFile {
+		return f.commit(request)
+	}
+	empty, err := f.view.emptyPayload()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil || f.meta.removed || f.who.entity.Load() != 0 {
+		return err
+	}
+	defer f.freeze()()
+	if err = f.bear(empty); err == nil || errors.Is(err, errConflict) {
+		f.meta.digest = *empty
+		f.who.content.Store(empty)
+	}
+	return err
+}
+
 // unbornRemoved removes a file that is not in the database yet, and returns false if it
 // has been committed in the meantime.
 func (f *file) unbornRemoved() bool {
@@ -112,6 +138,7 @@ func (f *file) unbornRemoved() bool {
 // bury takes away the name of an unborn file. The caller holds f.mu.
 func (f *file) bury() {
 	f.meta.removed = true
+	f.stop()
 	f.view.mu.Lock()
 	defer f.view.mu.Unlock()
 	f.view.unborn.drop(f)

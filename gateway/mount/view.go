@@ -39,6 +39,7 @@ type meta struct {
 	size      int64
 	mode      uint32 // permissions
 	mtime     time.Time
+	changed   time.Time // of what is not committed; zero if the revision has the last change
 	digest    stardust.Digest
 	revision  int64
 	removed   bool
@@ -61,7 +62,8 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	}
 	m.symlink = kept.Symlink && !m.directory
 	if m.directory {
-		m.mtime = v.movedAt(record.Entity, m.mtime)
+		m.changed = v.movedAt(record.Entity)
+		m.mtime = cmp.Or(m.changed, m.mtime)
 	}
 	return m
 }
@@ -70,6 +72,16 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 func (v *view) modTime(kept *stardust.FileAttributes, revision int64) time.Time {
 	at, _ := v.times.Modified(v.db, kept, revision) // a damaged log need not hide the node
 	return cmp.Or(at, v.started)
+}
+
+// changeTime returns when anything of a node last changed, which no program can set back. If
+// that is not known, it is recent, so that backups take the node.
+func (v *view) changeTime(m *meta) time.Time {
+	committed, _ := v.times.Of(v.db, m.revision) // a damaged log need not hide the node
+	if m.changed.After(committed) {
+		return m.changed
+	}
+	return cmp.Or(committed, v.started)
 }
 
 // kept returns the attributes to store for a node.
@@ -83,7 +95,8 @@ const rootMode = 0o755
 // stat returns the stored metadata of a directory or link.
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
-		return meta{directory: true, mode: rootMode, mtime: v.movedAt(0, v.started)}, nil
+		moved := v.movedAt(0)
+		return meta{directory: true, mode: rootMode, mtime: cmp.Or(moved, v.started), changed: moved}, nil
 	}
 	record, err := v.tree.Get(entity)
 	if err != nil {
@@ -195,7 +208,7 @@ func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
 	out.Blocks = (out.Size + 511) / 512
 	out.Blksize = 1 << 16
 	out.Uid, out.Gid = v.uid, v.gid
-	out.SetTimes(&m.mtime, &m.mtime, &m.mtime)
+	out.SetTimes(&m.mtime, &m.mtime, new(v.changeTime(m)))
 }
 
 // node returns the kernel's node, beneath parent.

@@ -33,11 +33,12 @@ func (s *shared) writeBack(ctx context.Context, after time.Duration) {
 	}
 }
 
-// waited counts a look at the file, and returns how many have found uncommitted writes.
+// waited counts a look at the file, and returns how many have found uncommitted writes. A file
+// that was only emptied waits for its content.
 func (f *file) waited() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.looks++; !f.unsaved() || !f.edited { // a file that was only emptied waits for its content
+	if f.looks++; !f.unsaved() || !f.edited || f.stopCommit != nil {
 		f.looks = 0
 	}
 	return f.looks
@@ -46,12 +47,16 @@ func (f *file) waited() int {
 // commitUnasked commits for no program, so a conflict is kept for the next close or fsync. Those
 // find any other failure by trying again.
 func (f *file) commitUnasked() {
+	if f.turn.take(context.Background()) != nil {
+		return
+	}
+	defer f.turn.end()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.looks = 0; !f.unsaved() {
 		return
 	}
-	switch err := f.save(); {
+	switch err := f.save(context.Background()); {
 	case errors.Is(err, errConflict):
 		f.untold = err
 	case err != nil:

@@ -1,0 +1,107 @@
+//go:build linux
+
+package mount
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	// patience is how long a request runs before a signal can end it, and pollEvery how
+	// often signals are looked for from then on.
+	patience  = time.Second
+	pollEvery = 200 * time.Millisecond
+)
+
+// interruptible returns a context that ends when the program behind a request is killed, or
+// interrupted from the keyboard. The request's own will not do: it ends at any signal, also a
+// timer's, for which programs don't repeat a close, and not for the closes of a dying process.
+func interruptible(request context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	thread, signaled := threadOf(request), request.Done()
+	if signaled == nil {
+		return ctx, cancel // no program asked
+	}
+	var look func()
+	look = func() {
+		stopped, known := isStopped(thread)
+		select {
+		case <-ctx.Done():
+			return
+		case <-signaled:
+			stopped = stopped || !known
+		default:
+		}
+		if stopped {
+			cancel()
+		} else {
+			time.AfterFunc(pollEvery, look)
+		}
+	}
+	first := time.AfterFunc(patience, look)
+	return ctx, func() { first.Stop(); cancel() }
+}
+
+// isStopped reports whether a thread has SIGKILL (which any deadly signal becomes), SIGINT or
+// SIGQUIT pending, or is dying of a signal, and whether /proc could tell.
+func isStopped(thread uint32) (stopped, known bool) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	if err != nil {
+		return false, false
+	}
+	mask := func(name string) uint64 {
+		_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
+		digits, _, _ := strings.Cut(rest, "\n")
+		bits, _ := strconv.ParseUint(digits, 16, 64) // or none is set
+		return bits
+	}
+	const stopping = 1<<(syscall.SIGKILL-1) | 1<<(syscall.SIGINT-1) | 1<<(syscall.SIGQUIT-1)
+	return (mask("SigPnd")|mask("ShdPnd"))&^mask("SigBlk")&stopping != 0 || isDying(thread), true
+}
+
+// isDying reports whether a thread has the flag PF_SIGNALED.
+func isDying(thread uint32) bool {
+	const signaled, flagsAt = 0x400, 6 // of the fields after the name, which may have spaces
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	if len(fields) <= flagsAt {
+		return false
+	}
+	flags, _ := strconv.ParseUint(fields[flagsAt], 10, 64)
+	return flags&signaled != 0
+}
+
+// turn is a lock for which a program stops waiting when it is interrupted.
+type turn chan struct{}
+
+func (t turn) try() bool {
+	select {
+	case t <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// take returns EINTR if it has not taken the turn.
+func (t turn) take(request context.Context) error {
+	if t.try() {
+		return nil
+	}
+	ctx, cancel := interruptible(request)
+	defer cancel()
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return syscall.EINTR
+	}
+}
+
+func (t turn) end() { <-t }
