@@ -68,6 +68,7 @@ func TestVersionsAreDeletedPageByPageOrAllAtOnce(t *testing.T) {
 	var deleting sync.WaitGroup
 	for _, id := range fill() {
 		deleting.Go(func() { q.want(204, "DELETE", "a?versionId="+id, "") })
+		deleting.Go(func() { q.want(200, "GET", "?versions", "") })
 	}
 	deleting.Wait()
 	same(t, "left", q.want(200, "GET", "?versions", "").all("VersionId"), "")

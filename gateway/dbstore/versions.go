@@ -158,7 +158,9 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 			return nil, err
 		}
 		meta, err := s.meta(then.Tree(), key, v.Record)
-		if err != nil {
+		if errors.Is(err, stardust.StatusNotFound) {
+			continue // it was deleted meanwhile
+		} else if err != nil {
 			return nil, err
 		}
 		ended := v.Until != next
