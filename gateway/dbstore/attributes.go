@@ -22,8 +22,8 @@ type kept struct {
 // written is what a write gives a file.
 type written struct {
 	kept
-	ETag   *keptETag `json:"object-store/etag"`
-	Folder *bool     `json:"object-store/folder,omitempty"`
+	ETag   *keptETag       `json:"object-store/etag"`
+	Folder json.RawMessage `json:"object-store/folder,omitempty"`
 }
 
 type http struct {

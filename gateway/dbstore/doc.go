@@ -8,13 +8,15 @@
 //   - "a" and "a/b" cannot both be objects: the second is ErrUnsupported.
 //   - Keys with an empty segment ("a//b", "/a"), "." or ".." as a segment, or with
 //     a segment of more than [stardust.MaxNameLength] bytes are ErrInvalidPath.
-//   - "a/" is the directory a itself, if it was put as that or is empty. A body for it must
-//     be empty. Directories that writes created implicitly, or whose object was deleted, are
-//     removed with their last object; those that another program made on purpose stay.
+//   - "a/" is the directory a itself, if it was put as that or another program left it
+//     empty. A body for it must be empty. Directories that writes created implicitly, or
+//     whose object was deleted, are removed with their last object; those that another
+//     program made on purpose then stay, but are not listed.
 //
 // Every write is one commit, of content, attributes and tags together. The ETag of a Put
-// is its MD5, that of parts is made of theirs, and a copy has its original's. What other programs
-// wrote has one that begins with the digest and ends in the revision. Versions come from the history: Get takes a version's
+// is its MD5, that of parts is made of theirs, and a copy has its original's. What other
+// programs wrote has one that begins with the digest and ends in the revision.
+// Versions come from the history: Get takes a version's
 // id, even after the object was replaced or deleted. If the context has a grant whose root
 // lies within the store, they are those of the directory that is there now.
 //

@@ -2,6 +2,7 @@ package dbstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
@@ -12,22 +13,36 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// attributeFolder is true for a directory that was put as an object "a/", and false once that
-// was deleted: the directory then goes with the last object in it.
+// attributeFolder says what S3 clients did to a directory; see [folderMark].
 const attributeFolder = "object-store/folder"
 
-// folderMark returns a directory's attributeFolder, and whether it has one.
-func folderMark(tree stardust.Tree, directory stardust.Record) (mark, has bool, err error) {
-	value, _, err := attribute(tree, directory.Entity, attributeFolder)
-	mark, has = value.Bool()
-	return mark, has, err
+// folderMark is the value of attributeFolder, as JSON.
+type folderMark string
+
+const (
+	// folderPut is an object "a/".
+	folderPut folderMark = "true"
+	// folderDeleted was one, and goes with the last object in it.
+	folderDeleted folderMark = "false"
+	// folderEmptied is another program's, whose last object was deleted. It stays, but as no
+	// object: whoever deletes all that is listed expects nothing to be left.
+	folderEmptied folderMark = `"emptied"`
+)
+
+func markOf(tree stardust.Tree, directory stardust.Record) (folderMark, error) {
+	value, has, err := attribute(tree, directory.Entity, attributeFolder)
+	if !has {
+		return "", err
+	}
+	text, err := value.MarshalJSON()
+	return folderMark(text), err
 }
 
-// isObject reports whether a directory is the object "a/": it was put as that, or no key
-// implies it.
+// isObject reports whether a directory is the object "a/": it was put as that, or another
+// program left it empty.
 func isObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
-	if put, _, err := folderMark(tree, directory); put || err != nil {
-		return put, err
+	if mark, err := markOf(tree, directory); mark == folderPut || mark == folderEmptied || err != nil {
+		return mark == folderPut, err
 	}
 	has, err := hasChildren(tree, directory)
 	return !has && err == nil, err
@@ -66,7 +81,7 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 		return record, err
 	}
 	members := toWrite(w.attributes, w.tags, keptETag{})
-	members.Folder = new(true)
+	members.Folder = json.RawMessage(folderPut)
 	record, missing, err := deepest(now, s.in(w.path))
 	if err != nil {
 		return record, err
@@ -112,7 +127,7 @@ func deepest(tree stardust.Tree, in string) (directory stardust.Record, missing 
 
 // unmark deletes the object "a/" of a directory that has children, which stay.
 func (s *Store) unmark(ctx context.Context, tree stardust.Tree, directory stardust.Record, in string) error {
-	err := s.replace(ctx, tree, directory, written{Folder: new(false)})
+	err := s.replace(ctx, tree, directory, written{Folder: json.RawMessage(folderDeleted)})
 	if err == nil {
 		s.removeEmpty(ctx, tree, in) // the last child may have gone meanwhile
 	}
@@ -129,11 +144,37 @@ func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string)
 		if err != nil {
 			return
 		}
-		has, _ := hasChildren(tree, record) // Remove checks it again
-		if has || !s.madeOnTheWay(tree, record) || tree.Remove(record.Entity, record.Revision) != nil {
+		mark, err := markOf(tree, record)
+		if has, _ := hasChildren(tree, record); has || err != nil || mark == folderPut || mark == folderEmptied {
+			return
+		}
+		if mark != folderDeleted && !s.madeOnTheWay(tree, record) {
+			_ = s.replace(ctx, tree, record, map[string]json.RawMessage{attributeFolder: json.RawMessage(folderEmptied)})
+			return
+		}
+		if tree.Remove(record.Entity, record.Revision) != nil { // it checks again for children
 			return
 		}
 	}
+}
+
+// removeHidden removes the directories beneath one that lists no object.
+func removeHidden(tree stardust.Tree, entity int64) error {
+	for child, err := range tree.Children(entity) {
+		if err != nil || child.Kind != stardust.KindDirectory {
+			return err // a file keeps its directory
+		}
+		if is, err := isObject(tree, child); is || err != nil {
+			return err
+		}
+		if err := removeHidden(tree, child.Entity); err != nil {
+			return err
+		}
+		if err := tree.Remove(child.Entity, child.Revision); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeEmptyParents is removeEmpty of the directory that a path is in.
@@ -141,12 +182,9 @@ func (s *Store) removeEmptyParents(ctx context.Context, tree stardust.Tree, in s
 	s.removeEmpty(ctx, tree, path.Dir(in))
 }
 
-// madeOnTheWay reports whether a directory is there only to hold something: its object was
-// deleted, or it had a child from the start, and nobody has renamed it or given it attributes.
+// madeOnTheWay reports whether a directory was made only to hold something: it had a child
+// from the start, and nobody has renamed it or given it attributes.
 func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool {
-	if put, marked, err := folderMark(tree, directory); marked || err != nil {
-		return !put && err == nil
-	}
 	if _, has, err := attribute(tree, directory.Entity, fileattributes.NameFile); has || err != nil {
 		return false
 	}

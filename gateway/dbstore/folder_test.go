@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stardustdb/stardust/gateway/dbstore"
 )
 
 // Whatever is put and deleted, a bucket lists just the keys that are left.
@@ -62,6 +64,29 @@ func TestDeletingAllKeysAtOnceEmptiesTheBucket(t *testing.T) {
 		}
 		deleting.Wait()
 		same(t, "left", q.want(200, "GET", "", "").all("Key"), "")
+	}
+	q.want(204, "DELETE", "", "")
+}
+
+// They may be somebody's, with permissions, so only the bucket's end removes them.
+func TestDirectoriesOfOtherProgramsStayUnlistedOnceEmptied(t *testing.T) {
+	q := newRequests(t)
+	for _, path := range []string{"data/a", "data/a/b", "data/a/empty"} {
+		if _, _, err := q.db.Tree().MakeDirectories(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	q.want(200, "PUT", "a/b/f", "x")
+	same(t, "listed", q.want(200, "GET", "", "").all("Key"), "a/b/f a/empty/")
+	q.want(204, "DELETE", "a/b/f", "")
+	q.want(409, "DELETE", "", "")
+	q.want(204, "DELETE", "a/empty/", "")
+	same(t, "left", q.want(200, "GET", "", "").all("Key"), "")
+	if list, err := dbstore.New(q.db, "data", nil).ListWithDelimiter(t.Context(), nil); err != nil || len(list.CommonPrefixes) > 0 {
+		t.Errorf("%+v, %v", list, err)
+	}
+	if _, err := q.db.Tree().Resolve("data/a/b"); err != nil {
+		t.Error(err)
 	}
 	q.want(204, "DELETE", "", "")
 }

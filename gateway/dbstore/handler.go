@@ -90,6 +90,9 @@ func (b *buckets) remove(ctx context.Context, name string, _ objectstore.Store) 
 	tree := b.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err == nil {
+		err = removeHidden(tree, directory)
+	}
+	if err == nil {
 		err = tree.Remove(directory, 0)
 	}
 	var own *stardust.Error

@@ -204,11 +204,11 @@ func (l *lister) release(base, before string, held *directories) error {
 	return nil
 }
 
-// wantsPrefix reports whether a directory is a common prefix to be listed: something
+// wantsPrefix reports whether a directory is a common prefix to be listed: an object
 // in it comes after the offset.
 func (l *lister) wantsPrefix(key string, record stardust.Record) (bool, error) {
-	if !strings.HasPrefix(key, l.prefix) || key > l.offset {
-		return strings.HasPrefix(key, l.prefix), nil
+	if !strings.HasPrefix(key, l.prefix) {
+		return false, nil
 	}
 	found := false
 	below := &lister{store: l.store, ctx: l.ctx, tree: l.tree, bounds: bounds{key, l.offset}}
