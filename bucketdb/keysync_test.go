@@ -80,6 +80,24 @@ func TestChangesOfKeysReachTheBucketAndSpareThoseOfOthers(t *testing.T) {
 	mustOpenWith(t, store, false, first)
 }
 
+func TestAReaderPushesKeysThatAWriterChangedMeanwhile(t *testing.T) {
+	first, store, path := newIdentity(t), newStore(), filepath.Join(need.FastDir(t), "db")
+	writer := openEncrypted(t, path, first)
+	reader, err := stardust.Open(path, &stardust.Options{ReadOnly: true, Encryption: first})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	mustPush(t, reader, store)
+	second := addIdentity(t, writer)
+	if err := writer.RemoveKey(1); err != nil {
+		t.Fatal(err)
+	}
+	mustPush(t, reader, store)
+	mustOpenWith(t, store, true, second)
+	mustOpenWith(t, store, false, first)
+}
+
 func TestAKeyThatWasRemovedInTheBucketStaysOut(t *testing.T) {
 	db, store, first := keyedFile(t)
 	second := addIdentity(t, db)

@@ -56,6 +56,9 @@ func (c *Container) setKey(key seal.Key, watch seal.Watch) {
 // Sealing returns the key and the slots of an encrypted file, for a copy of it, and
 // nil for a plain one.
 func (c *Container) Sealing() *Sealing {
+	if c.keys != nil {
+		_ = c.reloadPages() // a writer may have changed the slots; on failure those last read will do
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.keys == nil {
