@@ -165,6 +165,8 @@ func (c *Client) History(ctx context.Context, path string) (versions []Version, 
 type Found struct {
 	Path   string
 	Record stardust.Record
+	// Modified is its modification time; Largest leaves it zero.
+	Modified time.Time
 }
 
 // Search finds nodes beneath a path by a part of their names. complete reports

@@ -54,7 +54,7 @@ try {
   await page.keyboard.press('ArrowLeft');
   await page.waitForURL(/at=/);
   await button('Undo this').click();
-  await page.getByText('new/one.txt has changed since then').waitFor();
+  await page.getByText('“one.txt” has changed since then').waitFor();
   check('what was changed since then stays', await text('new/one.txt') === 'later');
 
   // What is gone, from the past.
@@ -141,7 +141,7 @@ try {
   await page.getByText('Nothing here yet').waitFor();
   await shoot('phone-empty-light');
   await page.goto(`${address}#/nowhere`);
-  await page.getByText('There is no such directory').waitFor();
+  await page.getByText('There is no such file or folder').waitFor();
   check('what is not there is told', true);
 } catch (error) {
   console.log(error.stack);

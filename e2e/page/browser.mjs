@@ -19,3 +19,34 @@ export const shooter = (directory, page) => async name => {
   mkdirSync(directory, { recursive: true });
   await page().screenshot({ path: `${directory}/${name}.png` });
 };
+
+/** Runs a script's steps with a page in a new browser, and fails the process if they do, or if the page throws. */
+export async function withPage(steps) {
+  const [address, executablePath, shots] = process.argv.slice(2), troubles = [];
+  const browser = await launch(executablePath), context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+  context.setDefaultTimeout(60000);
+  context.on('weberror', error => troubles.push(String(error.error())));
+  const page = await context.newPage(), shoot = shooter(shots, () => page);
+  const send = async (method, path, body, headers) => {
+    const answer = await fetch(address + path, { method, body, headers });
+    if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
+    return answer;
+  };
+  try {
+    await steps({
+      address, context, page, shoot, send, row: rowOf(page),
+      button: (name, within = 'body') => page.locator(within).getByRole('button', { name, exact: true }),
+      said: text => page.locator('#status').getByText(text).waitFor(),
+      put: async (path, body, headers) => (await send('PUT', `v1/files/${path}`, body, headers)).json(),
+      post: (route, body) => send('POST', `v1/${route}`, JSON.stringify(body), { 'Content-Type': 'application/json' }),
+      text: async path => { const answer = await fetch(`${address}v1/files/${path}`); return answer.ok ? answer.text() : answer.status; },
+    });
+    check(`no error: ${troubles.join('; ')}`, troubles.length === 0);
+  } catch (error) {
+    console.log(`${error.stack}\n${troubles.join('\n')}`);
+    await shoot('failed');
+    process.exitCode = 1;
+  } finally {
+    await browser.close();
+  }
+}

@@ -8,7 +8,7 @@ const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
 page.setDefaultTimeout(60000);
 const row = rowOf(page);
 let requests = 0, under = 0, most = 0;
-const ours = request => /v1\/(files|outline)/.test(request.url());
+const ours = request => /v1\/listing/.test(request.url());
 page.on('request', request => { if (ours(request)) { requests++; most = Math.max(most, ++under); } });
 page.on('requestfinished', request => { if (ours(request)) under--; });
 page.on('requestfailed', request => { if (ours(request)) under--; });
@@ -51,7 +51,7 @@ try {
   await page.waitForTimeout(1000);
   await took('it settles', () => page.waitForFunction(() => !document.querySelector('.row.waiting')), 10000);
   check(`few rows are in the document: ${await page.locator('.row').count()}`, await page.locator('.row').count() < 80);
-  check(`two requests at a time at most: ${most}`, most <= 3); // and one for the outline
+  check(`two requests at a time at most: ${most}`, most <= 2);
   const used = await heap();
   check(`its heap is ${used.toFixed(1)} MiB`, used < 64);
   check(`${requests} requests in all`, requests < 150);
@@ -60,7 +60,7 @@ try {
     await row('n0000000').waitFor();
     const answer = await fetch(`${address}v1/files/million/a-new-one`, { method: 'PUT', body: 'x' });
     check('it is written', answer.ok);
-    await row('a-new-one').waitFor();
+    await page.getByText('1,000,000 folders · 1 file').waitFor();
   }, 30000);
 } catch (error) {
   console.log(error.stack);

@@ -43,13 +43,12 @@ try {
   await page.getByRole('grid').focus();
   await page.keyboard.press('ArrowDown');
   check('the active row is told to screen readers', await page.getByRole('grid').getAttribute('aria-activedescendant') === 'row-0');
-  await page.keyboard.press('ArrowDown');
   await page.keyboard.press('Enter');
   await row('guide.md').waitFor();
   check('Enter opens a directory', (await page.title()).startsWith('docs'));
 
   await row('guide.md').getByRole('link').click();
-  await page.locator('.preview pre').waitFor();
+  await page.getByRole('button', { name: 'Source' }).click();
   await page.locator('.preview .hl-section').first().waitFor();
   check('text is colored', (await page.locator('.preview .hl-section').first().textContent()).includes('# Guide'));
   check('text is shown', (await page.locator('.preview pre').textContent()).includes('second'));
@@ -87,14 +86,14 @@ try {
 
   // Rename, delete, another client's change.
   await row('chosen.txt').getByRole('button').click();
-  await page.getByRole('button', { name: 'Rename' }).click();
+  await page.locator('#panel').getByRole('button', { name: 'Rename' }).click();
   await page.getByRole('textbox', { name: 'Rename' }).fill('renamed.txt');
   await page.locator('dialog').getByRole('button', { name: 'Rename' }).click();
   await row('renamed.txt').waitFor();
   check('a file is renamed', true);
   await page.keyboard.press('Escape');
   await row('dropped.txt').getByRole('button').click();
-  await page.getByRole('button', { name: 'Delete' }).click();
+  await page.locator('#panel').getByRole('button', { name: 'Delete' }).click();
   await page.locator('dialog').getByRole('button', { name: 'Delete' }).click();
   await row('dropped.txt').waitFor({ state: 'detached' });
   check('a file is deleted', true);
@@ -116,7 +115,9 @@ try {
   const some = await download(page.getByRole('toolbar').getByRole('button', { name: 'Download' }));
   check('several are downloaded as one zip', Object.keys(unzip(some.content)).join() === 'one.txt,two.txt');
   await page.getByRole('toolbar').getByRole('button', { name: 'Move' }).click();
-  await page.getByRole('textbox', { name: 'Move 2 items' }).fill('/docs');
+  await page.locator('#dialog').getByRole('link', { name: 'docs' }).click();
+  await page.locator('#dialog').getByRole('button', { name: 'several' }).waitFor();
+  await accessible('in the folder picker');
   await page.locator('dialog').getByRole('button', { name: 'Move' }).click();
   await row('two.txt').waitFor({ state: 'detached' });
   check('several are moved', (await fetch(`${address}v1/files/docs/one.txt`)).ok && await row('three.txt').count() === 1);
@@ -164,7 +165,7 @@ try {
   await row('many').waitFor();
   await page.getByRole('searchbox').fill('GUIDE');
   await row('guide.md').waitFor();
-  check('search finds by a part of the name', await page.locator('.row').count() === 1);
+  check('search finds by a part of the name', await page.locator('.row').count() === 1 && await row('guide.md').locator('.time').textContent() !== '');
   await page.getByRole('searchbox').fill('');
   await row('many').getByRole('link').click();
   await row('0000').waitFor();
@@ -204,7 +205,7 @@ try {
   await shoot('image-light');
   await page.getByRole('button', { name: 'Storage' }).click();
   await page.getByText('Stored after sharing').waitFor();
-  await page.getByRole('button', { name: '/film.webm' }).waitFor();
+  await page.getByRole('link', { name: '/film.webm' }).waitFor();
   check('storage is told, and what is largest', await page.locator('.bars rect').count() > 4);
   check('growth over the revisions is drawn', (await page.locator('.growth svg').getAttribute('aria-label')).includes('grew from'));
   await shoot('storage-light');
@@ -220,7 +221,7 @@ try {
     await shoot(`${name}-dark`);
     await page.goto(`${address}#/docs`);
     await row('guide.md').getByRole('button').click();
-    await page.locator('.preview pre').waitFor();
+    await page.locator('.preview .markdown').waitFor();
     await shoot(`${name}-details-dark`);
     await page.keyboard.press('Escape');
   }

@@ -1,13 +1,13 @@
 // Drives the page of a server with users in a real browser:
 //   node people.mjs ADDRESS CHROMIUM LINK-TO-A-FILE LINK-TO-A-DIRECTORY [SCREENSHOTS]
-// The user ann has the password "correct horse", and guest, who may read /docs, too.
-import { check, launch, rowOf, shooter } from './browser.mjs';
+// The users ann, bob, who may write to /docs, and guest, who may read it, have the password "correct horse".
+import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
 
 const [address, executablePath, file, directory, shots] = process.argv.slice(2);
 const browser = await launch(executablePath);
 let page;
 const fresh = async where => {
-  page = await (await browser.newContext({ viewport: { width: 1100, height: 760 } })).newPage();
+  page = await (await browser.newContext({ viewport: { width: 1100, height: 760 }, permissions: ['clipboard-read', 'clipboard-write'] })).newPage();
   page.setDefaultTimeout(60000);
   await page.goto(where);
 };
@@ -31,21 +31,61 @@ try {
   await row('docs').waitFor();
   check('ann is in', await page.getByRole('button', { name: 'Upload', exact: true }).isVisible());
   await row('readme.txt').getByRole('button').click();
-  await page.getByRole('button', { name: 'Share' }).click();
-  const link = await page.getByRole('textbox', { name: 'Anyone with this link' }).inputValue();
-  await page.getByRole('button', { name: 'Done' }).click();
-  check('a link is made on the page', (await (await fetch(`${link}v1/files/`)).text()) === 'Hello.\n');
-  await page.getByRole('button', { name: 'Share' }).click();
-  const canceled = await page.getByRole('textbox', { name: 'Anyone with this link' }).inputValue();
-  await page.getByRole('button', { name: 'Cancel' }).click();
+  check('the page says who is logged in', await page.locator('#who span').textContent() === 'ann');
+  const button = name => page.getByRole('button', { name, exact: true }), offered = () => page.getByRole('textbox', { name: 'Link' }).inputValue();
+  const clipboard = () => page.evaluate(() => navigator.clipboard.readText()), works = async link => (await fetch(`${link}v1/files/`)).ok;
+  await button('Share').click();
+  const weekly = await offered();
+  await page.getByLabel('Expires').selectOption('in an hour');
+  await eventually('another expiry replaces a link that nobody copied', async () => !await works(weekly));
+  await page.locator('#dialog').getByRole('button', { name: 'Copy' }).click();
+  await button('Copied').waitFor();
+  const link = await clipboard();
+  await shoot('share');
+  await button('Done').click();
+  check('a link is made on the page, and copied', (await (await fetch(`${link}v1/files/`)).text()) === 'Hello.\n');
+  const [made] = await (await page.request.get(`${address}v1/shares`)).json().then(all => all.filter(one => one.maker === 'ann'));
+  check('it expires as was chosen', Math.abs(new Date(made.expires) - new Date(made.made) - 3600e3) < 2000);
+  await button('Share').click();
+  const canceled = await offered();
+  await page.keyboard.press('Control+c');
+  check('Ctrl+C copies all of it', await clipboard() === canceled);
+  check('the other links to it are listed', await page.getByRole('listitem').filter({ hasText: 'by ann' }).count() === 1);
+  await button('Cancel').click();
   await page.getByText('The link was revoked').waitFor();
-  check('Cancel revokes that link alone', (await fetch(`${canceled}v1/files/`)).status === 404 && (await fetch(`${link}v1/files/`)).ok);
+  check('Cancel revokes that link alone', !await works(canceled) && await works(link));
+  const visitor = await (await browser.newContext()).newPage();
+  await visitor.goto(link);
+  await visitor.getByText('Hello.').waitFor();
+  await button('Links').click();
+  await page.getByRole('listitem').filter({ hasText: 'by ann' }).getByRole('button', { name: 'Revoke' }).click();
+  await page.locator('#dialog').getByText('Revoked').waitFor();
+  await visitor.getByText('This link has expired or was revoked').waitFor();
+  await visitor.reload();
+  check('a revoked link says so, on a page', await visitor.locator('main p').textContent() === 'This link is wrong, has expired or was revoked, or what it showed is gone.');
+  await button('Done').click();
+  await page.request.put(`${address}v1/files/outside/moved.txt`, { data: 'moved' });
+  await page.request.post(`${address}v1/move`, { data: { from: 'outside', to: 'docs/inside' } });
   await page.reload();
   await row('docs').waitFor();
   check('a reload keeps her in', true);
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByRole('button', { name: 'Log in' }).waitFor();
   check('she is out again', true);
+  await logIn('bob', 'correct horse');
+  await row('inside').getByRole('link').click();
+  await row('moved.txt').getByRole('link').click();
+  await page.locator('.versions li', { hasText: 'by ann' }).waitFor();
+  check('a file whose folder was moved into the root has its version, and its author', true);
+  await page.locator('#panel').getByRole('button', { name: 'Delete' }).click();
+  await page.locator('#dialog').getByRole('button', { name: 'Delete' }).click();
+  await row('moved.txt').waitFor({ state: 'detached' });
+  await button('History').click();
+  await page.locator('#when', { hasText: 'by bob' }).waitFor();
+  await page.locator('#status').getByRole('button', { name: 'Undo' }).click();
+  await row('moved.txt').waitFor();
+  check('its deletion has an author, and is undone', true);
+  await button('Log out').click();
   await logIn('guest', 'correct horse');
   await row('guide.md').waitFor();
   check('a guest sees a directory as everything, and cannot upload', await page.getByRole('button', { name: 'Upload', exact: true }).isHidden());
@@ -55,8 +95,7 @@ try {
 
   await fresh(directory);
   await row('guide.md').getByRole('link').click();
-  await page.locator('.preview pre').waitFor();
-  check('a link to a directory shows it at its revision', (await page.locator('.preview pre').textContent()).includes('first'));
+  check('a link to a directory shows it at its revision', (await page.locator('.preview .markdown').textContent()).includes('first'));
   check('a link cannot change anything', await page.getByRole('button', { name: 'Delete' }).count() === 0);
   await fresh(file);
   await page.locator('.preview pre').waitFor();

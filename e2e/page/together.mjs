@@ -45,7 +45,7 @@ try {
   await details(bob, 'plan.txt');
   await bob.locator('.preview pre', { hasText: 'A line of the plan.' }).waitFor();
   await upload(ann, 'plan.txt', "Ann's plan.");
-  await bob.locator('#panel').getByText('It has changed').waitFor();
+  await bob.locator('#panel').getByText('It was changed').waitFor();
   check('who has a file open is told that it has changed', (await bob.locator('.preview pre').textContent()).includes('A line'));
   await shoot('changed-light');
   await bob.locator('#panel').getByRole('button', { name: 'Show' }).click();
@@ -68,7 +68,7 @@ try {
   await rename(ann, 'plan-a.txt');
   await row(bob, 'plan-a.txt').waitFor();
   await rename(bob, 'plan-b.txt');
-  await eventually('the second is told', async () => (await bob.locator('#status').textContent()).includes('"/docs/plan.txt" does not exist'));
+  await eventually('the second is told', async () => (await bob.locator('#status').textContent()).includes('“plan.txt” is not there'));
   check('the first name holds, with the content', await text('docs/plan-a.txt') === "Bob's plan." && await text('docs/plan-b.txt') === 404);
   await bob.locator('#panel').getByText('It is /docs/plan-a.txt now').waitFor();
   await bob.locator('#panel').getByRole('button', { name: 'Show' }).click();
@@ -84,12 +84,12 @@ try {
   await row(ann, 'docs').waitFor();
   await ask(ann, 'docs', 'Rename');
   await rename(ann, 'papers');
-  await bob.getByText('This directory is /papers now').waitFor();
+  await bob.getByText('This folder is /papers now').waitFor();
   await row(bob, 'guide.md').waitFor();
   check('who looks at a directory that is renamed goes with it', (await bob.title()).startsWith('papers'));
   await ask(ann, 'papers', 'Delete');
   await confirm(ann, 'Delete');
-  await bob.getByText('Somebody deleted this directory').waitFor();
+  await bob.getByText('This folder was deleted').waitFor();
   await shoot('deleted-light');
   await bob.getByRole('button', { name: 'Restore' }).click();
   await row(bob, 'guide.md').waitFor();

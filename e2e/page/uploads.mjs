@@ -1,7 +1,7 @@
 // Uploads that go on after a break, in a real browser against a real server:
 //   node uploads.mjs ADDRESS CHROMIUM [SCREENSHOTS]
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { check, eventually, launch, rowOf, shooter } from './browser.mjs';
 
@@ -20,7 +20,6 @@ const file = named('large.bin');
 const stored = async path => createHash('sha256').update(Buffer.from(await (await fetch(`${address}v1/files/${path}`)).arrayBuffer())).digest('hex');
 const wanted = createHash('sha256').update(content).digest('hex');
 const list = async () => (await fetch(`${address}v1/uploads`)).json();
-const progress = path => page.getByRole('progressbar', { name: `Upload of ${path}` });
 const network = await context.newCDPSession(page);
 await network.send('Network.enable');
 const slow = async bytes => {
@@ -74,9 +73,28 @@ try {
   await page.locator('#file').setInputFiles(named('canceled.bin'));
   await begun('canceled.bin');
   await page.getByRole('button', { name: 'Cancel canceled.bin' }).click();
-  await page.getByText('canceled: nothing was stored').waitFor();
+  await page.getByText('Canceled. Nothing was stored.').waitFor();
   await eventually('canceling forgets what had arrived', async () => (await list()).length === 0 && (await fetch(`${address}v1/files/canceled.bin`)).status === 404);
-  check('its progress is told', await progress('canceled.bin').count() === 1);
+  check('it can be sent again', await page.getByRole('button', { name: 'Upload canceled.bin again' }).isVisible());
+
+  // Several at once.
+  const several = ['one', 'two', 'three', 'four'].map(named);
+  await page.locator('#file').setInputFiles(several);
+  await page.getByText(/0 of 4 files · .* of 36\.0 MiB · [\d.]+ .iB\/s · \d+ (s|min) left/).waitFor();
+  check('the total and the rate are told', true);
+  await shoot('upload-total');
+  check('leaving is warned of', await page.evaluate(() => !dispatchEvent(new Event('beforeunload', { cancelable: true }))));
+  await page.getByRole('button', { name: 'Cancel all' }).click();
+  await page.getByText('0 files uploaded').waitFor();
+  await eventually('all are canceled at once', async () => (await list()).length === 0 && (await fetch(`${address}v1/files/four`)).status === 404);
+
+  await slow(-1);
+  writeFileSync(`${directory}/small`, 'x');
+  for (const name of ['one', 'small']) utimesSync(`${directory}/${name}`, 1e9, 1e9);
+  await page.locator('#file').setInputFiles([`${directory}/one`, `${directory}/small`]);
+  await page.getByText('2 files uploaded').waitFor();
+  for (const name of ['one', 'small']) await row(name).getByText('2001').waitFor();
+  check('files keep their modification times', true);
 } catch (error) {
   console.log(error.stack);
   await shoot('failed');

@@ -46,7 +46,7 @@ func (h *Handler) largest(r *http.Request) (*findings, error) {
 	}
 	result := &findings{Found: []found{}, Complete: complete}
 	for _, entry := range best {
-		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record})
+		result.Found = append(result.Found, found{Path: "/" + entry.Path, Record: entry.Record})
 	}
 	return result, nil
 }

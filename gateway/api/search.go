@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -18,8 +19,9 @@ const maxSearch = 10 * time.Second
 
 // Found is a node that a search found.
 type Found struct {
-	Path   string `json:"path" doc:"From where the search began, with a leading slash."`
-	Record Record `json:"record"`
+	Path     string    `json:"path" doc:"From where the search began, with a leading slash."`
+	Record   Record    `json:"record"`
+	Modified time.Time `json:"modified,omitzero" required:"false" doc:"Its modification time; largest leaves it out."`
 }
 
 // Findings are what a search found.
@@ -43,8 +45,9 @@ func (h *Handler) addSearch() {
 }
 
 type found struct {
-	Path   string `json:"path"`
-	Record any    `json:"record"`
+	Path     string    `json:"path"`
+	Record   any       `json:"record"`
+	Modified time.Time `json:"modified,omitzero"`
 }
 
 type findings struct {
@@ -61,11 +64,17 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	if part == "" {
 		return nil, badRequest("name: give a part of the name to look for")
 	}
-	tree, record, err := h.resolve(r)
+	snapshot, err := h.snapshot(r)
+	if err != nil {
+		return nil, err
+	}
+	tree := snapshot.Tree().WithContext(r.Context())
+	record, err := tree.Resolve(pathOf(r))
 	if err != nil {
 		return nil, err
 	}
 	result := &findings{Found: []found{}}
+	var failed error
 	result.Complete, err = walk(r.Context(), tree, record, func(entry stardust.Entry) bool {
 		if entry.Path == "" || !strings.Contains(searchable(entry.Record.Name), part) {
 			return true
@@ -73,10 +82,12 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 		if len(result.Found) == limit {
 			return false
 		}
-		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record})
-		return true
+		var timed Entry
+		timed, failed = h.entry(tree, entry.Record)
+		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record, timed.Modified})
+		return failed == nil
 	})
-	return result, err
+	return result, cmp.Or(err, failed)
 }
 
 // searchable returns a name in one case, and with accents in one form: macOS writes them apart.

@@ -154,7 +154,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if s.page != nil && isPage(path) {
-		note.service = "page" // its files are no secret: what it shows comes through the API
+		note.service = "page"                                          // its files are no secret: what it shows comes through the API
 		if r.Method != http.MethodGet && r.Method != http.MethodHead { // a WebDAV client would take the page for an answer
 			w.Header().Set("Allow", "GET, HEAD")
 			s.refuse(w, r, http.StatusMethodNotAllowed, "", "this is the web page; WebDAV is under "+s.prefix+davPath+"/")

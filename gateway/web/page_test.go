@@ -60,21 +60,72 @@ func TestAMillionEntriesAreShown(t *testing.T) {
 		t.Skip("takes a minute: set " + longVariable + "=1")
 	}
 	drive(t, "million.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
-		directory, err := db.Tree().Create(stardust.NewNode{Name: "million"})
+		makeLarge(t, db.Tree(), "million", 1_000_000, "n%07d", nil)
+		return new(server.Options), nil
+	})
+}
+
+// makeLarge makes a directory of n children, named by their numbers: files of some contents
+// in turn, or directories if there are none.
+func makeLarge(t *testing.T, tree stardust.Tree, name string, n int, format string, contents []stardust.Digest) {
+	t.Helper()
+	directory, _, err := tree.MakeDirectories(name)
+	for i := 0; i < n && err == nil; {
+		nodes := make([]stardust.NewNode, min(4000, n-i))
+		for j := range nodes {
+			nodes[j] = stardust.NewNode{Name: fmt.Sprintf(format, i), Parent: directory.Entity}
+			if len(contents) > 0 {
+				nodes[j].Digest = &contents[i%len(contents)]
+			}
+			i++
+		}
+		_, err = tree.Create(nodes...)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Sorting and selections work in a folder of 100,000 files: see e2e/page/large.mjs.
+func TestALargeFolderIsSortedAndSelected(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "large.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		small, errSmall := db.Tree().Resolve("readme.txt")
+		larger, errLarger := db.Tree().Resolve("notes.md")
+		if err := errors.Join(errSmall, errLarger); err != nil {
+			t.Fatal(err)
+		}
+		makeLarge(t, db.Tree(), "large", 100_000, "IMG_%d.jpg", []stardust.Digest{small.Digest, larger.Digest})
+		return new(server.Options), nil
+	})
+}
+
+// What the page says of the past, of addresses and of errors is true: see e2e/page/truth.mjs.
+func TestThePageTellsTheTruth(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "truth.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Deleted files, the folder picker, photos, Markdown and CSV work: see e2e/page/everyday.mjs.
+func TestThePageHasWhatPeopleReachFor(t *testing.T) {
+	t.Parallel()
+	drive(t, "everyday.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
+// Ten tabs work, and tell of a lost server or login: see e2e/page/away.mjs.
+func TestTabsFollowAServerThatComesAndGoes(t *testing.T) {
+	t.Parallel()
+	drive(t, "away.mjs", func(*stardust.DB, string) (*server.Options, []string) {
+		people, err := accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		if err == nil {
+			err = people.SetUser(accounts.User{Name: "ann", Write: true}, "correct horse")
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		for n := 0; n < 1_000_000; {
-			nodes := make([]stardust.NewNode, min(4000, 1_000_000-n))
-			for i := range nodes {
-				nodes[i] = stardust.NewNode{Name: fmt.Sprintf("n%07d", n+i), Parent: directory[0].Entity}
-			}
-			if _, err := db.Tree().Create(nodes...); err != nil {
-				t.Fatal(err)
-			}
-			n += len(nodes)
-		}
-		return new(server.Options), nil
+		return &server.Options{Accounts: people}, nil
 	})
 }
 
@@ -100,7 +151,8 @@ func TestThePageIsForThoseWhoMay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = errors.Join(people.SetUser(accounts.User{Name: "ann", Write: true}, password), people.SetUser(accounts.User{Name: "guest", Root: "docs"}, password))
+		err = errors.Join(people.SetUser(accounts.User{Name: "ann", Write: true}, password), people.SetUser(accounts.User{Name: "guest", Root: "docs"}, password),
+			people.SetUser(accounts.User{Name: "bob", Write: true, Root: "docs"}, password))
 		if err != nil {
 			t.Fatal(err)
 		}

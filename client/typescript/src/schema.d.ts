@@ -1097,6 +1097,11 @@ export interface components {
             found: components["schemas"]["Found"][] | null;
         };
         Found: {
+            /**
+             * Format: date-time
+             * @description Its modification time; largest leaves it out.
+             */
+            modified?: string;
             /** @description From where the search began, with a leading slash. */
             path: string;
             record: components["schemas"]["Record"];

@@ -3,44 +3,51 @@ import { Problem, Stardust, address } from './vendor/stardust.js';
 
 export { Problem, address };
 
+/** @typedef {import('../../../client/typescript/src/index.js').Commit} Commit */
+/** @typedef {import('../../../client/typescript/src/index.js').Deletion} Deletion */
+/** @typedef {import('../../../client/typescript/src/index.js').Share} Share */
+
+/** @type {import('../../../client/typescript/src/index.js').Stardust} */
 export const client = new Stardust(new URL('.', location.href).href, {
   async fetch(url, options) {
     const answer = await fetch(url, options);
-    if (answer.status === 401) document.dispatchEvent(new Event('unauthenticated'));
+    if (answer.status === 401 && !url.endsWith('v1/session')) document.dispatchEvent(new Event('unauthenticated'));
     return answer;
   },
 });
 
 const post = (url, body) => client.request(url, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
 
-// file returns the record of a path that is a file, and null of a directory.
-export async function file(path, at) {
-  const { headers } = await client.request(address('files', path, { at }), { method: 'HEAD' });
-  if (!headers.has('ETag')) return null;
-  const disposition = headers.get('Content-Disposition') ?? '', plain = disposition.match(/filename="?([^";]*)/)?.[1], extended = disposition.match(/filename\*=utf-8''([^;]*)/i)?.[1];
-  return { kind: 'file', entity: 0, name: extended ? decodeURIComponent(extended) : plain ?? '', size: Number(headers.get('Content-Length')),
-    revision: Number(headers.get('Stardust-Revision')), digest: { '#sha256': headers.get('ETag').replaceAll('"', '') } };
-}
-
-export const text = async (path, at, most) => {
+// text returns the beginning of a file as text, and null if it is none.
+export async function text(path, at, most) {
   const answer = await client.read(path, { at, length: most }).catch(error => {
     if (error.http === 416) return null; // an empty file has no range
     throw error;
   });
-  return answer ? answer.text() : '';
-};
-export const share = async (path, at) => (await post('v1/shares', { path, at })).json();
+  const bytes = new Uint8Array(await answer?.arrayBuffer() ?? 0);
+  const marked = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.length > 1 ? (bytes[0] << 8 | bytes[1]).toString(16) : ''];
+  let decoded;
+  try {
+    decoded = new TextDecoder(marked ?? 'utf-8', { fatal: true }).decode(bytes, { stream: bytes.length === most }); // the cut may split a character
+  } catch {
+    decoded = new TextDecoder('windows-1252').decode(bytes);
+    if (/[\x01-\x08\x0e-\x19]/.test(decoded)) return null;
+  }
+  return decoded.includes('\0') ? null : decoded;
+}
+
+/** @returns {Promise<Share & {path: string}>} */
+export const share = async (path, at, seconds) => (await post('v1/shares', { path, at, seconds })).json();
+/** @returns {Promise<Share[]>} */
+export const shares = async () => (await client.request('v1/shares')).json();
 export const revoke = id => client.request(`v1/shares/${encodeURIComponent(id)}`, { method: 'DELETE' });
 export const logIn = (user, password) => post('v1/session', { user, password });
 export const logOut = () => client.request('v1/session', { method: 'DELETE' });
 
-// follow tells of commits until it is closed. EventSource connects again by itself
-// and misses none.
-export function follow(tell) {
-  const events = new EventSource('v1/changes/');
-  events.addEventListener('commit', event => tell(JSON.parse(event.data)));
-  return events;
-}
+// makeFolder returns whether the folder is new.
+export const makeFolder = async path => (await client.request(address('directories', path), { method: 'PUT' })).status === 201;
+
+export const canceled = () => new Error('Canceled. Nothing was stored.');
 
 // send makes a request with a large body and tells how much of it has gone; fetch
 // cannot.
@@ -55,8 +62,8 @@ export function send(method, url, headers, body, tell) {
       if (request.status === 401) document.dispatchEvent(new Event('unauthenticated'));
       reject(new Problem(request.status, problem));
     };
-    request.onerror = () => reject(new Problem(0, { message: 'the connection broke: nothing was stored' }));
-    request.onabort = () => reject(new Problem(0, { message: 'canceled: nothing was stored' }));
+    request.onerror = () => reject(new Error('The connection broke. Nothing was stored.'));
+    request.onabort = () => reject(canceled());
   });
   request.open(method, url);
   for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
@@ -66,6 +73,7 @@ export function send(method, url, headers, body, tell) {
 
 // put writes a file in one request. What it promises is whether there was one already.
 export function put(path, file, tell) {
-  const { done, cancel } = send('PUT', address('files', path), { 'Content-Type': 'application/octet-stream' }, file, sent => tell(sent / Math.max(1, file.size)));
+  const headers = { 'Content-Type': 'application/octet-stream', 'Stardust-Modified': new Date(file.lastModified).toISOString() };
+  const { done, cancel } = send('PUT', address('files', path), headers, file, sent => tell(sent / Math.max(1, file.size)));
   return { done: done.then(answer => answer.status === 200), cancel };
 }

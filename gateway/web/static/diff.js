@@ -1,7 +1,8 @@
 // Two versions of a text beside each other.
-import { $, h, say } from './dom.js';
+import { h, facts, size, when } from './dom.js';
 import * as api from './api.js';
 import { mostText } from './preview.js';
+import { showWide } from './viewer.js';
 
 const mostCells = 4e6;
 const context = 3; // lines around a change that are shown
@@ -83,13 +84,11 @@ function line(row, a, b) {
 
 // compare shows what changed from one version of a file to another.
 export async function compare(name, older, newer) {
-  try {
-    const [a, b] = (await Promise.all([older, newer].map(version => api.text(version.path.slice(1), version.since, mostText)))).map(text => text.split('\n'));
-    const dialog = $('wide');
-    dialog.replaceChildren(h('div', { class: 'title' }, h('h2', { id: 'wide-title', tabindex: '-1' }, name), h('button', { 'aria-label': 'Close the comparison', onclick: () => dialog.close() }, '✕')),
-      h('div', { class: 'diff', tabindex: '0', role: 'region', 'aria-label': `From revision ${older.since} to ${newer.since}` },
-        h('table', {}, h('colgroup', {}, ...['number', '', 'number', ''].map(name => h('col', { class: name }))), h('thead', {}, h('tr', {}, h('th', { colspan: '2', scope: 'col' }, `Revision ${older.revision}`), h('th', { colspan: '2', scope: 'col' }, `Revision ${newer.revision}`))), table(a, b))));
-    dialog.showModal();
-    dialog.querySelector('h2').focus();
-  } catch (error) { say(error.message); }
+  const texts = await Promise.all([older, newer].map(version => api.text(version.path.slice(1), version.since, mostText)));
+  if (texts.includes(null)) throw new Error('Only text can be compared.');
+  const [a, b] = texts.map(text => text.split('\n'));
+  const heading = version => h('th', { colspan: '2', scope: 'col' }, facts(when(version.time) || `Revision ${version.since}`, version.author));
+  showWide(name, Math.max(older.size, newer.size) > mostText && `Only the first ${size(mostText)} are compared`,
+    h('div', { class: 'diff', tabindex: '0', role: 'region', 'aria-label': `From revision ${older.since} to ${newer.since}` },
+      h('table', {}, h('colgroup', {}, ...['number', '', 'number', ''].map(name => h('col', { class: name }))), h('thead', {}, h('tr', {}, heading(older), heading(newer))), table(a, b))));
 }

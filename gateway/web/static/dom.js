@@ -1,8 +1,24 @@
 // Small helpers over the document. Text becomes text nodes: nothing that is stored
 // is ever read as markup.
+import { explain } from './errors.js';
 
-export const $ = id => document.getElementById(id);
+/** @typedef {Node | string | null | undefined | false} Child */
 
+/** @param {string} id */
+export const $ = id => /** @type {HTMLElement} */ (document.getElementById(id));
+/** @param {string} id */
+export const field = id => /** @type {HTMLInputElement} */ ($(id));
+/** @param {'dialog' | 'wide'} id */
+export const dialog = id => /** @type {HTMLDialogElement} */ ($(id));
+
+/** @param {Child[]} children */
+const present = children => children.filter(child => child != null && child !== false);
+
+/**
+ * @template {string} Name
+ * @param {Name} name @param {Record<string, unknown>} attributes @param {Child[]} children
+ * @returns {Name extends keyof HTMLElementTagNameMap ? HTMLElementTagNameMap[Name] : HTMLElement}
+ */
 export function h(name, attributes = {}, ...children) {
   const svg = ['svg', 'rect', 'path'].includes(name);
   const element = svg ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
@@ -11,24 +27,55 @@ export function h(name, attributes = {}, ...children) {
     else if (value === true) element.setAttribute(key, '');
     else if (value !== false && value != null) element.setAttribute(key, value);
   }
-  element.append(...children.filter(child => child != null));
+  element.append(...present(children));
   return element;
 }
 
-// say tells something for a moment, with a button to take it back when it has undo.
+/** Replaces an element's children, leaving out those that are null or false. @param {Element} element @param {Child[]} children */
+export const put = (element, ...children) => element.replaceChildren(...present(children));
+
 let hide;
+
+/**
+ * Tells something for a moment, with a button to take it back when it has undo.
+ * @param {string} text @param {(() => Promise<unknown>) | null} [undo]
+ */
 export function say(text, undo) {
   const status = $('status'), quiet = () => { status.classList.remove('on'); status.replaceChildren(); };
-  const back = async () => {
-    quiet();
-    try { await undo(); say('Undone'); } catch (error) { say(error.message); }
-  };
-  status.replaceChildren(text, ...(undo ? [h('button', { onclick: back }, 'Undo')] : []));
+  const back = () => { quiet(); attempt(async () => { await undo(); say('Undone'); }); };
+  put(status, text, undo && h('button', { onclick: back }, 'Undo'));
   status.classList.add('on');
   clearTimeout(hide);
-  hide = setTimeout(quiet, undo ? 10000 : 4000);
+  hide = setTimeout(quiet, undo ? 15000 : Math.max(4000, 90 * text.length));
 }
 
+/** Does something, and tells why if it fails. @param {() => unknown} action */
+export async function attempt(action) {
+  try { await action(); } catch (error) { if (error.name !== 'AbortError') say(explain(error)); }
+}
+
+/**
+ * Returns a function that has an action run soon: never twice at a time, and once more if it is called meanwhile.
+ * @param {() => unknown} action
+ */
+export function coalesced(action) {
+  let wanted = false, running = false;
+  return async () => {
+    wanted = true;
+    if (running) return;
+    running = true;
+    for (let pause = 50; wanted;) {
+      await new Promise(resolve => setTimeout(resolve, pause));
+      const began = performance.now();
+      wanted = false;
+      await attempt(action);
+      pause = Math.max(250, performance.now() - began); // what is slow gets half of the server's time at most
+    }
+    running = false;
+  };
+}
+
+/** @param {number | undefined} n */
 export function size(n) {
   if (n == null) return '';
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
@@ -37,30 +84,60 @@ export function size(n) {
   return `${i && n < 100 ? n.toFixed(1) : Math.round(n)} ${units[i]}`;
 }
 
-export function when(time) {
-  return time ? new Date(time).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' }) : '';
+/** @param {number} n @param {string} noun */
+export const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`;
+
+/** Joins the parts of a line of facts. @param {(string | false | undefined)[]} parts */
+export const facts = (...parts) => parts.filter(Boolean).join(' · ');
+
+const times = new Intl.DateTimeFormat([], { dateStyle: 'medium', timeStyle: 'short' });
+
+/** @param {string | undefined} time */
+export const when = time => (time ? times.format(new Date(time)) : '');
+
+/**
+ * Shows a form in the dialog, and returns the value of the button that closed it; empty for Escape.
+ * @param {string} question @param {Child[]} children @returns {Promise<string>}
+ */
+export function modal(question, ...children) {
+  const box = dialog('dialog');
+  put(box, h('form', { method: 'dialog' }, h('h2', { id: 'question' }, question), ...children));
+  box.returnValue = '';
+  box.showModal();
+  return new Promise(resolve => { box.onclose = () => resolve(box.returnValue); });
 }
 
-// ask shows a dialog and returns what was typed, true, or null.
-export function ask(question, { text, value, action = 'OK', danger = false } = {}) {
-  const dialog = $('dialog');
-  return new Promise(resolve => {
-    const input = value == null ? null : h('input', { 'aria-label': question, value, spellcheck: 'false' });
-    const form = h('form', { method: 'dialog' }, h('h2', { id: 'question' }, question), text ? h('p', {}, text) : null, input,
-      h('div', { class: 'buttons' }, h('button', { type: 'button', onclick: () => dialog.close('') }, 'Cancel'),
-        h('button', { class: danger ? 'danger' : 'primary', value: 'yes' }, action)));
-    dialog.replaceChildren(form);
-    dialog.returnValue = '';
-    dialog.onclose = () => resolve(dialog.returnValue === 'yes' ? (input ? input.value : true) : null);
-    dialog.showModal();
-    if (input) { input.focus(); input.setSelectionRange(0, value.includes('.') ? value.lastIndexOf('.') : value.length); }
-  });
+export const cancelButton = () => h('button', { type: 'button', onclick: () => dialog('dialog').close('cancel') }, 'Cancel');
+
+/** Asks whether to do something. @param {string} question @param {string} text @param {string} action */
+export async function confirmed(question, text, action, danger = false) {
+  const yes = h('button', { class: danger ? 'primary danger' : 'primary', value: 'yes' }, action);
+  return await modal(question, h('p', {}, text), h('div', { class: 'buttons' }, cancelButton(), yes)) === 'yes';
+}
+
+/** Returns what is wrong with the name of a file or folder; empty if nothing is. @param {string} name */
+export function nameFault(name) {
+  if (!name.trim()) return 'Type a name.';
+  if (name === '.' || name === '..') return `“${name}” cannot be a name.`;
+  return name.includes('/') ? 'A name cannot contain a slash.' : '';
+}
+
+/** Asks for a name, and returns it, or null. @param {string} question @param {string} value @param {string} action */
+export async function askName(question, value, action) {
+  const fault = h('p', { class: 'bad', role: 'alert' });
+  const input = h('input', { 'aria-label': question, value, spellcheck: 'false', oninput: () => { fault.textContent = ''; } });
+  const onclick = event => { if ((fault.textContent = nameFault(input.value))) event.preventDefault(); };
+  const closed = modal(question, input, fault, h('div', { class: 'buttons' }, cancelButton(), h('button', { class: 'primary', value: 'yes', onclick }, action)));
+  input.setSelectionRange(0, value.lastIndexOf('.') > 0 ? value.lastIndexOf('.') : value.length);
+  return await closed === 'yes' ? input.value : null;
 }
 
 const kinds = {
   image: ['png', 'jpg', 'jpeg', 'gif', 'webp', 'avif', 'bmp', 'ico'], audio: ['mp3', 'wav', 'flac', 'm4a', 'ogg', 'oga', 'opus'],
-  video: ['mp4', 'm4v', 'webm', 'ogv'], pdf: ['pdf'],
-  text: ['txt', 'md', 'csv', 'log', 'json', 'yaml', 'yml', 'toml', 'go', 'py', 'js', 'ts', 'c', 'h', 'rs', 'sh', 'css', 'html', 'xml', 'svg', 'dust', 'ini', 'conf', 'mod', 'sum', 'mjs', 'cjs', 'jsx', 'tsx', 'rb', 'java', 'kt', 'php', 'sql', 'lua', 'swift', 'cpp', 'hpp', 'cc', 'cs', 'diff', 'patch', 'tex', 'rst', 'bat', 'ps1', 'lock', 'env', 'gitignore', 'txtar'],
+  video: ['mp4', 'm4v', 'mov', 'webm', 'ogv'], pdf: ['pdf'],
+  text: ['txt', 'md', 'markdown', 'csv', 'tsv', 'log', 'json', 'yaml', 'yml', 'toml', 'go', 'py', 'js', 'ts', 'c', 'h', 'rs', 'sh', 'css', 'html', 'xml', 'svg', 'dust', 'ini', 'conf', 'mod', 'sum', 'mjs', 'cjs', 'jsx', 'tsx', 'rb', 'java', 'kt', 'php', 'sql', 'lua', 'swift', 'cpp', 'hpp', 'cc', 'cs', 'diff', 'patch', 'tex', 'rst', 'bat', 'ps1', 'lock', 'env', 'gitignore', 'txtar'],
 };
-export const ending = name => (name.includes('.') ? name.slice(name.lastIndexOf('.') + 1).toLowerCase() : '');
+/** @param {string} name */
+export const ending = name => name.match(/\.([^./]*)$/)?.[1].toLowerCase() ?? '';
+/** @param {string} name */
 export const kindOf = name => Object.keys(kinds).find(kind => kinds[kind].includes(ending(name))) ?? '';

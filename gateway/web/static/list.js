@@ -1,19 +1,47 @@
-// The rows of a directory. Only those in view are in the document, and of a large
-// directory only the pages near them in memory, so that a million entries cost no more
-// than a screen of them, and any part is one request away.
+// The rows of a folder. Only those in view are in the document, and of a large folder only
+// the pages near them in memory, so that a million entries cost no more than a screen of them.
 import { $, h, size, when, kindOf, ending } from './dom.js';
+import { icon } from './icons.js';
 
-const pageSize = 1000; // that of the server's outlines
-const mostPages = 12;
+/**
+ * @typedef {object} Item
+ * @property {string} path
+ * @property {string} kind
+ * @property {string} name
+ * @property {string} [href]
+ * @property {number} [size]
+ * @property {string} [time]
+ * @property {string} [note] stands beside the name
+ * @property {() => unknown} [restore] has a button, in place of the details
+ *
+ * @typedef {object} Source
+ * @property {number} count
+ * @property {(offset: number) => Promise<Item[]>} page returns pageSize items
+ * @property {(from: number, to: number) => Promise<string[]>} paths returns those of any number of rows
+ */
+
+export const pageSize = 200;
+const mostPages = 24;
 const mostAtOnce = 2;
 const tallest = 8e6; // what browsers draw well, in pixels; beyond, a pixel of the bar is several rows
 
-const key = item => item.path ?? item.name;
-
 export class List {
-  constructor({ fetch, outline, open, choose, menu, failed, selected }) {
-    Object.assign(this, { fetch, outline, open, choose, menu, failed, selected, fresh: new Set() });
-    this.reset();
+  /** @type {Set<string>} The paths that are selected, which need not be in memory as items. */
+  chosen = new Set();
+  /** @type {Set<string>} Paths that somebody has just changed. */
+  fresh = new Set();
+  /** @type {Source} */
+  source = { count: 0, page: async () => [], paths: async () => [] };
+  pages = new Map();
+  drawn = new Map(); // rows by what they show: one that stays keeps the click that is under way
+  under = new Set();
+  active = -1;
+  from = -1;
+  selecting = null;
+
+  /** @param {{open(item: Item): unknown, enlarge(item: Item): unknown, choose(item: Item): unknown, menu(key: string, item?: Item): unknown, failed(error: unknown): unknown, selected(): unknown}} handlers */
+  constructor(handlers) {
+    this.on = handlers;
     this.grid = $('list');
     this.rows = $('rows');
     this.grid.addEventListener('scroll', () => this.draw(), { passive: true });
@@ -21,96 +49,66 @@ export class List {
     new ResizeObserver(() => this.draw()).observe(this.grid);
   }
 
-  reset() { Object.assign(this, { pages: new Map(), count: 0, after: [], at: undefined, bytes: 0, active: -1, from: -1, chosen: new Map() }); }
+  get count() { return this.source.count; }
 
-  get height() { return parseFloat(getComputedStyle(document.documentElement).getPropertyValue('--row')); }
+  get height() { return parseFloat(getComputedStyle(this.grid).getPropertyValue('--row')); }
+
+  /** The offset of the page at the top of the view. */
+  get offset() { return Math.floor(this.grid.scrollTop * this.scale(this.height) / this.height / pageSize) * pageSize || 0; }
 
   item(i) { return this.pages.get(Math.floor(i / pageSize))?.[i % pageSize]; }
 
-  // load reads a directory's beginning; keep says that it is the one that is shown, and
-  // that somebody changed it.
-  async load(keep) {
-    this.abort?.abort();
-    const { signal } = this.abort = new AbortController();
-    const items = await this.fetch('', pageSize, undefined, signal);
-    if (signal.aborted) return;
-    if (items.length === pageSize) this.begin(items, keep); // what is known shows while the rest is counted
-    const outline = items.length < pageSize ? null : await this.outline(signal);
-    if (signal.aborted) return;
-    const { active, chosen, from } = this, name = this.item(active)?.name, top = this.grid.scrollTop;
-    this.reset();
-    this.pages.set(0, items);
-    this.count = outline?.count ?? items.length;
-    this.after = outline?.after ?? [];
-    this.at = outline?.revision;
-    if (keep || outline) {
-      // A name tells the active row again only where it is in memory.
-      const again = outline ? active : items.findIndex(item => item.name === name);
-      const there = outline ? null : new Set(items.map(key));
-      Object.assign(this, { active: Math.min(again, this.count - 1), from, chosen: new Map([...chosen].filter(([name]) => !there || there.has(name))) });
-    }
-    this.draw();
-    this.grid.scrollTop = keep || outline ? top : 0;
-    this.selected();
-  }
-
-  // begin shows the beginning of a large directory.
-  begin(items, keep) {
+  /**
+   * Shows a source, of which one page is at hand. keep says that it is a later state of the one that is shown.
+   * @param {Source} source @param {number} offset @param {Item[]} items @param {boolean} keep
+   */
+  show(source, offset, items, keep) {
+    const path = this.item(this.active)?.path, again = items.findIndex(item => item.path === path);
+    Object.assign(this, { source, pages: new Map([[offset / pageSize, items]]), under: new Set() });
     if (keep) {
-      this.pages.set(0, items);
-      return this.draw();
+      const active = again < 0 ? Math.min(this.active, this.count - 1) : offset + again;
+      if (this.from >= 0) this.from = Math.min(this.count - 1, Math.max(0, this.from + active - this.active));
+      this.active = active;
+      if (this.chosen.size) this.prune();
+    } else {
+      Object.assign(this, { active: -1, from: -1, chosen: new Set(), selecting: null });
+      this.grid.scrollTop = 0;
     }
-    this.reset();
-    this.pages.set(0, items);
-    this.count = items.length;
     this.draw();
-    this.grid.scrollTop = 0;
-    this.selected();
+    this.on.selected();
   }
 
-  // show shows items that are no directory's.
-  show(items) {
-    this.abort?.abort();
-    this.abort = new AbortController();
-    this.reset();
-    for (let i = 0; i < items.length; i += pageSize) this.pages.set(i / pageSize, items.slice(i, i + pageSize));
-    this.count = items.length;
-    this.grid.scrollTop = 0;
-    this.draw();
-    this.selected();
+  // prune unselects what is gone.
+  prune() {
+    const { source, chosen } = this;
+    source.paths(0, source.count).then(paths => {
+      if (source !== this.source) return;
+      const there = new Set(paths);
+      for (const path of chosen) if (!there.has(path)) chosen.delete(path);
+      this.on.selected();
+    }, this.on.failed);
   }
 
   // need fetches the pages of what is in view, a moment after scrolling rests.
   need(pages) {
     clearTimeout(this.soon);
-    this.wanted = pages;
-    if (pages.length) this.soon = setTimeout(() => this.fill(), 60);
+    if (pages.length) this.soon = setTimeout(() => pages.forEach(page => this.fetch(page)), 40);
   }
 
-  async fill() {
-    const { signal } = this.abort;
-    this.under ??= new Set();
-    for (const page of this.wanted) {
-      if (this.pages.has(page) || this.under.has(page) || this.under.size >= mostAtOnce) continue;
-      this.under.add(page);
-      try {
-        const items = await this.fetch(page ? this.after[page - 1] : '', pageSize, this.at, signal);
-        if (!signal.aborted) this.keep(page, items);
-      } catch (error) {
-        if (error.name !== 'AbortError') this.failed(error);
-        return;
-      } finally {
-        this.under.delete(page);
-      }
-      this.draw();
+  async fetch(page) {
+    const { source, pages, under } = this;
+    if (pages.has(page) || under.has(page) || under.size >= mostAtOnce) return;
+    under.add(page);
+    try {
+      pages.set(page, await source.page(page * pageSize));
+      const far = [...pages.keys()].sort((a, b) => Math.abs(b - page) - Math.abs(a - page));
+      for (const other of far.slice(0, Math.max(0, far.length - mostPages))) pages.delete(other);
+    } catch (error) {
+      return source === this.source && this.on.failed(error);
+    } finally {
+      under.delete(page);
     }
-  }
-
-  // keep keeps a page and forgets those that lie farthest from it.
-  keep(page, items) {
-    this.pages.set(page, items);
-    const far = [...this.pages.keys()].sort((a, b) => Math.abs(b - page) - Math.abs(a - page));
-    for (const other of far.slice(0, Math.max(0, far.length - mostPages))) this.pages.delete(other);
+    this.draw();
   }
 
   // scale is how many pixels of rows one pixel of the scroll bar stands for.
@@ -120,59 +118,91 @@ export class List {
   }
 
   draw() {
-    const height = this.height, { scrollTop, clientHeight } = this.grid, scale = this.scale(height), top = scrollTop * scale;
+    const height = this.height;
     this.rows.style.height = `${Math.min(tallest, this.count * height)}px`;
     this.grid.setAttribute('aria-rowcount', this.count);
+    const { scrollTop, clientHeight } = this.grid, top = scrollTop * this.scale(height);
     const first = Math.max(0, Math.floor(top / height) - 8), last = Math.min(this.count, Math.ceil((top + clientHeight) / height) + 8);
-    const rows = [], absent = new Set();
+    const drawn = new Map(), absent = new Set();
     for (let i = first; i < last; i++) {
-      const item = this.item(i), row = item ? this.row(item, i) : h('div', { class: 'row waiting', role: 'row', id: `row-${i}`, 'aria-rowindex': i + 1 }, h('span', { class: 'name', role: 'gridcell' }, '…'));
+      const item = this.item(i), key = JSON.stringify([i, item]), chosen = this.chosen.has(item?.path);
+      const row = this.drawn.get(key) ?? this.row(item, i);
+      drawn.set(key, row);
       row.style.top = `${i * height - top + scrollTop}px`;
-      rows.push(row);
-      if (!item) absent.add(Math.floor(i / pageSize));
+      row.classList.toggle('active', i === this.active);
+      row.setAttribute('aria-selected', chosen);
+      if (item) row.querySelector('input').checked = chosen;
+      else absent.add(Math.floor(i / pageSize));
     }
-    this.rows.replaceChildren(...rows);
-    this.grid.toggleAttribute('aria-activedescendant', false);
+    for (const [key, row] of this.drawn) if (!drawn.has(key)) row.remove();
+    [...drawn.values()].forEach((row, i) => { if (this.rows.children[i] !== row) this.rows.insertBefore(row, this.rows.children[i] ?? null); });
+    this.drawn = drawn;
+    this.grid.removeAttribute('aria-activedescendant');
     if (this.active >= first && this.active < last) this.grid.setAttribute('aria-activedescendant', `row-${this.active}`);
     this.need([...absent]);
   }
 
   row(item, i) {
-    const directory = item.kind === 'directory', kind = directory ? 'dir' : kindOf(item.name), chosen = this.chosen.has(key(item));
-    const click = event => {
+    const row = { role: 'row', id: `row-${i}`, 'aria-rowindex': i + 1 }, cell = (name, ...children) => h('span', { class: name, role: 'gridcell' }, ...children);
+    if (!item) return h('div', { ...row, class: 'row waiting' }, cell('name', '…'));
+    const folder = item.kind === 'directory', modified = event => event.shiftKey || event.ctrlKey || event.metaKey;
+    const then = action => event => { event.preventDefault(); this.go(i); action(item); };
+    const onclick = event => {
       if (event.target.closest('a, button, input')) return;
-      if (event.shiftKey || event.ctrlKey || event.metaKey) return this.pick(i, event.shiftKey);
-      this.go(i);
-      this.choose(item);
+      if (modified(event) || item.restore || event.target.closest('.pick')) this.pick(i, event.shiftKey);
+      else then(this.on.choose)(event);
     };
-    return h('div', { class: `row${this.fresh.has(item.name) ? ' new' : ''}${i === this.active ? ' active' : ''}`, role: 'row', id: `row-${i}`, 'aria-rowindex': i + 1, 'aria-selected': String(chosen), onclick: click, ondblclick: () => this.open(item) },
-      h('span', { class: 'pick', role: 'gridcell' }, h('input', { type: 'checkbox', tabindex: '-1', checked: chosen, 'aria-label': `Select ${item.name}`, onclick: event => this.pick(i, event.shiftKey) })),
-      h('span', { class: 'name', role: 'gridcell' }, h('i', { class: `icon ${kind}`, 'aria-hidden': 'true' }, directory ? '' : ending(item.name).slice(0, 3)),
-        h('a', { href: item.href, tabindex: '-1', onclick: event => { if (!event.ctrlKey && !event.metaKey && !event.shiftKey) { event.preventDefault(); this.go(i); this.open(item); } } }, item.name),
-        item.where ? h('small', {}, item.where) : null),
-      h('span', { role: 'gridcell' }, directory ? '' : size(item.size)), h('span', { role: 'gridcell' }, when(item.time)),
-      h('span', { role: 'gridcell' }, h('button', { class: 'more', tabindex: '-1', 'aria-label': `Details of ${item.name}`, onclick: () => { this.go(i); this.choose(item); } }, '⋯')));
+    const onlink = event => {
+      if (event.shiftKey) { event.preventDefault(); this.pick(i, true); } else if (!modified(event)) then(this.on.open)(event);
+    };
+    const ondblclick = event => { if (!item.restore && !event.target.closest('button, .pick') && !(folder && event.target.closest('a'))) this.on.enlarge(item); };
+    return h('div', { ...row, class: `row${this.fresh.has(item.path) ? ' new' : ''}`, onclick, ondblclick },
+      cell('pick', h('input', { type: 'checkbox', tabindex: '-1', 'aria-label': `Select ${item.name}`, onclick: event => this.pick(i, event.shiftKey) })),
+      cell('name', h('i', { class: `icon ${folder ? 'folder' : kindOf(item.name)}`, 'aria-hidden': 'true' }, folder ? icon('folder') : ending(item.name).slice(0, 3)),
+        h('a', { href: item.href, title: item.name, tabindex: '-1', onclick: onlink }, item.name), item.note && h('small', {}, item.note)),
+      cell('size', folder ? '' : size(item.size)), cell('time', when(item.time)),
+      cell('act', item.restore
+        ? h('button', { tabindex: '-1', 'aria-label': `Restore ${item.name}`, onclick: item.restore }, 'Restore')
+        : h('button', { class: 'quiet bare', tabindex: '-1', 'aria-label': `Details of ${item.name}`, onclick: then(this.on.choose) }, icon('more'))));
   }
 
   // pick selects a row or takes that back; with a range, all from the last on.
   pick(i, range) {
-    if (range && this.from >= 0) for (let j = Math.min(i, this.from); j <= Math.max(i, this.from); j++) this.set(j, true);
-    else this.set(i, !this.chosen.has(key(this.item(i) ?? {})));
-    this.from = i;
-    this.active = i;
-    this.grid.focus({ preventScroll: true }); // the box that had it is redrawn
+    const path = this.item(i)?.path;
+    if (range && this.from >= 0) this.select(Math.min(i, this.from), Math.max(i, this.from) + 1);
+    else if (path && !this.chosen.delete(path)) this.chosen.add(path);
+    this.from = this.active = i;
+    this.grid.focus({ preventScroll: true });
     this.draw();
-    this.selected();
+    this.on.selected();
   }
 
-  set(i, on) {
-    const item = this.item(i);
-    if (!item) return;
-    if (on) this.chosen.set(key(item), item);
-    else this.chosen.delete(key(item));
+  // select selects rows, whether or not they are in memory.
+  select(from, to) {
+    const { chosen } = this, near = to - from <= pageSize ? Array.from({ length: to - from }, (_, i) => this.item(from + i)?.path) : [undefined];
+    const add = paths => { for (const path of paths) chosen.add(path); };
+    const done = () => { this.draw(); this.on.selected(); };
+    if (!near.includes(undefined)) add(near);
+    else {
+      const selecting = this.selecting = Promise.all([this.source.paths(from, to), this.selecting]).then(([paths]) => add(paths), this.on.failed).then(() => {
+        if (this.selecting === selecting) this.selecting = null;
+        done();
+      });
+    }
+    done();
   }
 
-  clear() { this.chosen.clear(); this.from = -1; this.draw(); this.selected(); }
+  /** Returns the paths that are selected, once all of them are known. @returns {Promise<string[]>} */
+  async selection() {
+    await this.selecting;
+    return [...this.chosen];
+  }
+
+  clear() {
+    Object.assign(this, { from: -1, chosen: new Set(), selecting: null });
+    this.draw();
+    this.on.selected();
+  }
 
   // go makes a row the active one and brings it into view.
   go(i) {
@@ -187,14 +217,15 @@ export class List {
     const item = this.item(this.active), page = Math.max(1, Math.floor(this.grid.clientHeight / this.height) - 1);
     const to = { ArrowDown: this.active + 1, ArrowUp: this.active - 1, PageDown: this.active + page, PageUp: this.active - page, Home: 0, End: this.count - 1 }[event.key];
     if (to !== undefined && this.count) {
-      if (event.shiftKey && this.active >= 0 && ['ArrowDown', 'ArrowUp'].includes(event.key)) { if (this.from < 0) this.set(this.active, true); this.from = this.active; this.set(Math.max(0, Math.min(this.count - 1, to)), true); this.selected(); }
+      const before = this.active;
       this.go(to);
-    } else if (event.key === 'Enter' && item) this.open(item);
+      if (event.shiftKey && before >= 0) this.select(Math.min(before, this.active), Math.max(before, this.active) + 1);
+    } else if (event.key === 'Enter' && item) (item.restore ?? this.on.open)(item);
     else if (event.key === ' ' && item) this.pick(this.active, event.shiftKey);
-    else if (event.key === 'i' && item) this.choose(item);
-    else if (event.key === 'a' && (event.ctrlKey || event.metaKey)) { for (let i = 0; i < Math.min(this.count, 4096); i++) this.set(i, true); this.draw(); this.selected(); }
-    else if (event.key === 'Escape' && this.chosen.size) { event.stopPropagation(); this.clear(); }
-    else if (['Delete', 'F2', 'Backspace'].includes(event.key)) this.menu(event.key, item);
+    else if (event.key === 'i' && item && !item.restore) this.on.choose(item);
+    else if (event.key.toLowerCase() === 'a' && (event.ctrlKey || event.metaKey)) this.select(0, this.count);
+    else if (event.key === 'Escape' && (this.chosen.size || this.selecting)) { event.stopPropagation(); this.clear(); }
+    else if (['Delete', 'F2', 'Backspace'].includes(event.key)) this.on.menu(event.key, item);
     else return;
     event.preventDefault();
   }

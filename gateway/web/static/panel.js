@@ -1,73 +1,132 @@
-// What is known of one file or directory: a preview, its versions, its chunks.
-import { $, h, size, when, kindOf, say } from './dom.js';
-import * as api from './api.js';
+// What is known of one file or folder: a preview, its versions, its chunks.
+import * as actions from './actions.js';
 import { client } from './api.js';
 import { compare } from './diff.js';
-import { fill } from './preview.js';
+import { $, h, put, attempt, count, facts, kindOf, say, size, when } from './dom.js';
+import { save, saveFolder } from './download.js';
+import { explain } from './errors.js';
+import { enlarge } from './folder.js';
+import { iconButton } from './icons.js';
+import { shareDialog } from './links.js';
+import { preview } from './preview.js';
 import { drawSharing } from './sharing.js';
+import { editable, go, join, nameOf, open, place, user, within } from './state.js';
+import { view } from './viewer.js';
 
-// shown is the file or directory whose details are open.
-export let shown = null;
+const firstVersions = 8;
 
-export function close() { shown = null; $('panel').hidden = true; $('panel').replaceChildren(); }
+// shown is the file or folder whose details are open, with its path and the revision at which it was read.
+let shown = null;
 
-export function title(text) {
-  return h('div', { class: 'title' }, h('h2', { tabindex: '-1' }, text), h('button', { 'aria-label': 'Close the details', onclick: close }, '✕'));
+export function hide() {
+  shown = null;
+  $('panel').hidden = true;
+  put($('panel'));
+}
+
+export function close() {
+  if ($('panel').hidden || $('panel').classList.contains('alone')) return;
+  hide();
+  go({ open: '' }, { replace: true });
+  $('list').focus({ preventScroll: true });
+}
+
+export function title(text, subtitle) {
+  const back = () => (place.open && history.state?.opened ? history.back() : close());
+  return h('div', { class: 'title' }, h('div', {}, h('h2', { tabindex: '-1' }, text), subtitle && h('p', { class: 'soft' }, subtitle)), iconButton('close', 'Close the details', back, 'quiet bare'));
 }
 
 export function show(...children) {
   shown = null;
   $('panel').hidden = false;
-  $('panel').replaceChildren(...children);
-  $('panel').querySelector('h2').focus({ preventScroll: true });
+  put($('panel'), ...children);
+  // The keys stay with the list, unless the details cover it.
+  if (document.activeElement !== $('list') || getComputedStyle($('panel')).position === 'fixed') $('panel').querySelector('h2').focus({ preventScroll: true });
 }
 
 // tell says in the open details what somebody did to what they show. They stay as they
-// are until again is asked for: somebody may be reading.
-export function tell(text, again) {
-  $('panel').querySelector('.told')?.remove();
-  $('panel').querySelector('.title').after(h('p', { class: 'told', role: 'status' }, text, again ? h('button', { onclick: again }, 'Show') : null));
+// are until they are asked for again: somebody may be reading.
+function tell(text, path) {
+  const { kind } = shown, again = () => (path === place.open ? details(path) : open(path, kind === 'file'));
+  $('panel').querySelector('.banner')?.remove();
+  $('panel').querySelector('.title').after(h('p', { class: 'banner', role: 'status' }, h('span', {}, text), path !== undefined && h('button', { onclick: again }, 'Show')));
 }
 
-export async function details(path, item, { at, write, restorable, whole, actions }) {
-  const directory = item.kind === 'directory', name = item.name || 'This file';
-  const preview = h('div', { class: 'preview' }), versions = h('ul', { class: 'versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
-  const download = h('button', { class: 'primary', onclick: () => save(path, directory, at) }, directory ? 'Download as zip' : 'Download');
-  show(title(name), directory ? '' : preview,
-    h('div', { class: 'buttons' }, download, ...(write && !at ? [h('button', { onclick: actions.rename }, 'Rename'), h('button', { onclick: actions.move }, 'Move'), h('button', { class: 'danger', onclick: actions.remove }, 'Delete')] : []),
-      at && restorable ? h('button', { onclick: () => restore(path, at) }, 'Restore') : null,
-      actions.share ? h('button', { onclick: actions.share }, 'Share') : null),
-    h('dl', { class: 'facts' }, ...[['Size', directory ? '' : `${size(item.size)}${item.size >= 1024 ? ` (${item.size.toLocaleString()} bytes)` : ''}`], ['Changed', when(item.time)], ['Revision', item.revision], ['SHA-256', item.digest?.['#sha256'] ?? '']]
-      .filter(([, value]) => value !== '' && value !== undefined).flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, String(value))])),
-    sharing, item.entity ? h('h3', {}, 'Versions') : '', versions);
-  shown = item;
-  if (!directory) fill(preview, path, at, item);
+// changed tells what a commit did to what is shown.
+export function changed(commit) {
+  if (!shown || place.at || commit.revision <= shown.read) return;
+  const change = commit.changes.find(({ entity }) => entity === shown.entity), by = commit.author ? ` by ${commit.author}` : '';
+  if (change?.action === 'moved') tell(`It is ${change.path} now.`, join(change.path));
+  else if (commit.more || commit.changes.some(({ path, from = path }) => within(shown.path, join(path)) || within(shown.path, join(from)))) catchUp(by);
+}
+
+// catchUp tells if the path has something else now than is shown.
+export async function catchUp(by = '') {
+  const mine = shown;
+  if (!mine || place.at) return;
+  const now = await client.listing(mine.path, { limit: 1 }).then(({ node }) => node, error => (error.http === 404 ? null : mine));
+  if (mine !== shown) return;
+  if (!now) {
+    const removed = await client.history(mine.path, mine.read, { entity: true }).then(all => all.at(-1).removed, () => false);
+    if (mine === shown && (removed || !$('panel').querySelector('.banner'))) tell(removed ? `It was deleted${by}.` : 'It is not here any more.');
+  } else if (now.digest?.['#sha256'] !== mine.digest?.['#sha256']) tell(`It was changed${by}.`, mine.path);
+  else $('panel').querySelector('.banner')?.remove();
+}
+
+function tools(path, node) {
+  const { at } = place, tool = (name, label, action, classes = '') => iconButton(name, label, () => attempt(action), `quiet ${classes}`);
+  return h('div', { class: 'tiles' },
+    tool('download', 'Download', () => (node.kind === 'file' ? save : saveFolder)(path, at), 'main'),
+    user.name && !user.link ? tool('link', 'Share', () => shareDialog(path, at)) : null,
+    at && user.write ? tool('restore', 'Restore', () => actions.restore([path], at)) : null,
+    editable() && tool('rename', 'Rename', () => actions.rename(path)),
+    editable() && tool('move', 'Move', () => actions.move([path])),
+    user.write && tool('copy', 'Copy', () => actions.copy([path])),
+    editable() && tool('trash', 'Delete', () => actions.remove([path]), 'danger'));
+}
+
+// details shows the file or folder at a path, at the place's revision.
+export async function details(path) {
+  const { at } = place, waiting = title(nameOf(path));
+  show(waiting);
+  let listing;
+  try { listing = await client.listing(path, { at, limit: 1 }); } catch (error) { return waiting.after(h('p', { class: 'notice' }, explain(error))); }
+  if (!waiting.isConnected) return;
+  const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size };
+  const versions = h('ul', { class: 'entries versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
+  const figures = [['Size', isFile && count(node.size, 'byte')], ['Revision', String(node.revision)], ['SHA-256', node.digest?.['#sha256']]].filter(([, value]) => value);
+  show(title(node.name, facts(isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
+    isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
+      preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
+    tools(path, node), h('h3', {}, 'Versions'), versions, sharing,
+    h('dl', { class: 'facts' }, ...figures.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value)])));
+  shown = { ...node, path, read: listing.revision };
   try {
-    const all = item.entity ? await client.history(path, at) : [];
-    versions.append(...all.reverse().map((version, i) => h('li', {}, h('span', {}, `Revision ${version.since}`, h('small', {}, `${when(version.time)}${version.size == null ? '' : ` · ${size(version.size)}`}${version.name === item.name ? '' : ` · as ${version.name}`}`)),
-      directory ? null : h('span', { class: 'buttons' },
-        i + 1 < all.length && kindOf(name) === 'text' ? h('button', { onclick: () => compare(name, all[i + 1], version) }, 'Diff') : null,
-        h('button', { onclick: () => fill(preview, pathOf(version), version.since, version) }, 'View'),
-        h('button', { onclick: () => save(pathOf(version), false, version.since) }, 'Save'),
-        i > 0 && restorable ? h('button', { onclick: () => restore(path, version.since, pathOf(version)) }, 'Restore') : null))));
-    if (!directory) await drawSharing(sharing, path, all.filter(version => !at || version.since <= at), { at, whole });
-  } catch (error) { say(error.message); }
+    const all = (await client.history(path, at)).reverse();
+    listVersions(versions, path, all, firstVersions);
+    if (isFile) await drawSharing(sharing, path, all.filter(version => version.kind === 'file' && version.since <= listing.revision), { at, whole: user.whole });
+  } catch (error) { put(versions, h('li', {}, explain(error))); }
 }
 
-// pathOf returns where a version was, which may be an earlier name.
-const pathOf = version => version.path.slice(1);
+const content = version => version?.digest?.['#sha256'];
 
-async function restore(path, revision, from = path) {
-  try {
-    await client.copy({ from, at: revision, to: path, replace: true });
-    say(`Restored as it was at revision ${revision}`);
-  } catch (error) { say(error.message); }
-}
-
-// save downloads a file, or a directory as a zip, of some of its children only.
-export function save(path, directory, at, only) {
-  const link = h('a', { href: api.address('files', path, { at, format: directory ? 'zip' : undefined, only }), download: '' });
-  document.body.append(link);
-  link.click();
-  link.remove();
+// listVersions lists the first of a path's versions, the newest first.
+function listVersions(list, path, all, most) {
+  put(list, ...all.slice(0, most).map((version, i) => {
+    const older = all[i + 1], file = { path: join(version.path), at: version.since, name: version.name, size: version.size };
+    const date = when(version.time) || `Revision ${version.since}`, current = !all[0].until && (user.link || join(all[0].path) === path) ? all[0] : null;
+    const button = (label, action) => h('button', { onclick: () => attempt(action) }, label);
+    const restore = async () => {
+      await (file.path === path ? client.restore([path], file.at) : client.copy({ from: file.path, at: file.at, to: path, replace: true }));
+      say(`Restored as it was on ${date}`);
+      if (place.open === path) await details(path);
+    };
+    return h('li', {},
+      h('span', { title: `Revision ${version.since}` }, date,
+        h('small', {}, version === current && !user.bound && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`))),
+      version.kind === 'file' && h('span', { class: 'buttons' },
+        user.write && content(version) !== content(current) && button('Restore', restore),
+        content(older) && content(older) !== content(version) && kindOf(version.name) === 'text' && button('Diff', () => compare(version.name, older, version)),
+        button('View', () => view(file, facts(date, version.author && `by ${version.author}`))), button('Save', () => save(file.path, file.at))));
+  }), all.length > most && h('li', {}, h('button', { class: 'link', onclick: () => listVersions(list, path, all, most + 200) }, `${count(all.length - most, 'earlier version')}…`)));
 }

@@ -1,12 +1,13 @@
 // What a file looks like.
-import { h, size, kindOf, ending } from './dom.js';
+import { h, put, size, kindOf, ending } from './dom.js';
 import * as api from './api.js';
+import { explain } from './errors.js';
 
 export const mostText = 256 << 10;
 const mostColored = 128 << 10;
 
 // What the highlighter calls what a name ends in, where that is another word.
-const languages = { h: 'c', yml: 'yaml', toml: 'ini', conf: 'ini', html: 'xml', svg: 'xml', sh: 'bash', txt: '', log: '', csv: '', dust: 'json', mod: 'go', mjs: 'javascript', htm: 'xml', hpp: 'cpp', cc: 'cpp' };
+const languages = { h: 'c', yml: 'yaml', toml: 'ini', conf: 'ini', html: 'xml', svg: 'xml', sh: 'bash', txt: '', log: '', csv: '', tsv: '', dust: 'json', mod: 'go', mjs: 'javascript', htm: 'xml', hpp: 'cpp', cc: 'cpp' };
 
 // colored returns a text as nodes, with spans about its words. The highlighter's own
 // answer is markup, which a page that shows what anybody stored must not take.
@@ -19,18 +20,37 @@ async function colored(text, name) {
   return [node(highlighter.highlight(text, { language, ignoreIllegals: true })._emitter.rootNode)].flat(Infinity);
 }
 
-export function fill(preview, path, at, item) {
-  const url = api.address('files', path, { at, inline: true }), kind = kindOf(item.name || path);
-  const failed = () => preview.replaceChildren(h('p', {}, 'It cannot be shown.'));
-  if (kind === 'image') preview.replaceChildren(h('img', { src: url, alt: `Preview of ${item.name}`, onerror: failed }));
-  else if (kind === 'audio' || kind === 'video') preview.replaceChildren(h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': `Preview of ${item.name}`, onerror: failed }));
-  else if (kind === 'pdf') preview.replaceChildren(h('iframe', { src: url, title: `Preview of ${item.name}` }));
-  else if (kind === 'text' || item.size <= 64 << 10) {
-    api.text(path, at, mostText).then(async text => {
-      if (text.includes('\0') || text.includes('\ufffd')) return preview.replaceChildren(h('p', {}, 'There is no preview of this kind of file.'));
-      const shown = h('pre', { tabindex: '0', 'aria-label': 'Content' }, text || ' ');
-      preview.replaceChildren(shown, ...(item.size > mostText ? [h('p', {}, `The first ${size(mostText)} of ${size(item.size)}.`)] : []));
-      if (text) shown.replaceChildren(...await colored(text, item.name || path));
-    }).catch(failed);
-  } else preview.replaceChildren(h('p', {}, 'There is no preview of this kind of file.'));
+// The modules that render a kind of text, by what its name ends in.
+const renderers = { md: './markdown.js', markdown: './markdown.js', csv: './table.js', tsv: './table.js' };
+
+const notice = text => h('p', { class: 'notice' }, text);
+const none = () => notice('There is no preview of this kind of file.');
+
+async function source(text, name) {
+  const shown = h('pre', { tabindex: '0', 'aria-label': 'Content' });
+  for (const node of await colored(text || ' ', name)) shown.append(node);
+  return shown;
+}
+
+async function fillText(place, file) {
+  const text = await api.text(file.path, file.at, mostText), cut = file.size > mostText;
+  if (text === null) return put(place, none());
+  const render = text && renderers[ending(file.name)] && (await import(renderers[ending(file.name)])).render;
+  const draw = async rendered => put(place,
+    rendered ? await render(text, { ...file, cut }) : await source(text, file.name),
+    (cut || render) && h('div', { class: 'foot' }, h('span', {}, cut ? `The first ${size(mostText)} of ${size(file.size)}` : ''),
+      render && h('button', { class: 'link', onclick: () => draw(!rendered) }, rendered ? 'Source' : 'Rendered')));
+  await draw(Boolean(render));
+}
+
+/** Returns an element that shows a file. @param {{path: string, at: number, name: string, size: number}} file */
+export function preview(file) {
+  const url = api.address('files', file.path, { at: file.at, inline: true }), kind = kindOf(file.name), label = `Preview of ${file.name}`;
+  const place = h('div', { class: 'preview' }), onerror = () => put(place, notice('This browser cannot show it.'));
+  if (kind === 'image') put(place, h('img', { src: url, alt: label, onerror }));
+  else if (kind === 'audio' || kind === 'video') put(place, h(kind, { src: url, controls: true, preload: 'metadata', 'aria-label': label, onerror }));
+  else if (kind === 'pdf') put(place, h('iframe', { src: url, title: label }));
+  else if (kind === 'text' || file.size <= 64 << 10) fillText(place, file).catch(error => put(place, notice(explain(error))));
+  else put(place, none());
+  return place;
 }

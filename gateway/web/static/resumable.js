@@ -1,6 +1,6 @@
 // Uploads that go on after a break, by the tus protocol 1.0: a broken connection is
 // tried again by itself, and after a reload the same file continues where it was.
-import { Problem, client, send } from './api.js';
+import { canceled, client, send } from './api.js';
 
 const pieceSize = 32 << 20;
 const waits = [500, 1000, 2000, 4000, 8000, 15000, 30000]; // in milliseconds, between tries
@@ -53,12 +53,12 @@ export function put(path, file, tell, id) {
   const run = async () => {
     for (let failed = 0, known = Boolean(id), before = 0; ;) {
       try {
-        if (!id) id = await client.beginUpload(path, file.size, { metadata: { modified: String(file.lastModified) } });
-        if (stopped) throw new Problem(0, { message: 'canceled: nothing was stored' });
+        if (!id) id = await client.beginUpload(path, file.size, { modified: new Date(file.lastModified), metadata: { modified: String(file.lastModified) } });
+        if (stopped) throw canceled();
         const held = () => piece();
         return await (navigator.locks ? navigator.locks.request(address(id), held) : held());
       } catch (error) {
-        if (stopped) throw new Problem(0, { message: 'canceled: nothing was stored' });
+        if (stopped) throw canceled();
         if (error.http === 404 && known) { id = undefined; known = false; continue; } // it has expired: begin again
         const passes = !error.http || error.http === 409 || error.http === 423 || error.http === 429 || error.http >= 500;
         if (!passes || failed === waits.length) throw error;
@@ -68,6 +68,9 @@ export function put(path, file, tell, id) {
       }
     }
   };
-  upload.done = run().then(async () => (await client.history(path).catch(() => [])).length > 1); // it is stored, whatever that answers
+  upload.done = run().then(async () => {
+    const [before, now] = (await client.history(path).catch(() => [])).slice(-2); // it is stored, whatever that answers
+    return Boolean(now) && before.until === now.since;
+  });
   return upload;
 }

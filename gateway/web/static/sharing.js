@@ -1,14 +1,15 @@
 // What a file shares with its earlier versions and with other files.
-import { h } from './dom.js';
+import { h, count } from './dom.js';
+import { explain } from './errors.js';
+import { addressOf } from './state.js';
 import { client } from './api.js';
 
 // These bound the requests that opening a file makes.
 const mostVersions = 5, mostCopies = 5, firstEffort = 10000;
 
-const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`;
 const digestsOf = async ({ digest }) => ((await client.call('manifest', { digest })).chunks ?? []).map(chunk => chunk.digest['#sha256']);
 const total = chunks => chunks.reduce((sum, chunk) => sum + chunk.size, 0);
-const link = (path, at) => h('a', { href: `#/${path.split('/').slice(1, -1).map(encodeURIComponent).join('/')}${at ? `?at=${at}` : ''}` }, path);
+const link = (path, at) => h('a', { href: addressOf(path.slice(1), at) }, path);
 
 function picture(chunks, size, classOf) {
   let offset = 0;
@@ -58,6 +59,6 @@ async function draw(place, path, [file, ...older], { at, whole, effort }, furthe
 // drawSharing begins with a quick comparison, and offers a longer one. A failure shows in
 // place: the file may just have been deleted, and a message would replace the offer to undo.
 export function drawSharing(place, path, versions, view) {
-  const attempt = effort => draw(place, path, versions, { ...view, effort }, () => attempt()).catch(error => place.replaceChildren(h('small', {}, error.message)));
+  const attempt = effort => draw(place, path, versions, { ...view, effort }, () => attempt()).catch(error => place.replaceChildren(h('small', {}, explain(error))));
   return attempt(firstEffort);
 }

@@ -1,41 +1,71 @@
 // Uploads: a few at a time, each whole or not at all on the server.
-import { $, h, size } from './dom.js';
+import { $, h, put, attempt, count, facts, size } from './dom.js';
 import * as api from './api.js';
+import { explain } from './errors.js';
+import { iconButton } from './icons.js';
 import * as resumable from './resumable.js';
+import { join } from './state.js';
 
 const atOnce = 3;
-const waiting = [];
-let active = 0, can = false, unfinished = [];
+const mostDone = 20; // rows of finished uploads
+const rateWindow = 5000; // in milliseconds
 
-function heading() {
+const active = new Set();
+let waiting = [], can = false, unfinished = [];
+
+// batch counts what was added since nothing was under way. Its bytes leave out what failed.
+let batch;
+
+const summary = h('span', { class: 'summary' }), overall = h('progress', { max: 1, value: 0, 'aria-label': 'All uploads' }), rows = h('div', { class: 'rows', tabindex: '0', role: 'group', 'aria-label': 'Files' });
+const cancelAll = h('button', { onclick: () => { stopWaiting(); for (const one of active) one.cancel(); } }, 'Cancel all');
+const close = iconButton('close', 'Close the list of uploads', () => { $('uploads').hidden = true; rows.replaceChildren(); }, 'quiet bare');
+put($('uploads'), h('div', { class: 'line' }, h('h2', {}, 'Uploads'), summary, cancelAll, close), overall, rows);
+
+addEventListener('beforeunload', event => { if (active.size) event.preventDefault(); });
+
+function summarize() {
+  const busy = active.size > 0;
   $('uploads').hidden = false;
-  if ($('uploads').firstChild) return;
-  $('uploads').append(h('h2', {}, 'Uploads', h('button', { 'aria-label': 'Close the list of uploads', onclick: () => { $('uploads').hidden = true; } }, '✕')));
+  cancelAll.hidden = overall.hidden = !busy;
+  close.hidden = busy;
+  if (!batch) return;
+  const sent = [...active].reduce((sum, one) => sum + one.sent, batch.doneBytes), now = performance.now();
+  batch.samples = [...batch.samples.filter(([time]) => now - time < rateWindow), [now, batch.moved]];
+  const [then, before] = batch.samples[0], rate = now - then > 200 ? 1000 * (batch.moved - before) / (now - then) : 0;
+  const seconds = Math.ceil((batch.bytes - sent) / rate), left = seconds < 90 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+  overall.value = sent / Math.max(1, batch.bytes);
+  summary.textContent = busy
+    ? facts(`${batch.done.toLocaleString()} of ${count(batch.files, 'file')}`, `${size(sent)} of ${size(batch.bytes)}`, rate > 0 && `${size(rate)}/s`, rate > 0 && `${left} left`)
+    : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.done < batch.files && `${(batch.files - batch.done).toLocaleString()} not`);
 }
 
 function row(one, ...buttons) {
-  one.progress ??= h('progress', { max: 1, value: 0, 'aria-label': `Upload of ${one.path}` });
+  one.progress = h('progress', { max: 1, value: 0, 'aria-label': `Upload of ${one.path}` });
   one.note = h('span', { title: one.path }, one.path);
   one.buttons = h('span', { class: 'buttons' }, ...buttons);
   one.detail = h('small', {});
-  one.row = h('div', { class: 'upload' }, one.note, one.buttons, one.progress, one.detail);
-  $('uploads').append(one.row);
+  one.row = h('div', { class: 'upload' }, one.note, one.detail, one.progress, one.buttons);
+  rows.prepend(one.row);
 }
 
 function clear(one) {
   one.row.remove();
-  if (!$('uploads').querySelector('.upload')) { $('uploads').hidden = true; $('uploads').replaceChildren(); }
+  if (!rows.firstChild) $('uploads').hidden = true;
 }
 
 // add uploads files of {path, file}.
 export function add(files) {
-  heading();
-  for (const { path, file } of files) {
+  if (!files.length) return;
+  if (!active.size) {
+    batch = { files: 0, done: 0, bytes: 0, doneBytes: 0, moved: 0, samples: [] };
+    const clock = setInterval(() => (active.size ? summarize() : clearInterval(clock)), 250);
+  }
+  for (const { path, file, id } of files) {
     const left = unfinished.find(other => resumable.same(other, path, file));
     if (left) forget(left);
-    const one = { path, file, id: left?.id };
-    row(one, h('button', { 'aria-label': `Cancel ${path}`, onclick: () => cancel(one) }, 'Cancel'));
-    waiting.push(one);
+    waiting.push({ path, file, id: id ?? left?.id, sent: 0 });
+    batch.files++;
+    batch.bytes += file.size;
   }
   next();
 }
@@ -45,50 +75,66 @@ function forget(left) {
   left.row.remove();
 }
 
-function cancel(one) {
-  const i = waiting.indexOf(one);
-  if (i < 0) return one.cancel?.();
-  waiting.splice(i, 1);
-  if (one.id) resumable.discard(one.id).catch(() => {});
-  clear(one);
+function stopWaiting() {
+  for (const one of waiting) {
+    batch.bytes -= one.file.size;
+    if (one.id) resumable.discard(one.id).catch(() => {}); // it expires anyway
+  }
+  waiting = [];
 }
 
 function next() {
-  while (active < atOnce && waiting.length) {
-    active++;
-    run(waiting.shift()).finally(() => { active--; next(); });
+  while (active.size < atOnce && waiting.length) {
+    const one = waiting.shift();
+    active.add(one);
+    run(one).finally(() => { active.delete(one); next(); });
   }
+  summarize();
 }
 
 async function run(one) {
-  const tell = done => { one.progress.value = done; };
-  const upload = can && one.file.size >= resumable.smallest ? resumable.put(one.path, one.file, tell, one.id) : api.put(one.path, one.file, tell);
-  one.cancel = upload.cancel;
+  row(one, h('button', { 'aria-label': `Cancel ${one.path}`, onclick: () => one.cancel() }, 'Cancel'));
+  const tell = done => {
+    const sent = done * one.file.size;
+    if (one.sent || !one.id) batch.moved += Math.max(0, sent - one.sent); // what had arrived before has no rate
+    one.progress.value = done;
+    one.sent = sent;
+  };
+  let upload;
   try {
+    upload = can && one.file.size >= resumable.smallest ? resumable.put(one.path, one.file, tell, one.id) : api.put(one.path, one.file, tell);
+    one.cancel = upload.cancel;
     const replaced = await upload.done;
-    one.progress.value = 1;
+    tell(1);
+    batch.done++;
+    batch.doneBytes += one.file.size;
     one.note.textContent = `✓ ${one.path}`;
+    one.row.classList.add('done');
     one.buttons.replaceChildren();
-    if (replaced) one.detail.textContent = 'It replaced a file: the one before is among its versions';
+    one.detail.textContent = replaced ? 'It replaced a file: the one before is among its versions' : size(one.file.size);
+    rows.querySelectorAll('.done')[mostDone]?.remove();
   } catch (error) {
-    one.detail.textContent = error.message;
+    batch.bytes -= one.file.size;
+    one.detail.textContent = explain(error);
     one.detail.className = 'bad';
-    const again = () => { clear(one); one.id = upload.id; add([one]); };
+    one.row.classList.add('failed');
+    const again = () => { clear(one); add([{ ...one, id: upload?.id }]); };
     one.buttons.replaceChildren(h('button', { 'aria-label': `Upload ${one.path} again`, onclick: again }, 'Again'),
-      h('button', { 'aria-label': `Remove ${one.path} from the list`, onclick: () => clear(one) }, '✕'));
+      iconButton('close', `Remove ${one.path} from the list`, () => clear(one), 'quiet bare'));
   }
 }
 
 // start shows what an earlier page left unfinished. A page cannot open a file again by
 // itself: somebody has to choose it.
 export async function start() {
+  if (can) return;
   try { unfinished = await resumable.unfinished(); } catch (error) {
     if (error.http) return; // the server takes every upload in one request
     throw error;
   }
   can = true;
   for (const one of unfinished) {
-    heading();
+    summarize();
     row(one, h('button', { 'aria-label': `Choose the file again to continue ${one.path}`, onclick: () => choose(one) }, 'Continue…'),
       h('button', { 'aria-label': `Discard ${one.path}`, onclick: () => resumable.discard(one.id).catch(() => {}).then(() => { forget(one); clear(one); }) }, 'Discard'));
     one.progress.value = one.offset / one.size;
@@ -109,7 +155,7 @@ function choose(one) {
 }
 
 // dropped returns the files of a drop, those in folders too, and folders without any.
-export async function dropped(transfer) {
+async function dropped(transfer) {
   const entries = [...transfer.items].map(item => item.webkitGetAsEntry?.()).filter(Boolean);
   if (!entries.length) return { files: [...transfer.files].map(file => ({ path: file.name, file })), empty: [] };
   const files = [], empty = [];
@@ -124,4 +170,26 @@ export async function dropped(transfer) {
   };
   for (const entry of entries) await walk(entry);
   return { files, empty };
+}
+
+// acceptDrops has files that are dropped anywhere on the page uploaded to the folder that
+// target returns; none are taken while that is null.
+export function acceptDrops(target) {
+  let dragging = 0;
+  const accepted = event => event.dataTransfer?.types.includes('Files') && target() !== null;
+  addEventListener('dragenter', event => { if (accepted(event)) { dragging++; $('drop').hidden = false; } });
+  addEventListener('dragleave', event => { if (accepted(event) && --dragging <= 0) $('drop').hidden = true; });
+  addEventListener('dragover', event => { if (accepted(event)) event.preventDefault(); });
+  addEventListener('drop', event => {
+    if (!accepted(event)) return;
+    event.preventDefault();
+    dragging = 0;
+    $('drop').hidden = true;
+    const into = target();
+    attempt(async () => {
+      const { files, empty } = await dropped(event.dataTransfer);
+      add(files.map(({ path, file }) => ({ path: join(into, path), file })));
+      for (const path of empty) await api.makeFolder(join(into, path));
+    });
+  });
 }

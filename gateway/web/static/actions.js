@@ -1,0 +1,134 @@
+// What can be done to files and folders: each asks, does it, and says what came of it. Those
+// that return a boolean return whether it was done.
+import { Problem, client, makeFolder } from './api.js';
+import { askName, confirmed, count, say } from './dom.js';
+import { explain } from './errors.js';
+import { pickFolder } from './picker.js';
+import { go, join, nameOf, parentOf, place, within } from './state.js';
+
+// What one request takes.
+const mostPaths = 4096, mostCharacters = 2e6;
+
+/** @param {string[]} paths */
+const describe = paths => (paths.length === 1 ? nameOf(paths[0]) || 'everything' : count(paths.length, 'item'));
+
+/** Leaves out the paths that lie beneath others, as those of a search may. @param {string[]} paths */
+export function outermost(paths) {
+  const all = new Set(paths);
+  /** @param {string} path @returns {boolean} */
+  const covered = path => path.includes('/') && (all.has(parentOf(path)) || covered(parentOf(path)));
+  return paths.filter(path => !covered(path));
+}
+
+/** @param {string[]} paths */
+function* batches(paths) {
+  for (let start = 0, end = 0; start < paths.length; start = end) {
+    for (let characters = 0; end < paths.length && end - start < mostPaths && characters < mostCharacters; end++) characters += paths[end].length;
+    yield paths.slice(start, end);
+  }
+}
+
+/** Returns what takes back some commits, or null. @param {number[]} revisions */
+const undoing = revisions => (revisions.length ? async () => { for (const revision of [...revisions].reverse()) await client.undo(revision); } : null);
+
+/**
+ * Sends any number of paths in requests, and says how far that came. A request may return its commit, which can then be undone.
+ * @param {string} did @param {string[]} paths @param {Iterable<string[]>} parts @param {(paths: string[]) => Promise<number | void>} send
+ */
+async function each(did, paths, parts, send) {
+  const revisions = [];
+  let done = 0;
+  const progress = () => `${did} ${done.toLocaleString()} of ${count(paths.length, 'item')}`;
+  try {
+    for (const part of parts) {
+      if (done) say(`${progress()}…`);
+      const revision = await send(part);
+      if (revision) revisions.push(revision);
+      done += part.length;
+    }
+    say(`${did} ${describe(paths)}`, undoing(revisions));
+  } catch (error) {
+    say(`${done ? `${progress()}. ` : ''}${explain(error)}`, undoing(revisions));
+  }
+  return done === paths.length;
+}
+
+/** Closes the details if they show something at or beneath some paths. @param {string[]} paths */
+function closeDetails(paths) {
+  if (place.open && paths.some(path => within(place.open, path))) go({ open: '' }, { replace: true });
+}
+
+export async function newFolder() {
+  const { path } = place, name = await askName('New folder', '', 'Make');
+  if (name) say(await makeFolder(join(path, name)) ? `Made ${name}` : `A folder named “${name}” is there already.`);
+}
+
+/** @param {string} from */
+export async function rename(from) {
+  const name = await askName('Rename', nameOf(from), 'Rename');
+  if (!name || name === nameOf(from)) return;
+  const to = join(parentOf(from), name), { revision, kind } = await client.move({ from, to });
+  /** @param {string} was @param {string} is */
+  const follow = (was, is) => { if (place.open === was) go({ open: is }, { replace: true, isFile: kind === 'file' }); };
+  follow(from, to);
+  say(`Renamed to ${name}`, async () => { await client.undo(revision); follow(to, from); });
+}
+
+/** @param {string[]} chosen */
+export async function remove(chosen) {
+  const paths = outermost(chosen);
+  if (!await confirmed(`Delete ${describe(paths)}?`, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true)) return false;
+  closeDetails(paths);
+  return each('Deleted', paths, batches(paths), part => client.removeAll(part));
+}
+
+/** @param {string[]} chosen */
+export async function move(chosen) {
+  const paths = outermost(chosen), into = await pickFolder(`Move ${describe(paths)}`, 'Move here', place.path, new Set(paths));
+  if (into === null) return false;
+  const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part));
+  if (done) closeDetails(paths);
+  return done;
+}
+
+/** Copies something beside itself, under the first free name. @param {string} from @param {number} at */
+async function duplicate(from, at) {
+  const [, stem, ending = ''] = nameOf(from).match(/^(.+?)(\.[^.]*)?$/s) ?? [];
+  for (let n = 1; ; n++) {
+    try {
+      await client.copy({ from, at, to: join(parentOf(from), `${stem} copy${n > 1 ? ` ${n}` : ''}${ending}`) });
+      return;
+    } catch (error) {
+      if (!(error instanceof Problem) || error.code !== 'name_taken') throw error;
+    }
+  }
+}
+
+/** @param {string[]} chosen */
+export async function copy(chosen) {
+  const paths = outermost(chosen), { at } = place, into = await pickFolder(`Copy ${describe(paths)}`, 'Copy here', place.path, null);
+  if (into === null) return false;
+  if (paths.every(path => parentOf(path) === into)) return each('Copied', paths, paths.map(path => [path]), ([path]) => duplicate(path, at));
+  return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at));
+}
+
+/** Gives paths the state that they had at a revision. @param {string[]} chosen @param {number} at */
+export function restore(chosen, at) {
+  const paths = outermost(chosen);
+  return each('Restored', paths, batches(paths), part => client.restore(part, at));
+}
+
+/** @param {import('./api.js').Deletion[]} deletions */
+export function restoreDeleted(deletions) {
+  const byPath = new Map(deletions.map(one => [one.path, one]));
+  /** @type {Map<number | string, string[]>} Those of one commit share requests, unless their folder has moved. */
+  const groups = new Map();
+  for (const { path, from, at } of deletions) {
+    const key = path === from ? at : path;
+    if (!groups.get(key)?.push(path)) groups.set(key, [path]);
+  }
+  return each('Restored', [...byPath.keys()], [...groups.values()].flatMap(group => [...batches(group)]), async part => {
+    const { path, from, at } = /** @type {import('./api.js').Deletion} */ (byPath.get(part[0]));
+    await (path === from ? client.restore(part, at) : client.copy({ from, at, to: path }));
+  });
+}

@@ -1,0 +1,211 @@
+// The main view: a folder, what was found or deleted in it, its order and its selection.
+import * as actions from './actions.js';
+import { Problem, client } from './api.js';
+import { $, attempt, coalesced, field, h, kindOf, put, say } from './dom.js';
+import { save, saveFolder, saveSome } from './download.js';
+import { explain, isUnreachable } from './errors.js';
+import { List } from './list.js';
+import { crumbs } from './picker.js';
+import * as sources from './sources.js';
+import { addressOf, editable, enter, go, join, nameOf, open, parentOf, place, user, within } from './state.js';
+import { view, viewPhotos } from './viewer.js';
+
+/** @typedef {import('./list.js').Item} Item */
+
+/** @type {(sources.Content & {deletions?: Map<string, import('./api.js').Deletion>}) | null} */
+let content = null;
+let loading = new AbortController(), shownRevision = 0;
+/** The path whose row is to be brought into view by the next load. */
+let wanted = '';
+
+/** @type {{files: sources.Order, deleted: sources.Order}} */
+const orders = {
+  files: { sort: ['size', 'time'].includes(localStorage.sort) ? localStorage.sort : 'name', descending: localStorage.descending === 'true' },
+  deleted: { sort: 'time', descending: true },
+};
+const order = () => (place.deleted ? orders.deleted : orders.files);
+
+/** @param {Item} item */
+function openItem(item) {
+  if (place.deleted) location.hash = item.href ?? '';
+  else if (item.kind === 'directory') enter(item.path);
+  else open(item.path, true);
+}
+
+/** @type {List} */
+const list = new List({
+  open: openItem,
+  choose: item => (place.deleted ? openItem(item) : open(item.path, item.kind === 'file')),
+  enlarge: item => (item.kind === 'file' && !place.deleted ? enlarge({ ...item, size: item.size ?? 0, at: place.at }) : openItem(item)),
+  menu(key, item) {
+    if (key === 'Backspace') return place.path && enter(parentOf(place.path));
+    if (!editable()) return;
+    if (key === 'Delete' && list.chosen.size) return withSelection(actions.remove);
+    return item && attempt(() => (key === 'Delete' ? actions.remove([item.path]) : actions.rename(item.path)));
+  },
+  failed: error => (error instanceof Problem && error.code === 'forgotten' && !place.at ? refresh() : say(explain(error))),
+  selected() {
+    const n = list.chosen.size, any = Boolean(n || list.selecting);
+    $('chosen').hidden = !any;
+    $('bar').hidden = any;
+    $('how-many').textContent = list.selecting ? 'Selecting…' : `${n.toLocaleString()} selected`;
+    field('all').checked = n > 0 && n >= list.count;
+    field('all').indeterminate = n > 0 && n < list.count;
+  },
+});
+
+/** Shows a file large; a photo, among the others of the list. @param {{path: string, at: number, name: string, size: number}} file */
+export function enlarge(file) {
+  if (kindOf(file.name) !== 'image' || !file.path) return view(file);
+  const photos = list.source.paths(content?.folders ?? 0, list.count).then(paths => paths.filter(path => kindOf(path) === 'image'));
+  return attempt(() => viewPhotos(file.path, file.at, photos, path => open(path, true)));
+}
+
+/** Says something in the middle of an empty list. @param {import('./dom.js').Child[]} parts */
+function note(...parts) {
+  $('empty').hidden = !parts[0];
+  put($('empty'), ...parts);
+}
+
+function emptiness() {
+  if (place.deleted) return 'Nothing that was deleted here is left to restore.';
+  if (place.query) return `Nothing here is named like “${place.query}”.`;
+  return editable() ? 'Nothing here yet. Drop files anywhere on this page.' : 'Nothing here.';
+}
+
+/** Draws what depends on the place and the user alone. */
+function drawFrame() {
+  put($('crumbs'), ...crumbs(place.path, path => ({ href: addressOf(path) })));
+  $('crumbs').scrollLeft = $('crumbs').scrollWidth;
+  document.title = `${nameOf(place.path) || 'Home'} – Stardust`;
+  for (const element of document.querySelectorAll('.write')) element.toggleAttribute('hidden', !editable());
+  $('past').hidden = Boolean(user.bound);
+  $('deleted').hidden = user.link;
+  $('deleted').setAttribute('aria-pressed', String(place.deleted));
+  $('browser').classList.toggle('deleted', place.deleted);
+  $('zip').hidden = $('save-chosen').hidden = place.deleted;
+  $('copy-chosen').hidden = !user.write || place.deleted;
+  $('restore-chosen').hidden = !user.write || editable();
+  for (const button of document.querySelectorAll('[data-sort]')) {
+    const by = button.getAttribute('data-sort'), direction = by !== order().sort ? '' : order().descending ? 'descending' : 'ascending';
+    if (by === 'time') button.textContent = place.deleted ? 'Deleted' : 'Modified';
+    button.className = direction;
+    button.setAttribute('aria-label', `Sort by ${by === 'time' ? `date ${button.textContent?.toLowerCase()}` : by}${direction && `, now ${direction}`}`);
+  }
+}
+
+/** Tells what became of a path that is not there. @param {number} seen a revision that had it, or 0 */
+async function explainAbsence(seen) {
+  const { path } = place, last = (await client.history(path, seen, { entity: seen > 0 })).at(-1);
+  if (!last || path !== place.path) return;
+  const what = last.kind === 'file' ? 'file' : 'folder';
+  if (last.removed) {
+    const restore = () => attempt(async () => { await actions.restore([path], (last.until ?? 1) - 1); dispatchEvent(new Event('popstate')); });
+    return note(`This ${what} was deleted.`, user.write && h('button', { onclick: restore }, 'Restore'));
+  }
+  const now = user.whole ? join(...await client.call('path', { entity: last.entity }) ?? []) : join(last.path);
+  if (now === path || last.until) return;
+  say(`This ${what} is /${now} now`);
+  location.replace(addressOf(now));
+}
+
+/** Shows the place. keep says that it is shown already, and may have changed. */
+async function load(keep = false) {
+  loading.abort();
+  const { signal } = loading = new AbortController(), part = { offset: keep ? list.offset : 0, find: keep ? wanted : place.open, signal };
+  const slow = setTimeout(() => { if (!keep && !signal.aborted) { clear(); note('Loading…'); } }, 200);
+  if (!keep) list.clear();
+  if (!keep && field('query').value.trim() !== place.query) field('query').value = place.query;
+  drawFrame();
+  try {
+    const restore = user.write ? (/** @type {import('./api.js').Deletion} */ one) => attempt(() => actions.restoreDeleted([one])) : null;
+    const loaded = await (place.deleted ? sources.deleted(place, order(), part, restore) : (place.query ? sources.search : sources.folder)(place, order(), part));
+    if (signal.aborted) return;
+    if (wanted === part.find) wanted = '';
+    [content, shownRevision] = [loaded, loaded.revision ?? 0];
+    list.show(loaded.source, part.offset, loaded.items, keep);
+    if (loaded.position !== undefined) list.go(loaded.position);
+    $('totals').textContent = loaded.totals;
+    note(!list.count && emptiness());
+  } catch (error) {
+    if (signal.aborted || keep && isUnreachable(error)) return; // the banner says that it may be out of date
+    const absent = error instanceof Problem && error.http === 404 && error.code !== 'forgotten', seen = keep ? shownRevision : 0;
+    clear();
+    note(absent ? `There is no such file or folder${place.at ? ' at this revision' : ''}.` : explain(error));
+    if (absent && !place.at) await explainAbsence(seen).catch(() => {}); // what is said holds
+  } finally {
+    clearTimeout(slow);
+  }
+}
+
+function clear() {
+  [content, shownRevision] = [null, 0];
+  list.show({ count: 0, page: async () => [], paths: async () => [] }, 0, [], false);
+  $('totals').textContent = '';
+}
+
+let settled = Promise.resolve();
+
+/** Shows another place. */
+export const show = () => { settled = load(); };
+
+/** Has the place read again soon. */
+const refresh = coalesced(async () => {
+  for (let waited; waited !== settled;) await (waited = settled);
+  await load(true);
+});
+
+/** Makes the row of the open details the active one. */
+export function reveal() {
+  if (!place.open || list.item(list.active)?.path === place.open) return;
+  wanted = place.open;
+  refresh();
+}
+
+/** Catches up after commits may have been missed. @param {number} latest */
+export function catchUp(latest) {
+  settled.then(() => { if (!content || !place.at && shownRevision !== latest) refresh(); });
+}
+
+/** Shows what a commit did here. @param {import('./api.js').Commit} commit */
+export function changed(commit) {
+  const paths = (commit.changes ?? []).flatMap(change => [change.path, change.from ?? change.path]).map(path => join(path));
+  const here = paths.filter(path => within(place.path, path) || (place.query || place.deleted ? within(path, place.path) : parentOf(path) === place.path));
+  if (place.at || !here.length && !commit.more) return;
+  for (const path of here) list.fresh.add(path);
+  setTimeout(() => here.forEach(path => list.fresh.delete(path)), 2000);
+  refresh();
+}
+
+/** Does something with the selection, which ends if that returns true. @param {(paths: string[]) => Promise<boolean | void>} action */
+function withSelection(action) {
+  return attempt(async () => {
+    const paths = await list.selection();
+    if (paths.length && await action(paths)) list.clear();
+  });
+}
+
+/** @param {string[]} paths */
+async function saveSelection(paths) {
+  if (paths.length === 1) return ((await client.listing(paths[0], { at: place.at, limit: 1 })).node.kind === 'file' ? save : saveFolder)(paths[0], place.at);
+  if (paths.length === list.count && !place.query) return saveFolder(place.path, place.at);
+  return saveSome(place.path, actions.outermost(paths), place.at);
+}
+
+$('save-chosen').onclick = () => withSelection(saveSelection);
+$('move-chosen').onclick = () => withSelection(actions.move);
+$('copy-chosen').onclick = () => withSelection(actions.copy);
+$('remove-chosen').onclick = () => withSelection(actions.remove);
+$('restore-chosen').onclick = () => withSelection(paths => (place.deleted ? actions.restoreDeleted(paths.flatMap(path => content?.deletions?.get(path) ?? [])) : actions.restore(paths, place.at)));
+$('clear-chosen').onclick = () => { list.clear(); $('list').focus(); };
+$('all').onchange = () => (field('all').checked ? list.select(0, list.count) : list.clear());
+$('deleted').onclick = () => go({ deleted: !place.deleted, at: 0, query: '', open: '' });
+
+for (const button of document.querySelectorAll('[data-sort]')) {
+  button.addEventListener('click', () => {
+    const sort = /** @type {sources.Order['sort']} */ (button.getAttribute('data-sort'));
+    Object.assign(order(), { sort, descending: sort === order().sort ? !order().descending : sort !== 'name' });
+    Object.assign(localStorage, orders.files);
+    show();
+  });
+}
