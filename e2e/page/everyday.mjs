@@ -77,7 +77,11 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   const links = await markdown.locator('a').evaluateAll(all => all.map(link => link.getAttribute('href')));
   check(`it links to files and sites alone: ${links}`, links.join() === '#/docs/plan.txt,https://example.invalid/,https://example.invalid/a.png');
   check('it shows pictures of the database alone', await markdown.locator('img').getAttribute('src') === 'v1/files/pictures/star.png?inline=true');
+  await button('Large view').click();
   await shoot('markdown');
+  await page.locator('#wide').getByRole('link', { name: 'plan' }).click();
+  await page.locator('#wide').waitFor({ state: 'hidden' });
+  await page.locator('#panel').getByRole('heading', { name: 'plan.txt' }).waitFor();
   await send('PUT', 'v1/files/docs/table.csv', '\ufeffname;note\r\n"Smith; J.";"two\nlines, ""quoted"""\r\n<b>x</b>;=1+1\r\n');
   await visit('docs/table.csv');
   await page.locator('.table').waitFor();

@@ -26,7 +26,7 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   await button('Sort by name').click();
   await begins('a new order begins at the top', 'IMG_0.jpg');
 
-  await grid.press('Control+a');
+  await page.keyboard.press('Control+a');
   await page.getByText('100,000 selected').waitFor();
   await shoot('all-selected');
   await grid.press('Escape');

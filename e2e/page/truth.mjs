@@ -32,6 +32,13 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await page.getByLabel('Go to the end of a day').fill('2001-01-01');
   await said('The history does not go back to that day.');
 
+  await put('first/inner/a.txt', 'a');
+  await post('move', { from: 'first', to: 'second' });
+  await visit('second/inner');
+  await changes.getByRole('link', { name: '/first/inner' }).click();
+  await changes.getByText('added /a.txt').waitFor();
+  check('the history of a folder that moved leads to where it was', true);
+
   // Undo.
   await visit('old');
   for (const [content, time] of [['good', '1700000000'], ['bad', '1700000100']]) await send('PUT', 'dav/old/timed.txt', content, { 'X-OC-Mtime': time });

@@ -42,7 +42,7 @@ let hide;
  */
 export function say(text, undo) {
   const status = $('status'), quiet = () => { status.classList.remove('on'); status.replaceChildren(); };
-  const back = () => { quiet(); attempt(async () => { await undo(); say('Undone'); }); };
+  const back = () => { say('Undoing…'); attempt(async () => { await undo(); say('Undone'); }); };
   put(status, text, undo && h('button', { onclick: back }, 'Undo'));
   status.classList.add('on');
   clearTimeout(hide);

@@ -199,6 +199,12 @@ $('remove-chosen').onclick = () => withSelection(actions.remove);
 $('restore-chosen').onclick = () => withSelection(paths => (place.deleted ? actions.restoreDeleted(paths.flatMap(path => content?.deletions?.get(path) ?? [])) : actions.restore(paths, place.at)));
 $('clear-chosen').onclick = () => { list.clear(); $('list').focus(); };
 $('all').onchange = () => (field('all').checked ? list.select(0, list.count) : list.clear());
+addEventListener('keydown', event => { // the list has its own, for when it has the focus
+  const outside = event.target instanceof Element && !event.target.closest('#list, #panel, dialog, #login, input:not([type=checkbox])');
+  if (!outside || event.key.toLowerCase() !== 'a' || !event.ctrlKey && !event.metaKey) return;
+  $('list').focus();
+  list.key(event);
+});
 $('deleted').onclick = () => go({ deleted: !place.deleted, at: 0, query: '', open: '' });
 
 for (const button of document.querySelectorAll('[data-sort]')) {

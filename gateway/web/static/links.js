@@ -61,7 +61,8 @@ export async function shareDialog(path, at) {
   const closed = modal(`Share ${nameOf(path)}`, h('p', {}, `Anyone with this link can read it${at ? ', as it was at this revision' : ''}. Copy it now: it cannot be shown again.`),
     h('div', { class: 'line' }, input, copy), h('div', { class: 'line' }, h('label', { for: 'expiry' }, 'Expires'), expiry, until), fault, earlier,
     h('div', { class: 'buttons' }, cancelButton(), h('button', { value: 'done' }, 'Done')));
-  input.setSelectionRange(0, input.value.length, 'backward'); // so that its beginning shows
+  input.select();
+  input.scrollLeft = 0;
   const how = await closed;
   await replacing;
   if (how === 'done' || copied && how !== 'cancel') return;

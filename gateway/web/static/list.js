@@ -146,7 +146,7 @@ export class List {
     const row = { role: 'row', id: `row-${i}`, 'aria-rowindex': i + 1 }, cell = (name, ...children) => h('span', { class: name, role: 'gridcell' }, ...children);
     if (!item) return h('div', { ...row, class: 'row waiting' }, cell('name', '…'));
     const folder = item.kind === 'directory', modified = event => event.shiftKey || event.ctrlKey || event.metaKey;
-    const then = action => event => { event.preventDefault(); this.go(i); action(item); };
+    const then = action => event => { event.preventDefault(); this.grid.focus({ preventScroll: true }); this.go(i); action(item); };
     const onclick = event => {
       if (event.target.closest('a, button, input')) return;
       if (modified(event) || item.restore || event.target.closest('.pick')) this.pick(i, event.shiftKey);

@@ -50,7 +50,7 @@ async function draw(place, path, [file, ...older], { at, whole, effort }, furthe
     h('ul', { class: 'legend' },
       versions.length ? h('li', { class: 'shared' }, `${percent(total(chunks.filter((_, i) => old[i])))} shared with earlier versions`) : null,
       ...files.map(other => h('li', { class: 'elsewhere' }, `${percent(other.bytes)} shared with `, link(other.path, at))),
-      own && own < size ? h('li', {}, `${percent(own)} not shared`) : null),
+      own && (own < size || versions.length) ? h('li', {}, `${percent(own)} not shared`) : null),
     h('small', {}, `Compared with ${versions.length ? `${count(versions.length, 'earlier version')} and ` : ''}${complete ? 'every other file' : `${count(compared, 'other file')}; the comparison is partial`}. `,
       !complete && effort ? h('button', { class: 'link', onclick: further }, 'Look further') : null));
   if (same.paths.length) place.append(h('h3', {}, `Stored once with ${same.label}`), h('ul', { class: 'copies' }, ...same.paths.map(path => h('li', {}, link(path, at)))));

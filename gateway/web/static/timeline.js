@@ -3,7 +3,7 @@ import { restore } from './actions.js';
 import { client } from './api.js';
 import { $, attempt, coalesced, confirmed, count, facts, field, h, put, say, when } from './dom.js';
 import { explain } from './errors.js';
-import { go, nameOf, place, user } from './state.js';
+import { addressOf, go, join, nameOf, place, user, within } from './state.js';
 
 const pageSize = 200, mostListed = 50;
 
@@ -18,6 +18,15 @@ let complete = false, reading = new AbortController(), queue = Promise.resolve()
 const current = () => commits.findIndex(commit => !place.at || commit.revision <= place.at);
 const picked = () => commits.length - 1 - Number(field('slider').value);
 
+/** Leads to the folder's earlier history, if a commit moved it here. @param {number} revision @param {HTMLElement} line */
+async function tellOrigin(revision, line) {
+  const { path } = place, [whole] = await client.commits('', { before: revision + 1, limit: 1 }).catch(() => []); // what is said holds
+  const move = whole?.changes?.find(change => change.from && within(path, join(change.path)));
+  if (!move?.from) return;
+  const origin = join(move.from, path.slice(join(move.path).length));
+  put(line, h('b', {}, 'moved'), ' here from ', h('a', { href: addressOf(origin, revision - 1) }, `/${origin}`), ', which has its earlier history');
+}
+
 /** @param {import('./api.js').Commit | undefined} commit */
 function tell(commit) {
   const nothing = !complete ? '' : commits.length ? 'Before the first change here' : 'Nothing has changed here';
@@ -27,8 +36,12 @@ function tell(commit) {
   $('undo').hidden = !commit || !user.write;
   $('undo').onclick = () => commit && attempt(async () => { await client.undo(commit.revision, place.path); go({ at: 0, open: '' }); say('Undone'); });
   const changes = commit?.changes ?? [], more = Math.max(0, changes.length - mostListed) + (commit?.more ?? 0);
-  put($('commit'), ...changes.slice(0, mostListed).map(({ action, from, path }) =>
-    h('li', { class: action }, h('b', {}, words[action]), ` ${from ? `${from} → ` : ''}${path || 'this folder'}`)), more > 0 && h('li', {}, `and ${count(more, 'more change')}`));
+  const lines = changes.slice(0, mostListed).map(({ action, from, path }) => {
+    const line = h('li', { class: action }, h('b', {}, words[action]), ` ${from ? `${from} → ` : ''}${path || 'this folder'}`);
+    if (commit && action === 'created' && !path) tellOrigin(commit.revision, line);
+    return line;
+  });
+  put($('commit'), ...lines, more > 0 && h('li', {}, `and ${count(more, 'more change')}`));
 }
 
 function draw() {

@@ -7,6 +7,14 @@ import { nameOf } from './state.js';
 
 /** @typedef {import('./dom.js').Child} Child */
 
+// Back, or a link in what is shown, leads to another place.
+addEventListener('popstate', () => {
+  const box = dialog('wide');
+  box.onclose = null;
+  box.close();
+  put(box);
+});
+
 /** Shows something in the large dialog. @param {string} title @param {Child} subtitle @param {Child} content @param {Child[]} tools */
 export function showWide(title, subtitle, content, ...tools) {
   const box = dialog('wide'), heading = h('h2', { id: 'wide-title', tabindex: '-1' }, title);
