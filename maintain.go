@@ -3,7 +3,6 @@ package stardust
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -33,8 +32,8 @@ type MaintainOptions struct {
 // listing or an archive is reading. KeepWithin does not count a gap of most of a year between
 // two commits, which a wrong clock may have made.
 //
-// It returns StatusConflict, and forgets nothing, if the file is a clone, was pushed or has an
-// upstream; and the errors of Forget and [DB.Compact].
+// With an upstream it ignores Unnamed, since other writers' uploads may be waiting for their
+// names. It returns the errors of Forget and [DB.Compact].
 func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
 	_, err := db.expire(ctx, orZero(options).Zone, 0)
 	return err
@@ -50,9 +49,6 @@ func (db *DB) expire(ctx context.Context, zone *time.Location, grace time.Durati
 		o.Zone = zone
 		if policy := o.policy(); !policy.Empty() {
 			left, err = db.engine.Expire(ctx, engine.ForgetOptions{Policy: policy, Unnamed: o.Unnamed, Grace: grace})
-		}
-		if errors.Is(err, engine.ErrAttached) {
-			return &Error{Status: StatusConflict, Err: err}
 		}
 		return err
 	})
@@ -89,11 +85,10 @@ type maintenance struct {
 	zone *time.Location
 	log  *slog.Logger
 
-	seen     *engine.Activity // before the last pass
-	delay    time.Duration    // until the last pass is repeated without new activity; zero means never
-	ended    time.Time        // of the last pass
-	warned   time.Time
-	attached bool // that was logged
+	seen   *engine.Activity // before the last pass
+	delay  time.Duration    // until the last pass is repeated without new activity; zero means never
+	ended  time.Time        // of the last pass
+	warned time.Time
 }
 
 // step makes a pass if one is due, and returns how long that took.
@@ -123,15 +118,8 @@ func (m *maintenance) step(ctx context.Context) time.Duration {
 }
 
 func (m *maintenance) warn(err error) {
-	path := m.db.engine.Container.Path()
-	switch {
-	case errors.Is(err, engine.ErrAttached):
-		if !m.attached {
-			m.log.Warn("the retention policy is not applied", "path", path, "reason", engine.ErrAttached)
-		}
-		m.attached = true
-	case m.warned.IsZero() || m.ended.Sub(m.warned).Abs() >= maintainWarning:
-		m.log.Warn("cannot apply the retention policy", "path", path, "error", err)
+	if m.warned.IsZero() || m.ended.Sub(m.warned).Abs() >= maintainWarning {
+		m.log.Warn("cannot apply the retention policy", "path", m.db.engine.Container.Path(), "error", err)
 		m.warned = m.ended
 	}
 }

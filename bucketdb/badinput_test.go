@@ -195,7 +195,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		"the first batch deleted": {func(b *badBucket) string {
 			b.remove(batchlog.Path(1))
 			return string(batchlog.Path(1))
-		}, ErrDamaged, "from a copy", all},
+		}, ErrDamaged, "from a copy", []string{"clone", "fsck", "gc", "push"}}, // a replica that has it needs it no more
 		"a pack deleted": {func(b *badBucket) string { b.remove(b.packs[1]); return string(b.packs[1]) }, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck"}},
 		"a pack cut": {func(b *badBucket) string {
 			data := b.read(b.packs[1])

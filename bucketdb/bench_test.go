@@ -54,7 +54,7 @@ func BenchmarkCloneOfALongLog(b *testing.B) {
 		}
 	}
 	start := time.Now()
-	if err := p.bucket.log.WriteBundles(b.Context(), 0, p.last.Number); err != nil {
+	if err := p.bucket.log.WriteBundles(b.Context(), 0, 0, p.last.Number); err != nil {
 		b.Fatal(err)
 	}
 	b.Logf("%d batches; bundles written in %v", p.last.Number, time.Since(start))
@@ -130,7 +130,7 @@ func BenchmarkLittleContent(b *testing.B) {
 		for i := range 2000 {
 			put(b, db.DB, fmt.Sprint(i), noise.Bytes(uint64(i), 1000))
 		}
-		if err := db.live.bucket.log.WriteBundles(b.Context(), 0, db.live.number()); err != nil {
+		if err := db.live.bucket.log.WriteBundles(b.Context(), 0, 0, db.live.number()); err != nil {
 			b.Fatal(err)
 		}
 		b.Run("clone/"+name, func(b *testing.B) {

@@ -5,7 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -23,6 +26,9 @@ type bucket struct {
 	// again decides whether a request that failed is repeated; nil means never.
 	again batchlog.RetryFunc
 
+	// known is a batch that the log probably has, from which the search for its end begins.
+	known atomic.Int64
+
 	mu      sync.Mutex
 	problem func(error) // reports nonfatal problems; may be nil
 }
@@ -39,6 +45,30 @@ func (b *bucket) set(sizes []int64, problem func(error)) {
 		b.log.BundleSizes = sizes
 	}
 	b.problem = problem
+}
+
+// near notes that the log probably has batch n.
+func (b *bucket) near(n int64) { b.known.Store(max(n, b.known.Load())) }
+
+// head returns the last batch, or nil when there is none.
+func (b *bucket) head(ctx context.Context) (*batchlog.Batch, error) {
+	head, err := b.log.HeadNear(ctx, b.known.Load())
+	if head != nil {
+		b.known.Store(head.Number)
+	}
+	return head, err
+}
+
+// next returns the beginning of the batch after another, which is nil for the first.
+func (b *bucket) next(last *batchlog.Batch, o *PushOptions, writer batch.Nonce) *batch.Batch {
+	next := &batch.Batch{Identity: b.identity, Number: 1}
+	if last != nil {
+		next = last.Next()
+		next.Identity, next.Previous = b.identity, last.Sum
+	}
+	next.Writer, next.Time = writer, o.Now().UTC().Truncate(time.Millisecond)
+	_, _ = io.ReadFull(o.random, next.Nonce[:]) // it never fails
+	return next
 }
 
 // tell reports a nonfatal problem.

@@ -6,14 +6,11 @@ import (
 	"runtime"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -50,35 +47,62 @@ type CheckReport struct {
 	// Damaged counts the problems; Problems are the first 1000.
 	Damaged  int64
 	Problems []error
+	// Lost lists the versions of files whose content the damage has taken, by path.
+	Lost []LostFile
 }
 
 // Check reads the log of the database in a store, finds every pack that it names, and
 // continues past any problems. The error says what ended the check itself. It needs
-// read and list permissions. Data pushed meanwhile may be missed.
+// read and list permissions, and a few hundred bytes of memory for each version of a file.
+// Data pushed meanwhile may be missed.
 //
 // The report is never nil.
 func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) (*CheckReport, error) {
-	c := &check{report: new(CheckReport), packs: make(map[objectstore.Path]int64)}
-	if options != nil {
-		c.options = *options
+	c, err := runCheck(ctx, store, options)
+	return c.report, advise(err, pullRights)
+}
+
+func runCheck(ctx context.Context, store objectstore.Store, options *CheckOptions) (*check, error) {
+	for {
+		c := &check{
+			report: new(CheckReport), lost: make(map[int64]bool), bundled: make(map[int64][]byte),
+			spoiled: make(map[batch.Name]bool), introduced: make(map[batch.Name]int64), copies: make(map[int64]batchSums),
+		}
+		if options != nil {
+			c.options = *options
+		}
+		if c.options.Workers <= 0 {
+			c.options.Workers = runtime.GOMAXPROCS(0)
+		}
+		if err := c.run(ctx, store); !errors.Is(err, errOtherGC) {
+			return c, err
+		}
 	}
-	if c.options.Workers <= 0 {
-		c.options.Workers = runtime.GOMAXPROCS(0)
-	}
-	return c.report, advise(c.run(ctx, store), pullRights)
 }
 
 // check is one Check under way.
 type check struct {
 	options CheckOptions
 	bucket  *bucket
-	packs   map[objectstore.Path]int64 // sizes of existing packs not yet referenced
-	sums    []digest.Digest            // of the batches, zero for those that are damaged
-	objects []digest.Digest            // of the batches including their packs
 
-	mu     sync.Mutex
-	report *CheckReport
+	log        map[int64]int64      // the sizes of its objects, as listed
+	head       *batchlog.Batch      // the last batch that can be read, or nil
+	state      *logState            // after it, without what damaged batches had
+	broken     []int64              // those, and damaged tombstones
+	partial    bool                 // the state lacks the rows of a batch or of the base
+	whole      bool                 // the log can be replayed
+	introduced map[batch.Name]int64 // the batches that name the packs
+	bundled    map[int64][]byte     // the packs of lost batches that bundles have
+	copies     map[int64]batchSums  // what bundles and snapshots must agree with
+
+	mu      sync.Mutex
+	lost    map[int64]bool      // chunks
+	spoiled map[batch.Name]bool // packs with wrong bytes
+	report  *CheckReport
 }
+
+// batchSums are the digests of a batch without and with its pack.
+type batchSums struct{ batch, object digest.Digest }
 
 // found notes a problem. If the error is not about the bucket's content, found returns
 // it, which ends the check.
@@ -105,38 +129,33 @@ func (c *check) run(ctx context.Context, store objectstore.Store) (err error) {
 	if err := c.keys(ctx, store); err != nil {
 		return err
 	}
-	// The log first: a push that comes between the two lists has its packs in the second.
-	last, err := c.lastNumber(ctx)
-	if err != nil {
-		return err
-	}
-	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: packPrefix}) {
-		if err != nil {
+	for _, step := range []func(context.Context) error{c.findHead, c.tombstones, c.batches, c.packs, c.bundles, c.snapshots} {
+		if err := step(ctx); err != nil {
 			return err
 		}
-		c.packs[meta.Path] = meta.Size
 	}
-	compressor, err := batch.NewCompressor()
-	if err != nil {
-		return err
+	c.report.Lost = lostFiles(c.state.State, c.lost)
+	return nil
+}
+
+// foundBesideGC is found for an object that a GC may have removed since the check began, which
+// then begins again.
+func (c *check) foundBesideGC(ctx context.Context, err error) error {
+	if batchlog.IsExpired(err) {
+		err = damage.Errorf("%s in %s, but no base stands for it", err.Error(), c.bucket.store)
 	}
-	defer compressor.Close()
-	group, reading := errgroup.WithContext(ctx)
-	group.SetLimit(c.options.Workers)
-	err = c.log(reading, last, func(l *batchlog.Batch, pack int) {
-		group.Go(func() error { return c.found(c.read(reading, l, pack, compressor)) })
-	})
-	if read := group.Wait(); read != nil {
-		err = read
+	if !errors.Is(err, ErrDamaged) || c.head == nil {
+		return c.found(err)
 	}
-	if err == nil {
-		err = c.bundles(ctx)
+	for n := c.head.Number + 1; ; n++ {
+		l, other := c.bucket.log.Get(ctx, n)
+		if other != nil {
+			return c.found(err)
+		}
+		if l.Expired != nil || l.Base != c.head.Base || len(l.Moves) > 0 {
+			return errOtherGC
+		}
 	}
-	if err == nil {
-		err = c.snapshots(ctx)
-	}
-	c.report.Unnamed = int64(len(c.packs))
-	return err
 }
 
 // keys checks the objects that open an encrypted database.
@@ -152,104 +171,6 @@ func (c *check) keys(ctx context.Context, store objectstore.Store) error {
 	return err
 }
 
-// lastNumber returns the largest number in the log, even if there are gaps.
-func (c *check) lastNumber(ctx context.Context) (last int64, err error) {
-	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
-		if err != nil {
-			return 0, err
-		}
-		if n, ok := batchlog.Number(meta.Path); ok {
-			last = max(last, n)
-		}
-	}
-	return last, nil
-}
-
-// log checks the batches up to a number, and the packs that they name.
-func (c *check) log(ctx context.Context, last int64, read func(*batchlog.Batch, int)) error {
-	var previous *batchlog.Batch
-	chunks := make(chunkRows)
-	whole := true // there was no gap before
-	n := int64(0)
-	for l, err := range c.bucket.log.Scan(ctx, last) {
-		n++
-		c.sums, c.objects = append(c.sums, digest.Digest{}), append(c.objects, digest.Digest{})
-		if errors.Is(err, ErrNewer) {
-			return err
-		}
-		if err != nil {
-			if err := c.found(err); err != nil {
-				return err
-			}
-			whole = false
-			continue
-		}
-		if whole {
-			p := puller{bucket: c.bucket, last: previous}
-			if err := c.found(p.follows(l)); err != nil {
-				return err
-			}
-		}
-		if err := chunks.add(l); err != nil {
-			_ = c.found(damage.Errorf("%q in %s: %w", batchlog.Path(n), c.bucket.store, err)) // damage is noted, not returned
-		}
-		previous, whole = l, true
-		c.sums[n-1], c.objects[n-1] = l.Sum, l.Sum
-		if l.Pack != nil {
-			c.objects[n-1] = digest.Of(l.Data)
-		}
-		if err := c.batch(l, read); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// batch counts what is in a batch, and looks for its packs.
-func (c *check) batch(l *batchlog.Batch, read func(*batchlog.Batch, int)) error {
-	c.mu.Lock()
-	r := c.report
-	r.Batches++
-	r.Chunks += int64(len(l.Rows.Chunks))
-	r.Payloads += int64(len(l.Rows.Payloads))
-	r.Transactions += int64(len(l.Rows.Records))
-	r.Revision = l.After.Transaction
-	for _, row := range l.Rows.Chunks {
-		r.Bytes += row.Size
-	}
-	c.tell()
-	c.mu.Unlock()
-	for i, ref := range l.Packs {
-		path := packPath(ref.Name)
-		size, there := c.packs[path]
-		delete(c.packs, path)
-		if ref.Name.InLog() {
-			size, there = ref.Size, true
-		}
-		var err error
-		switch {
-		case !there:
-			err = damage.Errorf("%q in %s is missing, although %q refers to it: somebody deleted it", path, c.bucket.store, batchlog.Path(l.Number))
-		case size != ref.Size:
-			err = damage.Errorf("%q in %s has %d bytes, %d were written", path, c.bucket.store, size, ref.Size)
-		}
-		if err != nil {
-			if err := c.found(err); err != nil {
-				return err
-			}
-			continue
-		}
-		c.mu.Lock()
-		r.Packs++
-		r.Stored += size
-		c.mu.Unlock()
-		if c.options.Read {
-			read(l, i)
-		}
-	}
-	return nil
-}
-
 // bundles counts the bundles, and compares what is in them with the log.
 func (c *check) bundles(ctx context.Context) error {
 	for meta, err := range c.bucket.store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.BundlePrefix}) {
@@ -261,10 +182,10 @@ func (c *check) bundles(ctx context.Context) error {
 			continue // a later version's
 		}
 		c.report.Bundles++
-		if !c.options.Read || s.Last > int64(len(c.sums)) {
+		if !c.options.Read || s.First <= c.base().Number || s.Last > c.state.number() {
 			continue
 		}
-		if err := c.found(c.bundle(ctx, s)); err != nil {
+		if err := c.foundBesideGC(ctx, c.bundle(ctx, s)); err != nil {
 			return err
 		}
 	}
@@ -273,14 +194,15 @@ func (c *check) bundles(ctx context.Context) error {
 
 // snapshots counts the snapshots, and compares the transactions in them with the log.
 func (c *check) snapshots(ctx context.Context) error {
-	numbers, err := c.bucket.snapshots(ctx)
+	all, err := c.bucket.listSnapshots(ctx)
 	if err != nil {
 		return err
 	}
-	c.report.Snapshots = int64(len(numbers))
-	for _, n := range numbers {
-		if !c.options.Read || n > int64(len(c.sums)) || c.sums[n-1] == (digest.Digest{}) {
-			continue // nothing to compare it with
+	c.report.Snapshots = int64(len(all))
+	for _, meta := range all {
+		n, _ := snapshotNumber(meta.Path)
+		if _, known := c.copies[n]; !c.options.Read || !known || meta.Path != snapshotPath(n) {
+			continue // nothing to compare it with, or it was read with the log
 		}
 		if err := c.found(c.snapshot(ctx, n)); err != nil {
 			return err
@@ -301,7 +223,7 @@ func (c *check) snapshot(ctx context.Context, n int64) error {
 	if err := s.fill(); err != nil {
 		return err
 	}
-	if _, err = s.verify(ctx, fileRows{}, n, c.sums[n-1]); errors.Is(err, catalog.ErrNewer) {
+	if _, err = s.verify(ctx, fileRows{}, n, c.copies[n].batch); errors.Is(err, catalog.ErrNewer) {
 		return nil
 	}
 	return err
@@ -309,12 +231,15 @@ func (c *check) snapshot(ctx context.Context, n int64) error {
 
 func (c *check) bundle(ctx context.Context, s batchlog.Span) error {
 	u, err := c.bucket.log.GetBundle(ctx, s)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return nil // deleted by a concurrent GC
+	}
 	if err != nil {
 		return err
 	}
 	for i, data := range u.Batches {
 		n := s.First + int64(i)
-		if sum := c.objects[n-1]; sum != (digest.Digest{}) && sum != digest.Of(data) {
+		if sums, known := c.copies[n]; known && sums.object != digest.Of(data) {
 			return damage.Errorf("%q in %s disagrees with the log about batch %d", s.Path(), c.bucket.store, n)
 		}
 	}
@@ -327,49 +252,4 @@ func (c *check) tell() {
 		r := c.report
 		c.options.Progress(Progress{Batches: r.Batches, Chunks: r.Chunks, TotalChunks: r.Chunks, Bytes: r.Bytes, Transactions: r.Transactions})
 	}
-}
-
-// read compares a pack with its own list and with the batch, and the chunks in it
-// with their digests.
-func (c *check) read(ctx context.Context, l *batchlog.Batch, pack int, compressor *batch.Compressor) error {
-	path := packPath(l.Packs[pack].Name)
-	data := l.Pack
-	if !l.Packs[pack].Name.InLog() {
-		var err error
-		data, _, err = objectstore.ReadAll(ctx, c.bucket.store, path)
-		if errors.Is(err, objectstore.ErrNotFound) {
-			return damage.Errorf("%q in %s disappeared while being read", path, c.bucket.store)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	listed, err := batch.DecodePack(data)
-	if err != nil {
-		return batchlog.DecodeError(c.bucket.store, path, err)
-	}
-	own := make(map[int64]batch.Listed, len(listed)) // by offset
-	for _, at := range listed {
-		own[at.Place.Offset] = at
-	}
-	for i, place := range l.Places {
-		if place.Pack != pack {
-			continue
-		}
-		if err := c.chunk(data, l.Rows.Chunks[i], place, own[place.Offset], compressor); err != nil {
-			return damage.Errorf("chunk %v in %q of %s: %w", l.Rows.Chunks[i].Digest, path, c.bucket.store, err)
-		}
-	}
-	return nil
-}
-
-func (c *check) chunk(pack []byte, row replica.Chunk, place batch.Place, listed batch.Listed, compressor *batch.Compressor) error {
-	if listed.Digest != row.Digest || listed.Place.Stored != place.Stored || listed.Place.Codec != place.Codec {
-		return errors.New("the pack's own list disagrees")
-	}
-	data, err := compressor.Open(nil, pack[place.Offset:place.Offset+place.Stored], place.Codec, row.Size)
-	if err == nil && digest.Of(data) != row.Digest {
-		err = replica.ErrMismatch
-	}
-	return err
 }

@@ -37,13 +37,7 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 	if _, err := open(ctx, store); err != nil {
 		return err
 	}
-	var keys *container.Sealing
-	if e, ok := store.(*EncryptedStore); ok {
-		if keys = e.Sealing(); p.options.Encryption == nil && !p.options.Plain {
-			p.options.Encryption = &stardust.Encryption{Like: e}
-		}
-	}
-	return p.makeFile(path, keys, func(partial string) error {
+	return p.makeFile(path, p.keysOf(store), func(partial string) error {
 		if err := p.checkPartial(ctx, partial); err != nil {
 			return err
 		}
@@ -63,6 +57,19 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 		}
 		return err
 	})
+}
+
+// keysOf returns the keys of an encrypted store, or nil. The new file gets them, unless the
+// options say otherwise.
+func (p *puller) keysOf(store objectstore.Store) *container.Sealing {
+	e, ok := store.(*EncryptedStore)
+	if !ok {
+		return nil
+	}
+	if p.options.Encryption == nil && !p.options.Plain {
+		p.options.Encryption = &stardust.Encryption{Like: e}
+	}
+	return e.Sealing()
 }
 
 // makeFile makes a new file or continues an interrupted one, calls fill, and

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -23,12 +24,21 @@ type relation struct {
 	from int64
 	// previous is the batch before from, or nil when that is the first.
 	previous *batchlog.Batch
+	// reload says that the file is behind, but cannot go on by the batches.
+	reload bool
+	// finished, if not nil, is the end of the log without an unfinished push's chunks, which
+	// are in the way of the file's.
+	finished *replica.Position
+	state    *logState // after the head, if that had to be read
 }
 
 // end returns the bucket's last position.
 func (r *relation) end() replica.Position {
 	if r.head == nil {
 		return replica.Position{}
+	}
+	if r.finished != nil {
+		return *r.finished
 	}
 	return r.head.After
 }
@@ -38,50 +48,66 @@ type comparison struct {
 	bucket *bucket
 	db     database
 	local  replica.Position
+	head   *batchlog.Batch
+	state  *logState // see headState
 }
 
 // compare returns the relative positions of a file and the bucket, or the error
 // [DivergedError].
-func (b *bucket) compare(ctx context.Context, db database) (*relation, error) {
-	local, err := db.Position(ctx)
-	if err != nil {
-		return nil, err
+func (b *bucket) compare(ctx context.Context, db database) (r *relation, err error) {
+	b.near(bookmarkOf(db, b.place()).Batch)
+	for {
+		c := comparison{bucket: b, db: db}
+		if c.local, err = db.Position(ctx); err != nil {
+			return nil, err
+		}
+		if c.head, err = b.head(ctx); err != nil {
+			return nil, err
+		}
+		r = &relation{local: c.local, head: c.head}
+		switch {
+		case c.head == nil:
+			return r, nil
+		case c.head.Expiring || c.local.Forgets > 0:
+			err = c.relateExpiring(ctx, r)
+		default:
+			err = c.relate(ctx, r)
+		}
+		r.state = c.state
+		// Another process may have forgotten the rows that were being compared.
+		if now, other := db.Position(ctx); other != nil || now.Forgets == c.local.Forgets {
+			return r, cmp.Or(err, other)
+		} else if err == nil && r.from == 0 {
+			return r, nil
+		}
 	}
-	head, err := b.log.Head(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r := &relation{local: local, head: head}
-	if head == nil {
-		return r, nil
-	}
-	if local == (replica.Position{}) && head.After != local {
+}
+
+// relate works out the relation where both have all rows that they ever had.
+func (c *comparison) relate(ctx context.Context, r *relation) error {
+	head := r.head
+	if c.local == (replica.Position{}) && head.After != c.local {
 		r.from = 1 // a file that is to become a clone
-		return r, nil
+		return nil
 	}
-	c := comparison{b, db, local}
 	agrees, err := c.agrees(ctx, head)
-	if err != nil {
-		return nil, err
+	if err != nil || agrees && reaches(c.local, head.After) {
+		return err
 	}
-	switch {
-	case agrees && reaches(local, head.After):
-		return r, nil
-	case !agrees || !reaches(head.After, local):
-		return nil, c.parted(ctx, head.Number)
+	if agrees && reaches(head.After, c.local) {
+		// The first batch that reaches as far as the file, or further.
+		k, at, err := c.bucket.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, c.local), nil })
+		if err != nil {
+			return err
+		}
+		if r.from, r.previous, err = c.join(ctx, k, at); err != nil || r.from != 0 {
+			return err
+		}
 	}
-	// The first batch that reaches as far as the file, or further.
-	k, at, err := c.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, local), nil })
-	if err != nil {
-		return nil, err
+	if found, err := c.findUnfinished(ctx, r); err != nil || found {
+		return err
 	}
-	if r.from, r.previous, err = c.join(ctx, k, at); err != nil {
-		return nil, err
-	}
-	if r.from == 0 {
-		return nil, c.parted(ctx, head.Number)
-	}
-	return r, nil
+	return c.parted(ctx, head.Number)
 }
 
 // join returns the batch from which the log continues the file, given the first
@@ -96,7 +122,7 @@ func (c *comparison) join(ctx context.Context, k int64, at *batchlog.Batch) (fro
 	}
 	// The file may end between two batches, or have parts of several: a push sends all
 	// chunks before the rows that reference them.
-	from, _, err = c.search(ctx, k, func(l *batchlog.Batch) (bool, error) { return !reaches(c.local, l.After), nil })
+	from, _, err = c.bucket.search(ctx, k, func(l *batchlog.Batch) (bool, error) { return !reaches(c.local, l.After), nil })
 	if err != nil {
 		return 0, nil, err
 	}
@@ -124,13 +150,16 @@ func (c *comparison) join(ctx context.Context, k int64, at *batchlog.Batch) (fro
 // reaches reports whether a position is at or beyond another in each of its
 // numbers.
 func reaches(p, other replica.Position) bool {
-	return p.Transaction >= other.Transaction && p.Chunk >= other.Chunk && p.Payload >= other.Payload
+	return p.Transaction >= other.Transaction && p.Chunk >= other.Chunk && p.Payload >= other.Payload && p.Forgets >= other.Forgets
 }
 
 // agrees reports whether the last rows of a batch are the file's, as far as the
 // file goes. A zero digest stands for a row that was removed before it was
 // pushed.
 func (c *comparison) agrees(ctx context.Context, l *batchlog.Batch) (bool, error) {
+	if l.Expired != nil {
+		return false, &batchlog.ExpiredError{Number: l.Number}
+	}
 	record, chunk, payload, err := c.db.At(ctx, l.After)
 	if err != nil {
 		return false, err
@@ -142,7 +171,7 @@ func (c *comparison) agrees(ctx context.Context, l *batchlog.Batch) (bool, error
 
 // search returns the first batch up to last for which a condition holds; it
 // must hold for all later ones, the last included.
-func (c *comparison) search(ctx context.Context, last int64, holds func(*batchlog.Batch) (bool, error)) (int64, *batchlog.Batch, error) {
+func (b *bucket) search(ctx context.Context, last int64, holds func(*batchlog.Batch) (bool, error)) (int64, *batchlog.Batch, error) {
 	low, high := int64(0), last
 	var at *batchlog.Batch
 	for high-low > 1 || at == nil {
@@ -150,7 +179,7 @@ func (c *comparison) search(ctx context.Context, last int64, holds func(*batchlo
 		if high-low == 1 {
 			middle = high
 		}
-		l, err := c.bucket.log.MustGet(ctx, middle)
+		l, err := b.log.MustGet(ctx, middle)
 		if err != nil {
 			return 0, nil, err
 		}
@@ -162,7 +191,7 @@ func (c *comparison) search(ctx context.Context, last int64, holds func(*batchlo
 		case ok:
 			high, at = middle, l
 		case middle == high:
-			return 0, nil, damage.Errorf("batch %d of %s does not follow those before it", middle, c.bucket.store)
+			return 0, nil, damage.Errorf("batch %d of %s does not follow those before it", middle, b.store)
 		default:
 			low = middle
 		}
@@ -174,7 +203,7 @@ func (c *comparison) search(ctx context.Context, last int64, holds func(*batchlo
 // diverged.
 func (c *comparison) parted(ctx context.Context, last int64) error {
 	// The first batch that the file does not have.
-	_, at, err := c.search(ctx, last, func(l *batchlog.Batch) (bool, error) {
+	_, at, err := c.bucket.search(ctx, last, func(l *batchlog.Batch) (bool, error) {
 		agrees, err := c.agrees(ctx, l)
 		return !agrees || !reaches(c.local, l.After), err
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -21,6 +22,16 @@ type database interface {
 	Extent(ctx context.Context, records []replica.Record) (replica.Position, error)
 	CheckTables(ctx context.Context, problem func(error)) error
 
+	ForgetID(ctx context.Context, n int64) (catalog.ForgetID, error)
+	HadRecord(ctx context.Context, id int64, sum uint64) (bool, error)
+	RemovalSince(ctx context.Context, at replica.Position) (*replica.Removal, error)
+	Gaps(ctx context.Context) (catalog.Gaps, error)
+	Unnamed(ctx context.Context) (map[int64]bool, error)
+	Bookmarks() ([]replica.Bookmark, error)
+	SetBookmark(b replica.Bookmark) error
+	// view calls fn with the rows as they are at one moment.
+	view(ctx context.Context, fn func(database) error) error
+
 	// Sealed is as in [replica.DB]. A sealed database has no images.
 	Sealed() bool
 	// WriteImage, LoadImage and OpenImage operate on an image of the transactions.
@@ -37,6 +48,7 @@ type database interface {
 type draft interface {
 	Add(ctx context.Context, c replica.Chunk, data []byte) error
 	Leave(places []replica.Places)
+	LeaveAll(locate replica.Locator)
 	Apply(ctx context.Context, after, to replica.Position, rows *replica.Rows) error
 	Close()
 }
@@ -47,6 +59,10 @@ type fileRows struct{ *replica.DB }
 func rowsOfFile(db *stardust.DB) fileRows { return fileRows{db.Replica()} }
 
 func (f fileRows) draft() draft { return f.NewDraft() }
+
+func (f fileRows) view(ctx context.Context, fn func(database) error) error {
+	return f.View(ctx, func(rows *replica.DB) error { return fn(fileRows{rows}) })
+}
 
 // OpenImage implements database.
 func (f fileRows) OpenImage(path string) (transactions, error) { return replica.OpenImage(path) }

@@ -7,7 +7,6 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -27,9 +26,10 @@ var (
 	ErrDiverged = errors.New("the file and the bucket have diverged")
 	// ErrDamaged: an object is missing, or is not what was written.
 	ErrDamaged = damage.Err
-	// ErrForgotten: the file has forgotten a part of its history, so that it can
-	// neither be pushed nor pulled to.
-	ErrForgotten = replica.ErrForgotten
+	// ErrForgotten is returned by nothing.
+	//
+	// Deprecated: a file that has forgotten is pushed and pulled like any other.
+	ErrForgotten = errors.New("a part of the file's history was forgotten")
 	// ErrNewer: a newer version wrote the database.
 	ErrNewer = batch.ErrNewer
 	// ErrUnknown: whether a batch was written is not known. The next push finds
@@ -59,7 +59,7 @@ func (d *DivergedError) Unwrap() error { return ErrDiverged }
 const (
 	pushRights = "a push needs the rights to read, list and create objects"
 	pullRights = "this needs the rights to read and list objects"
-	gcRights   = "gc needs the rights to read, list and create objects, and to delete them under packs/, snapshots/ and probe-*"
+	gcRights   = "gc needs the rights to read, list and create objects, to delete them under packs/, snapshots/, bundles/ and probe-*, and to overwrite them under log/"
 )
 
 // advise adds advice on how to fix the problem to an error.
@@ -68,7 +68,7 @@ func advise(err error, rights string) error {
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):
 		return fmt.Errorf("%w; %s", err, rights)
 	case errors.Is(err, ErrDamaged):
-		return fmt.Errorf("%w; restore the object from a copy of the bucket, or push a complete file to another place", err)
+		return fmt.Errorf("%w; restore the object from a copy of the bucket, or mend it from a complete file with stardust fsck --repair; clone --salvage takes what is left", err)
 	}
 	return err
 }

@@ -52,8 +52,18 @@ func (p *puller) fetch(ctx context.Context, packs []packFetch, to taker) error {
 		f.bucket, f.to, f.compressor, f.received = p.bucket, to, compressor, received
 		group.Go(func() error { return f.run(ctx) })
 	}
-	return group.Wait()
+	if err = group.Wait(); errors.Is(err, ErrDamaged) {
+		return packError{err}
+	}
+	return err
 }
+
+// errPackLost is matched by the damage of a pack, as opposed to that of the log.
+var errPackLost = errors.New("a pack is lost")
+
+type packError struct{ error }
+
+func (e packError) Unwrap() []error { return []error{e.error, errPackLost} }
 
 // enclosed reads packs that lie in objects of the log, when there are many: bundles have
 // them together.
@@ -69,6 +79,9 @@ func (p *puller) enclosed(ctx context.Context, packs []packFetch) error {
 		return nil
 	}
 	for l, err := range p.bucket.log.Range(ctx, first, last) {
+		if batchlog.IsExpired(err) {
+			return nil // each is then found to have moved
+		}
 		if err != nil {
 			return err
 		}
@@ -119,6 +132,9 @@ func (f *packFetch) run(ctx context.Context) error {
 		return err
 	}
 	defer result.Body.Close()
+	if f.pack.Name.InLog() && result.Meta.Size <= max(f.pack.Size, batch.TombstoneSize) {
+		return damage.Errorf("%q in %s no longer has its pack", path, f.bucket.store)
+	}
 	if result.Meta.Size != f.pack.Size && !f.pack.Name.InLog() {
 		return damage.Errorf("%q in %s has %d bytes, %d were written", path, f.bucket.store, result.Meta.Size, f.pack.Size)
 	}

@@ -1,9 +1,11 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -40,6 +42,10 @@ type Fetcher struct {
 	stopEvicting context.CancelFunc
 	work         sync.WaitGroup
 	gets         chan struct{} // holds a token for each request
+
+	locating chan struct{} // holds a token while locations are read
+	// moved is what was last read of them, and stored what the file has; both nil at first.
+	moved, stored atomic.Pointer[locations]
 
 	mu         sync.Mutex
 	compressor *batch.Compressor // nil until it is needed
@@ -133,6 +139,7 @@ func (f *Fetcher) begin(ctx context.Context, problem func(error)) (err error) {
 	f.ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
 	f.evicting, f.stopEvicting = context.WithCancel(context.WithoutCancel(ctx))
 	f.gets = make(chan struct{}, getsTogether)
+	f.locating = make(chan struct{}, 1)
 	f.flights = make(map[int64]*flight)
 	var mu sync.Mutex
 	f.keeper = f.file.NewKeeper(f.keep.evictsBy(f.confirm), func(err error) {
@@ -155,7 +162,12 @@ func (f *Fetcher) confirm(ctx context.Context, w replica.Whereabouts) error {
 	if err != nil {
 		return err
 	}
-	return b.confirm(ctx, w)
+	if err = b.confirm(ctx, w); errors.Is(err, replica.ErrNotThere) {
+		if w.Places, err = f.elsewhere(ctx, &w, err); err == nil {
+			err = b.confirm(ctx, w)
+		}
+	}
+	return err
 }
 
 // Close cancels requests in progress and stores the fetched content. After that, reads
@@ -210,7 +222,7 @@ func (r chunkSource) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	if err != nil || first[0].Chunk.Local() {
 		return // the read itself will come across the error
 	}
-	there, err := f.file.Whereabouts(ctx, chunks)
+	there, err := f.whereabouts(ctx, chunks)
 	if err == nil {
 		f.launch(f.withPack(ctx, there), nil)
 	}
@@ -226,35 +238,52 @@ func (f *Fetcher) coming(row int64) bool {
 
 // Read implements payload.Upstream.
 func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	f := r.f
+	var moved *replica.Places
+	for {
+		l, err := r.f.read(ctx, c, moved, data)
+		if l == nil || !errors.Is(err, ErrDamaged) {
+			return explainFetch(ctx, err)
+		}
+		if moved, err = r.f.elsewhere(ctx, &replica.Whereabouts{Chunk: *c, Places: l.places}, err); err != nil {
+			return explainFetch(ctx, err)
+		}
+	}
+}
+
+// read reads a chunk from a place or, if that is nil, from where it is known to be. It returns
+// the flight that it waited for, if any.
+func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Places, data []byte) (*flight, error) {
 	l, w := f.join(c.ID, data)
 	for l == nil {
 		if f.ctx.Err() != nil {
-			return explainFetch(ctx, errClosed)
+			return nil, errClosed
 		}
 		if f.keeper.Read(ctx, c, data) {
-			return nil
+			return nil, nil
 		}
-		there, err := f.file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
+		there, err := f.whereabouts(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
 		if err != nil {
-			return err
+			return nil, fileError{err}
 		}
 		now := &there[0]
 		if now.Chunk.Local() && now.Chunk.Offset != c.Offset && f.file.ReadRecord(ctx, &now.Chunk, data) == nil {
-			return nil // it came meanwhile
+			return nil, nil // it came meanwhile
 		}
 		if now.Chunk.Digest != c.Digest {
 			now.Chunk = *c // forgotten, and still being read
 		}
-		if now.Places == nil {
+		if now.Places = cmp.Or(from, now.Places); now.Places == nil {
 			if now.Places, err = f.search(ctx, c); err != nil {
-				return explainFetch(ctx, err)
+				return nil, err
 			}
 		}
 		l, w = f.launch(f.withPack(ctx, there), data)
 	}
-	return explainFetch(ctx, f.wait(ctx, l, w))
+	return l, f.wait(ctx, l, w)
 }
+
+// fileError is an error of the file, not of the bucket.
+type fileError struct{ error }
 
 // search finds out from the log where a chunk is: only partial files record chunk
 // locations.
@@ -263,13 +292,17 @@ func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.Places
 	if err != nil {
 		return nil, err
 	}
-	head, err := b.log.Head(ctx)
+	head, err := b.head(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if head != nil && head.After.Chunk >= c.ID {
-		search := comparison{bucket: b}
-		_, l, err := search.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk >= c.ID, nil })
+	if head != nil && head.Expiring {
+		l, err := f.locate(ctx)
+		if places := l.places(c); err != nil || places != nil {
+			return places, err
+		}
+	} else if head != nil && head.After.Chunk >= c.ID {
+		_, l, err := b.search(ctx, head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk >= c.ID, nil })
 		if err != nil {
 			return nil, err
 		}
@@ -289,11 +322,16 @@ var errNotThere = errors.New("the bucket does not have it, either")
 
 // explainFetch converts a fetch error to a database error.
 func explainFetch(ctx context.Context, err error) error {
+	if own, ok := errors.AsType[fileError](err); ok {
+		return own.error
+	}
 	switch {
 	case err == nil, ctx.Err() != nil && errors.Is(err, ctx.Err()):
 		return err
 	case errors.Is(err, errClosed):
 		return &stardust.Error{Status: stardust.StatusClosed, Message: err.Error()}
+	case errors.Is(err, errExpired):
+		return expiredError()
 	case errors.Is(err, ErrDamaged):
 		return &stardust.Error{Status: stardust.StatusEvaluationFailed, Message: advise(err, pullRights).Error(), Err: err}
 	}

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,11 @@ func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Re
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
-	return c.report, c.run(ctx)
+	err := c.run(ctx)
+	if err == nil {
+		bookmarkCopy(ctx, rowsOfFile(from), c.db, to.Replica().Path())
+	}
+	return c.report, err
 }
 
 // CloneFile is [Clone] of a file rather than a bucket's database.
@@ -38,7 +43,11 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 		if err := c.checkPartial(ctx, partial); err != nil {
 			return err
 		}
-		return c.run(ctx)
+		err := c.run(ctx)
+		if err == nil {
+			bookmarkCopy(ctx, rowsOfFile(from), c.db, path)
+		}
+		return err
 	})
 }
 
@@ -49,7 +58,20 @@ type copier struct {
 	goal replica.Position
 }
 
-func (c *copier) run(ctx context.Context) (err error) {
+func (c *copier) run(ctx context.Context) error {
+	for {
+		err := c.attempt(ctx)
+		if errors.Is(err, ErrDiverged) {
+			err = cmp.Or(checkForgets(ctx, c.from, c.goal), err)
+		}
+		if !errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
+// attempt copies, unless the source forgets in between.
+func (c *copier) attempt(ctx context.Context) (err error) {
 	if c.goal, err = c.from.Position(ctx); err != nil {
 		return err
 	}
@@ -57,7 +79,8 @@ func (c *copier) run(ctx context.Context) (err error) {
 		return err
 	}
 	c.report.Revision = c.local.Transaction
-	if err := c.compare(ctx); err != nil {
+	exact, err := c.compare(ctx)
+	if err != nil {
 		return err
 	}
 	if err := checkRevision("copy", c.options.At, c.goal.Transaction, c.local.Transaction, "the file", "the other file"); err != nil {
@@ -67,7 +90,13 @@ func (c *copier) run(ctx context.Context) (err error) {
 		return err
 	}
 	if c.options.At != 0 {
-		c.goal, err = goalAt(ctx, c.from, c.options.At, c.local)
+		if c.goal, err = goalOf(ctx, c.from, c.options.At, c.local); err != nil {
+			return err
+		}
+	}
+	forgets, err := forgetsBetween(ctx, c.from, c.local, c.goal)
+	if err == nil && (forgets || !exact) {
+		return c.copyDifference(ctx, exact)
 	}
 	c.report.TotalChunks = c.goal.Chunk - c.local.Chunk
 	for err == nil && c.local != c.goal {
@@ -87,21 +116,31 @@ func (c *copier) noteSource(ctx context.Context) error {
 	return c.noteOrigin(ctx, [16]byte{})
 }
 
-// compare returns an error unless the target's rows are the first ones of the
-// source's.
-func (c *copier) compare(ctx context.Context) error {
+// compare returns an error unless the source has all that the target has. It reports whether
+// the target's rows are exactly the first ones of the source's.
+func (c *copier) compare(ctx context.Context) (exact bool, err error) {
+	if c.local.Forgets > 0 || c.goal.Forgets > 0 {
+		return c.compareForgets(ctx)
+	}
 	ahead, err := isPrefix(ctx, c.db, c.from, c.local, c.goal)
 	if err != nil || ahead {
-		return err
+		return ahead, err
 	}
 	behind, err := isPrefix(ctx, c.from, c.db, c.goal, c.local)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if behind {
-		return fmt.Errorf("%w: it has revisions up to %d, the other file up to %d", ErrBehind, c.goal.Transaction, c.local.Transaction)
+		return false, c.behind()
 	}
-	return c.parted(ctx)
+	if _, err := c.compareForgets(ctx); !errors.Is(err, ErrDiverged) {
+		return false, err // the target may have only the chunks of another file's unfinished push
+	}
+	return false, c.parted(ctx)
+}
+
+func (c *copier) behind() error {
+	return fmt.Errorf("%w: it has revisions up to %d, the other file up to %d", ErrBehind, c.goal.Transaction, c.local.Transaction)
 }
 
 // isPrefix reports whether the rows of one file, up to its end, are the first of
@@ -174,6 +213,9 @@ func (c *copier) step(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := checkForgets(ctx, c.from, c.goal); err != nil {
+		return err
+	}
 	if err := draft.Apply(ctx, c.local, to, &rows); err != nil {
 		return err
 	}
@@ -182,7 +224,7 @@ func (c *copier) step(ctx context.Context) error {
 }
 
 func (c *copier) chunk(ctx context.Context, to draft, chunk replica.Chunk) error {
-	err := c.from.read(ctx, chunk, func(data []byte) error { return to.Add(ctx, chunk, data) })
+	err := readKept(ctx, c.from, chunk, func(data []byte) error { return to.Add(ctx, chunk, data) })
 	if err != nil {
 		return err
 	}

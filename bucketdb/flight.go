@@ -19,6 +19,7 @@ var errClosed = errors.New("the database is being closed")
 // The Fetcher's mu guards it until it is done.
 type flight struct {
 	chunk  catalog.Chunk
+	places *replica.Places // where it is read from
 	wants  map[*want]struct{}
 	landed bool
 	done   chan struct{}
@@ -96,7 +97,7 @@ func (f *Fetcher) takeOff(there []replica.Whereabouts) {
 	}
 	flights := make([]*flight, len(near))
 	for i := range flights {
-		l := &flight{chunk: near[i].Chunk, wants: make(map[*want]struct{}), done: make(chan struct{})}
+		l := &flight{chunk: near[i].Chunk, places: near[i].Places, wants: make(map[*want]struct{}), done: make(chan struct{})}
 		flights[i], f.flights[l.chunk.ID] = l, l
 	}
 	all := request(near)

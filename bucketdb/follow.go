@@ -63,6 +63,9 @@ func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 	return f.run(ctx)
 }
 
+// auditEvery is how often a Follow looks for lost objects, which takes listing them all.
+const auditEvery = 24 * time.Hour
+
 // follower is one Follow under way.
 type follower struct {
 	db      *stardust.DB
@@ -72,6 +75,7 @@ type follower struct {
 	pushed  replica.Position // what the last successful push reached at least
 	began   bool             // there was one
 	since   time.Time        // when something to push was first seen; zero when there is nothing
+	audited time.Time        // when a push last looked for lost objects
 	failed  int              // pushes in a row
 	current Status
 }
@@ -105,7 +109,12 @@ func (f *follower) look(ctx context.Context) (time.Duration, error) {
 	}
 	f.current.Local, f.current.Report, f.current.Err, f.current.Again = local.Transaction, nil, nil, false
 	f.tell()
-	report, err := Push(ctx, f.db, f.store, &f.options.PushOptions)
+	options := f.options.PushOptions
+	options.unaudited = f.began && f.since.Sub(f.audited).Abs() < auditEvery
+	report, err := Push(ctx, f.db, f.store, &options)
+	if err == nil && !options.unaudited {
+		f.audited = f.since
+	}
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
@@ -137,7 +146,7 @@ func (f *follower) tell() {
 // lasting reports whether another push or pull would fail in the same way.
 func lasting(err error) bool {
 	for _, kind := range []error{
-		ErrDiverged, ErrBehind, ErrForgotten, ErrOtherDatabase, ErrEncrypted, ErrDamaged, ErrNewer, objectstore.ErrUnsupported,
+		ErrDiverged, ErrBehind, ErrOtherDatabase, ErrEncrypted, ErrDamaged, ErrNewer, objectstore.ErrUnsupported,
 		objectstore.ErrPermissionDenied, objectstore.ErrUnauthenticated, objectstore.ErrInvalidPath, objectstore.ErrInvalidOption,
 		stardust.StatusClosed, stardust.StatusEvaluationFailed, stardust.StatusInvalidArgument,
 	} {

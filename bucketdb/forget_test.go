@@ -1,62 +1,546 @@
 package bucketdb
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
-// TestWhatForgotCannotBePushedOrPulled checks that buckets hold only complete histories.
-// Neither the bucket nor the file changes.
-func TestWhatForgotCannotBePushedOrPulled(t *testing.T) {
-	db, store := newDB(t), newStore()
-	put(t, db, "a", []byte("first"))
-	mustPush(t, db, store)
-	other := mustClone(t, store)
-	put(t, db, "a", []byte("second"))
-	put(t, db, "a", []byte("third"))
-	put(t, other, "b", []byte("elsewhere"))
-	for _, file := range []*stardust.DB{db, other} {
-		if _, err := file.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
-			t.Fatal(err)
-		}
+func forget(t testing.TB, db *stardust.DB, keep int) {
+	t.Helper()
+	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: keep}); err != nil {
+		t.Fatal(err)
 	}
-	if _, err := Push(t.Context(), db, store, small()); !errors.Is(err, ErrForgotten) {
-		t.Errorf("push: %v", err)
-	}
-	if _, err := Push(t.Context(), db, newStore(), small()); !errors.Is(err, ErrForgotten) {
-		t.Errorf("push to an empty bucket: %v", err)
-	}
-	if _, err := Pull(t.Context(), other, store, nil); !errors.Is(err, ErrForgotten) {
-		t.Errorf("pull: %v", err)
-	}
-	if got := string(content(t, mustClone(t, store), "a")); got != "first" {
-		t.Errorf("the bucket has %q", got)
-	}
-	mustBeWhole(t, db)
-	mustBeWhole(t, other)
 }
 
-// Row IDs are the same in all replicas, so a file that lacks a payload's row is not a
-// replica, even if it has every revision.
-func TestAFileWithoutItsUnnamedPayloadsIsNoReplica(t *testing.T) {
-	db, live := newDB(t), openLive(t, newStore(), &LiveOptions{})
-	for _, file := range []*stardust.DB{db, live.DB} {
-		upload, err := file.Tree().Upload()
+func mustPull(t testing.TB, db *stardust.DB, store objectstore.Store) *Report {
+	t.Helper()
+	report, err := Pull(t.Context(), db, store, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return report
+}
+
+// collectAll runs a GC without a grace period, after a dry run that must report the same.
+func collectAll(t testing.TB, store objectstore.Store) *GCReport {
+	t.Helper()
+	dry, err := GC(t.Context(), store, &GCOptions{Grace: -1, DryRun: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, err := GC(t.Context(), store, &GCOptions{Grace: -1})
+	if err != nil || *report != *dry {
+		t.Fatalf("gc: %+v, %v; the dry run said %+v", report, err, dry)
+	}
+	return report
+}
+
+func mustBeSound(t testing.TB, store objectstore.Store) {
+	t.Helper()
+	if report, err := Check(t.Context(), store, &CheckOptions{Read: true}); err != nil || report.Damaged > 0 {
+		t.Fatalf("check: %+v, %v", report, err)
+	}
+}
+
+// objectsOf returns the bytes of the objects under a prefix.
+func objectsOf(t testing.TB, store objectstore.Store, prefix string) map[objectstore.Path][]byte {
+	t.Helper()
+	all := make(map[objectstore.Path][]byte)
+	for meta, err := range store.List(t.Context(), &objectstore.ListOptions{Prefix: prefix}) {
+		if err == nil {
+			all[meta.Path], _, err = objectstore.ReadAll(t.Context(), store, meta.Path)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := upload.Finish(); err != nil {
+	}
+	return all
+}
+
+// shown returns all that the readable revisions of a database show.
+func shown(t testing.TB, db *stardust.DB) (lines []string) {
+	t.Helper()
+	for tr, err := range db.Transactions(0) {
+		if err != nil {
 			t.Fatal(err)
 		}
-		put(t, file, "a", []byte("named"))
-		if _, err := file.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true}); (err == nil) != (file == db) {
-			t.Errorf("live %v: %v", file != db, err)
+		past, err := db.AsOf(tr.ID)
+		if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeForgotten {
+			continue
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		var walk func(dir int64)
+		walk = func(dir int64) {
+			for r, err := range past.Tree().Children(dir) {
+				attributes, other := past.Tree().Attributes(r.Entity)
+				history, also := past.Tree().History(r.Entity)
+				if err := errors.Join(err, other, also); err != nil {
+					t.Fatal(err)
+				}
+				text, _ := attributes.JSON()
+				lines = append(lines, fmt.Sprintf("%d: %+v %s %+v", tr.ID, r, text, history))
+				if r.Kind == stardust.KindDirectory {
+					walk(r.Entity)
+				}
+			}
+		}
+		walk(0)
+	}
+	tags, err := db.Tags()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(lines, fmt.Sprint(tags))
+}
+
+// mustBeReplica is mustEqual, and also compares the tables that follow from the log.
+func mustBeReplica(t testing.TB, want, got *stardust.DB) {
+	t.Helper()
+	mustEqual(t, want, got)
+	if a, b := shown(t, want), shown(t, got); !reflect.DeepEqual(a, b) {
+		t.Fatalf("the replica shows\n%s\nwant\n%s", strings.Join(b, "\n"), strings.Join(a, "\n"))
+	}
+}
+
+// churn makes one change of any kind, or forgets in any way. Refusals are part of it.
+func churn(t testing.TB, db *stardust.DB, random *rand.Rand) {
+	t.Helper()
+	tree, name := db.Tree(), func() string { return fmt.Sprint("n", random.IntN(5)) }
+	dir, _ := tree.Lookup(0, fmt.Sprint("d", random.IntN(2)))
+	node, missing := tree.Lookup(dir.Entity, name())
+	var err error
+	switch kind := random.IntN(16); {
+	case kind < 6:
+		attributes, _ := stardust.Parse(fmt.Appendf(nil, `{"a/%d": %d}`, random.IntN(2), random.IntN(3)), stardust.JSON)
+		path := fmt.Sprint([]string{"", "d0/", "d1/"}[random.IntN(3)], name())
+		_, err = tree.Put(path, bytes.NewReader(noise.Bytes(random.Uint64N(12), 1000)), &stardust.PutOptions{Parents: true, Attributes: attributes})
+	case kind < 8 && missing == nil:
+		err = tree.Remove(node.Entity, 0)
+	case kind < 10 && missing == nil:
+		_, err = tree.Move(node.Entity, 0, name(), 0, true)
+	case kind == 10:
+		err = db.SetTag(t.Context(), "tag", cmp.Or(node.Revision, 2))
+	case kind == 11 && missing == nil:
+		history, _ := tree.History(node.Entity)
+		_, err = db.ForgetVersions(t.Context(), []stardust.Record{history[0].Record})
+	case kind == 12:
+		_, err = db.Purge(t.Context(), []string{"/" + name()}, nil)
+	default:
+		_, err = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1 + random.IntN(6), Unnamed: kind == 13})
+	}
+	if err != nil && !errors.Is(err, stardust.StatusInvalidArgument) && !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusConflict) {
+		t.Fatal(err)
+	}
+}
+
+// TestReplicasFollowEveryKindOfForget has replicas that follow at different intervals, by every
+// way that there is, beside a GC.
+func TestReplicasFollowEveryKindOfForget(t *testing.T) {
+	need.NoRace(t)
+	need.AlsoEncrypted(t)
+	for seed := range uint64(seedsOfFiles()) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			db, store, second := newDB(t), newStore(), newStore()
+			put(t, db, "first", []byte("first"))
+			mustPush(t, db, store)
+			often, seldom, disk, lazy := mustClone(t, store), mustClone(t, store), newDB(t), lazyClone(t, store)
+			for night := range 14 {
+				for range 1 + random.IntN(7) {
+					churn(t, db, random)
+				}
+				options := &PushOptions{batchChunks: 1 + random.IntN(4), inBatch: 2000*random.IntN(2) - 1, differenceBytes: []int{1, 0, 0, 0}[random.IntN(4)]}
+				if _, err := Push(t.Context(), db, store, options); err != nil {
+					t.Fatal(err)
+				}
+				if random.IntN(3) == 0 {
+					collectAll(t, store)
+				}
+				mustPull(t, often, store)
+				mustBeReplica(t, db, often)
+				if night%3 == 0 {
+					if _, err := Copy(t.Context(), db, disk, nil); err != nil {
+						t.Fatal(err)
+					}
+					mustPush(t, often, second) // a replica passes on what it was told
+					mustPull(t, lazy, store)
+					mustReadAlike(t, db, lazy)
+					mustBeReplica(t, db, disk)
+				}
+			}
+			mustPull(t, seldom, store)
+			mustPush(t, db, second)
+			for _, other := range []*stardust.DB{seldom, mustClone(t, store), mustClone(t, second)} {
+				mustBeReplica(t, db, other)
+			}
+			mustBeSound(t, store)
+		})
+	}
+}
+
+func seedsOfFiles() int {
+	if os.Getenv("STARDUST_LONG") != "" {
+		return 200
+	}
+	return 5
+}
+
+// lazyClone returns a clone that reads its content from the store.
+func lazyClone(t testing.TB, store objectstore.Store) *stardust.DB {
+	t.Helper()
+	path := filepath.Join(need.FastDir(t), "lazy")
+	if _, err := Clone(t.Context(), store, path, &PullOptions{Keep: KeepRead}); err != nil {
+		t.Fatal(err)
+	}
+	db := openDB(t, path)
+	f, err := Fetch(t.Context(), db, func(context.Context) (objectstore.Store, error) { return store, nil }, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(f.Close)
+	return db
+}
+
+// mustReadAlike compares the content of the files in the root.
+func mustReadAlike(t testing.TB, want, got *stardust.DB) {
+	t.Helper()
+	for r, err := range want.Tree().Children(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Kind == stardust.KindFile && !bytes.Equal(content(t, want, r.Name), content(t, got, r.Name)) {
+			t.Fatalf("%s differs", r.Name)
 		}
 	}
-	if _, err := Push(t.Context(), db, newStore(), nil); !errors.Is(err, ErrForgotten) {
-		t.Errorf("push: %v", err)
+}
+
+// TestANightlyForgetCostsTheDifference holds that also when the last pushed revision is forgotten.
+func TestANightlyForgetCostsTheDifference(t *testing.T) {
+	db, store := newDB(t), newStore()
+	for i := range 100 {
+		put(t, db, fmt.Sprint("f", i), fmt.Append(nil, "content ", i))
 	}
-	put(t, live.DB, "b", []byte("the live one goes on"))
+	mustPush(t, db, store)
+	for night := range 4 {
+		put(t, db, "f99", fmt.Append(nil, "night ", night))
+		put(t, db, "f99", fmt.Append(nil, "later ", night))
+		forget(t, db, 1)
+		if report := mustPush(t, db, store); !report.Forgot || report.Batches != 1 {
+			t.Fatalf("night %d: %+v", night, report)
+		}
+	}
+	log := objectsOf(t, store, batchlog.Prefix)
+	if last := log[batchlog.Path(int64(len(log)))]; len(last) > 700 || len(objectsOf(t, store, snapshotPrefix)) > 0 {
+		t.Errorf("the last batch has %d bytes, or a snapshot was sent", len(last))
+	}
+	mustBeReplica(t, db, mustClone(t, store))
+}
+
+// TestForgettingHidesNoDivergence has a file forget its own commit of the number that another
+// file's has in the bucket.
+func TestForgettingHidesNoDivergence(t *testing.T) {
+	db, store := newDB(t), newStore()
+	common := put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	put(t, other, "a", []byte("theirs"))
+	mustPush(t, other, store)
+	put(t, db, "a", []byte("ours"))
+	put(t, db, "a", []byte("ours again"))
+	forget(t, db, 1)
+	_, pushed := Push(t.Context(), db, store, nil)
+	_, pulled := Pull(t.Context(), db, store, nil)
+	_, copied := Copy(t.Context(), db, other, nil)
+	for _, err := range []error{pushed, pulled, copied} {
+		if d, ok := errors.AsType[*DivergedError](err); !ok || d.Revision > common.Revision {
+			t.Errorf("got %v", err)
+		}
+	}
+	mustBeReplica(t, other, mustClone(t, store))
+}
+
+func TestAReplicaWithItsOwnCommitsLosesNothingAtATombstone(t *testing.T) {
+	db, store := newDB(t), newStore()
+	common := put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	away := mustClone(t, store)
+	put(t, away, "own", []byte("only here"))
+	for i := range 3 {
+		put(t, db, "a", fmt.Append(nil, "version ", i))
+		forget(t, db, 1)
+		mustPush(t, db, store)
+		collectAll(t, store)
+	}
+	_, err := Pull(t.Context(), away, store, nil)
+	if d, ok := errors.AsType[*DivergedError](err); !ok || d.Revision != common.Revision {
+		t.Fatalf("pull: %v", err)
+	}
+	path := away.Replica().Path()
+	if err := away.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Replay(t.Context(), path, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	away = openDB(t, path)
+	mustPush(t, away, store)
+	if end := mustClone(t, store); string(content(t, end, "own"))+string(content(t, end, "a")) != "only hereversion 2" {
+		t.Error("a side is lost")
+	}
+}
+
+func TestAForgetThatCameTooLateIsUndoneByAPull(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	put(t, db, "a", []byte("second"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	forget(t, other, 1)
+	put(t, db, "b", []byte("meanwhile"))
+	mustPush(t, db, store)
+	if _, err := Push(t.Context(), other, store, nil); !errors.Is(err, ErrBehind) {
+		t.Fatalf("push: %v", err)
+	}
+	var told error
+	if _, err := Pull(t.Context(), other, store, &PullOptions{Problem: func(err error) { told = err }}); err != nil || !errors.Is(told, errUndone) {
+		t.Fatalf("pull: %v, told %v", err, told)
+	}
+	mustBeReplica(t, db, other)
+}
+
+// TestAPushWithoutABookmarkStillFindsItsPlace is the first one after an upgrade, or after a kill.
+func TestAPushWithoutABookmarkStillFindsItsPlace(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	put(t, db, "a", []byte("second"))
+	twin := filepath.Join(need.FastDir(t), "twin")
+	if _, err := CloneFile(t.Context(), db, twin, nil); err != nil {
+		t.Fatal(err)
+	}
+	db = openDB(t, twin)
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	mustBeReplica(t, db, mustClone(t, store))
+}
+
+func TestAForgetCanBeUndoneUntilGC(t *testing.T) {
+	db, store := newDB(t), newStore()
+	old := put(t, db, "a", noise.Bytes(1, 50_000))
+	mustPush(t, db, store)
+	put(t, db, "a", noise.Bytes(2, 50_000))
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	if report, err := GC(t.Context(), store, nil); err != nil || *report != (GCReport{Named: 2, Spared: 1}) {
+		t.Fatalf("gc: %+v, %v", report, err)
+	}
+	path := filepath.Join(need.FastDir(t), "undone")
+	if _, err := Clone(t.Context(), store, path, &PullOptions{At: old.Revision}); err != nil {
+		t.Fatal(err)
+	}
+	undone := openDB(t, path)
+	if !bytes.Equal(content(t, undone, "a"), noise.Bytes(1, 50_000)) {
+		t.Error("the old content differs")
+	}
+	if report := collectAll(t, store); report.Packs != 1 || report.Batches != 2 {
+		t.Errorf("gc: %+v", report)
+	}
+	if _, err := Clone(t.Context(), store, path+"2", &PullOptions{At: old.Revision}); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("after gc: %v", err)
+	}
+	mustPull(t, undone, store)
+	mustBeReplica(t, db, undone)
+}
+
+func TestPushAndPullStopAtKeptRevisions(t *testing.T) {
+	db, store := newDB(t), newStore()
+	var revisions []int64
+	for i := range 6 {
+		revisions = append(revisions, put(t, db, "a", fmt.Append(nil, "version ", i)).Revision)
+	}
+	if err := db.SetTag(t.Context(), "early", revisions[1]); err != nil {
+		t.Fatal(err)
+	}
+	forget(t, db, 2)
+	if _, err := Push(t.Context(), db, store, &PushOptions{At: revisions[2]}); !errors.Is(err, stardust.StatusNotFound) {
+		t.Fatalf("a forgotten revision: %v", err)
+	}
+	if _, err := Push(t.Context(), db, store, &PushOptions{At: revisions[1]}); err != nil {
+		t.Fatal(err)
+	}
+	early, late := mustClone(t, store), newDB(t)
+	mustPush(t, db, store)
+	if _, err := Pull(t.Context(), late, store, &PullOptions{At: revisions[4]}); err != nil {
+		t.Fatal(err)
+	}
+	for want, other := range map[string]*stardust.DB{"version 1": early, "version 4": late} {
+		if got := string(content(t, other, "a")); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		mustPull(t, other, store)
+		mustBeReplica(t, db, other)
+	}
+}
+
+func TestAPurgedPathLeavesTheBucket(t *testing.T) {
+	const name = "a-name-that-must-go"
+	db, store := newDB(t), newStore()
+	small, large := noise.Bytes(1, 200), noise.Bytes(2, 2000)
+	put(t, db, name, small)
+	put(t, db, "beside", []byte("in the same batch"))
+	if _, err := Push(t.Context(), db, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, name, large)
+	put(t, db, "big", noise.Bytes(3, 900_000)) // so that the pack is far from thin
+	put(t, db, name, []byte("last"))
+	forget(t, db, 1)
+	for _, purge := range []bool{false, true} {
+		if purge {
+			if _, err := db.Purge(t.Context(), []string{name}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := Push(t.Context(), db, store, &PushOptions{sizes: []int64{2}}); err != nil {
+			t.Fatal(err)
+		}
+		collectAll(t, store)
+	}
+	for path, data := range objectsOf(t, store, "") {
+		if frame := bytes.Index(data, []byte("\x28\xb5\x2f\xfd")); frame >= 0 && !strings.HasPrefix(string(path), packPrefix) {
+			r, _ := batch.OpenFrame(bytes.NewReader(data[frame:]))
+			data, _ = io.ReadAll(r)
+		}
+		for _, secret := range [][]byte{[]byte(name), small, large, []byte("last")} {
+			if bytes.Contains(data, secret) {
+				t.Errorf("%s has %.20q", path, secret)
+			}
+		}
+	}
+	mustBeReplica(t, db, mustClone(t, store))
+}
+
+func TestLazyReadsFindChunksThatHaveMoved(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "in the log", []byte("small"))
+	if _, err := Push(t.Context(), db, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, "stays", noise.Bytes(1, 40_000))
+	gone := put(t, db, "goes", noise.Bytes(2, 40_000))
+	mustPush(t, db, store)
+	lazy := lazyClone(t, store)
+	put(t, db, "goes", []byte("new"))
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	if report := collectAll(t, store); report.Repacked < 2 {
+		t.Fatalf("gc: %+v", report)
+	}
+	for _, name := range []string{"in the log", "stays"} {
+		if !bytes.Equal(content(t, lazy, name), content(t, db, name)) {
+			t.Errorf("%s differs", name)
+		}
+	}
+	reader, err := lazy.Tree().Open(gone.Digest)
+	if err == nil {
+		defer reader.Close()
+		_, err = io.ReadAll(reader)
+	}
+	if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != stardust.CodeForgotten {
+		t.Errorf("what has expired: %v", err)
+	}
+}
+
+func TestLiveDatabasesForgetBesideOtherWritersAndGC(t *testing.T) {
+	store := newStore()
+	one, other := openLive(t, store, &LiveOptions{}), openLive(t, store, &LiveOptions{Keep: KeepRead})
+	idle := openLive(t, store, &LiveOptions{Every: time.Hour})
+	var work sync.WaitGroup
+	work.Go(func() {
+		for i := range 20 {
+			if _, err := other.Tree().Put(fmt.Sprint("theirs", i%3), bytes.NewReader(fmt.Append(nil, "content ", i%7)), nil); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for i := range 8 {
+		put(t, one.DB, "ours", fmt.Append(nil, "content ", i))
+		forget(t, one.DB, 2)
+		if _, err := GC(t.Context(), store, &GCOptions{Grace: -1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	work.Wait()
+	put(t, idle.DB, "late", []byte("content 0"))
+	if err := errors.Join(one.Sync(t.Context()), other.Sync(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	mustBeReplica(t, one.DB, idle.DB)
+	mustBeReplica(t, one.DB, mustClone(t, store))
+	mustReadAlike(t, one.DB, other.DB)
+	mustBeSound(t, store)
+}
+
+// TestAPushBesideAWriterThatForgets has the forget come between the reads of a push.
+func TestAPushBesideAWriterThatForgets(t *testing.T) {
+	for _, forgotBefore := range []bool{false, true} {
+		db, store := newDB(t), newStore()
+		for i := range 12 {
+			if put(t, db, "a", fmt.Append(nil, "version ", i)); forgotBefore && i == 1 {
+				forget(t, db, 1)
+			}
+		}
+		mustPush(t, db, &racing{store, func() { forget(t, db, 2) }})
+		mustBeReplica(t, db, mustClone(t, store))
+	}
+}
+
+func TestAKilledPushMakesNobodyDiverged(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	other, follower := mustClone(t, store), mustClone(t, store)
+	fill(t, db)
+	ctx, kill := context.WithCancel(t.Context())
+	options := small()
+	options.Progress = func(p Progress) {
+		if p.Batches > 0 {
+			kill()
+		}
+	}
+	if _, err := Push(ctx, db, store, options); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the push was not killed: %v", err)
+	}
+	mustPull(t, follower, store)
+	put(t, other, "b", []byte("another's"))
+	if report := mustPull(t, other, store); !report.Unpushed {
+		t.Errorf("pull: %+v", report)
+	}
+	mustPush(t, other, store)
+	mustPull(t, follower, store)
+	mustBeReplica(t, other, follower)
+	if report := collectAll(t, store); report.Packs == 0 {
+		t.Errorf("the abandoned chunks stay: %+v", report)
+	}
+	mustBeReplica(t, other, mustClone(t, store))
 }

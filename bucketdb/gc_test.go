@@ -215,7 +215,7 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 		"before":    {batch.Batch{Horizon: int64(ahead) - 1}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
 		p := puller{bucket: &bucket{store: newStore()}, last: &batchlog.Batch{Batch: &test.last}}
-		err := p.follows(&batchlog.Batch{Batch: &test.next})
+		err := p.bucket.follows(p.last, &batchlog.Batch{Batch: &test.next})
 		if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v", what, err)
 		}

@@ -26,13 +26,14 @@ func (p *puller) full() bool {
 	if !p.partial {
 		bytes += g.content
 	}
-	return g.batches >= p.options.groupBatches || bytes >= groupBytes
+	return g.rows.Removal != nil || g.batches >= p.options.groupBatches || bytes >= groupBytes
 }
 
 // gather adds the part of a batch that the file lacks to the group: its rows, and where
 // the bytes of the chunks are.
 func (p *puller) gather(l *batchlog.Batch) {
 	g := &p.group
+	g.rows.Removal = l.Rows.Removal
 	for i, c := range l.Rows.Chunks {
 		if c.Row > p.next.Chunk {
 			g.chunk(l, i)
@@ -84,7 +85,7 @@ func (g *group) chunk(l *batchlog.Batch, i int) {
 // farther returns the position that is at or beyond both in each of its
 // numbers.
 func farther(a, b replica.Position) replica.Position {
-	return replica.Position{Transaction: max(a.Transaction, b.Transaction), Chunk: max(a.Chunk, b.Chunk), Payload: max(a.Payload, b.Payload)}
+	return replica.Position{Transaction: max(a.Transaction, b.Transaction), Chunk: max(a.Chunk, b.Chunk), Payload: max(a.Payload, b.Payload), Forgets: max(a.Forgets, b.Forgets)}
 }
 
 func lastOf(records []replica.Record) int64 {

@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -79,6 +80,7 @@ type partialRows interface {
 	MakeWhole(ctx context.Context) error
 	LastPlaced(ctx context.Context) (chunk int64, err error)
 	PutPlaces(ctx context.Context, places []replica.Places) error
+	Relocate(ctx context.Context, locate replica.Locator) error
 	Missing(ctx context.Context, after int64, limit int) ([]replica.ChunkRef, error)
 	Whereabouts(ctx context.Context, chunks []replica.ChunkRef) ([]replica.Whereabouts, error)
 	NewKeeper(confirm replica.Confirm, problem func(error)) *replica.Keeper
@@ -124,15 +126,18 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 		return nil
 	}
 	file := p.db.(partialRows) // or it would not be partial
-	if err := p.setKeep(ctx, file); err != nil {
+	if err := p.setKeep(ctx, file); err != nil || r.head == nil {
 		return err
 	}
 	placed, err := p.placed(ctx, file, r.end().Chunk)
-	if err != nil || r.head == nil || min(r.local.Chunk, r.head.After.Chunk) <= placed {
+	known := min(r.local.Chunk, r.end().Chunk)
+	if err != nil || known <= placed {
 		return err
 	}
-	c := comparison{bucket: p.bucket, db: p.db, local: r.local}
-	first, _, err := c.search(ctx, r.head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > placed, nil })
+	if r.head.Expiring {
+		return p.relocate(ctx, file, r)
+	}
+	first, _, err := p.bucket.search(ctx, r.head.Number, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > placed, nil })
 	if err != nil {
 		return err
 	}
@@ -142,7 +147,7 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 			return err
 		}
 		for i, chunk := range l.Rows.Chunks {
-			if chunk.Row > placed && chunk.Row <= r.local.Chunk {
+			if chunk.Row > placed && chunk.Row <= known {
 				g.chunk(l, i)
 			}
 		}
@@ -152,11 +157,21 @@ func (p *puller) learn(ctx context.Context, r *relation) error {
 			}
 			g = group{}
 		}
-		if l.After.Chunk >= r.local.Chunk {
+		if l.After.Chunk >= known {
 			break
 		}
 	}
 	return file.PutPlaces(ctx, placesOf(g.packs))
+}
+
+// relocate records where the file's chunks are after the head, in a log where they move.
+func (p *puller) relocate(ctx context.Context, file partialRows, r *relation) (err error) {
+	if r.state == nil {
+		if r.state, err = p.bucket.load(ctx, r.head); err != nil {
+			return err
+		}
+	}
+	return file.Relocate(ctx, locator(r.state.State))
 }
 
 // placed returns the last chunk whose place is known. That is none if the bucket was restored
@@ -212,13 +227,29 @@ func (p *puller) content(ctx context.Context) error {
 	})
 	var err error
 	if p.keep == KeepAll {
-		err = p.fill(ctx, file, keeper)
+		err = p.bucket.besideGC(ctx, func() error { return p.fillMoved(ctx, file, keeper) })
 	}
 	keeper.Close()
 	if err = errors.Join(append(problems, err)...); err != nil || p.keep != KeepAll {
 		return err
 	}
 	return file.MakeWhole(ctx)
+}
+
+// fillMoved is fill, with a second try from where the chunks may have moved.
+func (p *puller) fillMoved(ctx context.Context, file partialRows, keeper *replica.Keeper) error {
+	err := p.fill(ctx, file, keeper)
+	if !errors.Is(err, errPackLost) {
+		return err
+	}
+	head, other := p.bucket.head(ctx)
+	if other != nil || head == nil || !head.Expiring {
+		return err
+	}
+	if err := cmp.Or(keeper.Flush(ctx), p.relocate(ctx, file, &relation{head: head})); err != nil {
+		return err
+	}
+	return p.fill(ctx, file, keeper)
 }
 
 // fill fetches all that a file lacks.

@@ -1,10 +1,16 @@
 package bucketdb
 
 import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,6 +22,24 @@ const (
 	keyPrefix      = "keys/"  // of an encrypted database
 	probePrefix    = "probe-" // of short-lived objects; see objectstore.ProbeCreate
 )
+
+// statePath returns the name of a snapshot that the log names by its digest. Several writers may
+// make different ones for one number.
+func statePath(n int64, sum digest.Digest) objectstore.Path {
+	return objectstore.Path(fmt.Sprintf("%s-%x", snapshotPath(n), sum[:16]))
+}
+
+// snapshotNumber returns the batch of a snapshot of either kind; ok is false for any other name.
+func snapshotNumber(path objectstore.Path) (n int64, ok bool) {
+	name, _ := strings.CutPrefix(string(path), snapshotPrefix)
+	digits, suffix, _ := strings.Cut(name, "-")
+	n, err := strconv.ParseInt(digits, 10, 64)
+	var sum digest.Digest
+	if len(suffix) == 32 {
+		_, _ = hex.Decode(sum[:], []byte(suffix)) // what is not hexadecimal gives another name
+	}
+	return n, err == nil && n > 0 && (path == snapshotPath(n) || path == statePath(n, sum))
+}
 
 // packPath returns the object in which a pack lies: its own, or that of a batch.
 func packPath(name batch.Name) objectstore.Path {

@@ -120,6 +120,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 		return nil, errors.Join(err, inner.Close())
 	}
 	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), &o)}
+	db.live.reclaim = func(ctx context.Context) error { return reclaim(ctx, inner) }
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
 		return nil, errors.Join(err, inner.Close())
@@ -176,6 +177,9 @@ func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
 	db.live.content.Close()
+	if last := db.live.shared.Load(); last != nil {
+		db.live.bucket.bookmark(db.live.file, last, inventory{})
+	}
 	return db.DB.Close()
 }
 
@@ -203,11 +207,14 @@ type live struct {
 	content *Fetcher
 	witness witness
 
-	last    *batchlog.Batch  // the last batch that the file has; the queue's goroutine uses it
-	wrote   atomic.Bool      // whether it has appended any
-	bundled int64            // bundles are handled up to here; used by poll, then by finish
-	at      replica.Position // likewise for snapshots and keepSnapshots
-	looked  chan struct{}    // holds a token after each poll
+	last    *batchlog.Batch                // the last batch that the file has; the queue's goroutine uses it
+	wrote   atomic.Bool                    // whether it has appended any
+	shared  atomic.Pointer[batchlog.Batch] // last, for any goroutine
+	freed   atomic.Bool                    // others' forgets have freed space in the file
+	reclaim func(context.Context) error    // gives that back; may be nil
+	bundled int64                          // bundles are handled up to here; used by poll, then by finish
+	at      replica.Position               // likewise for snapshots and keepSnapshots
+	looked  chan struct{}                  // holds a token after each poll
 
 	// These say when to write; the queue's goroutine uses them.
 	turns turns
@@ -238,7 +245,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		}
 		// Others may have written since the pull, and may keep writing: the file
 		// follows them later.
-		behind := err != nil
+		behind := err != nil || push.last != nil && push.last.After != push.goal
 		l.bucket = push.bucket
 		if !behind {
 			l.reached(push.last)
@@ -311,6 +318,11 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 	}
 	if err := l.bundles(ctx); err != nil {
 		return false, err
+	}
+	if l.reclaim != nil && l.freed.Swap(false) {
+		if err := l.reclaim(ctx); err != nil {
+			return false, err
+		}
 	}
 	if more, err := l.bucket.log.Has(ctx, l.number()+1); err != nil || !more {
 		return false, err

@@ -417,18 +417,6 @@ func TestPollingBacksOff(t *testing.T) {
 	mustEqual(t, one.DB, two.DB)
 }
 
-// TestALiveDatabaseForgetsNothing checks that a live database cannot forget, since the
-// bucket keeps everything.
-func TestALiveDatabaseForgetsNothing(t *testing.T) {
-	db := openLive(t, newStore(), nil)
-	put(t, db.DB, "file", []byte("1"))
-	put(t, db.DB, "file", []byte("2"))
-	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err == nil || !strings.Contains(err.Error(), "keeps its whole history") {
-		t.Errorf("%v", err)
-	}
-	put(t, db.DB, "file", []byte("3"))
-}
-
 // TestOpenSaysWhatHinders checks the errors for diverged histories, a different database
 // and a read-only file.
 func TestOpenSaysWhatHinders(t *testing.T) {

@@ -124,6 +124,39 @@ func (d *memoryDB) CheckTables(_ context.Context, problem func(error)) error {
 	return nil
 }
 
+func (d *memoryDB) ForgetID(context.Context, int64) (catalog.ForgetID, error) {
+	return catalog.ForgetID{}, nil
+}
+
+func (d *memoryDB) HadRecord(ctx context.Context, id int64, sum uint64) (bool, error) {
+	record, _, _, err := d.At(ctx, replica.Position{Transaction: id})
+	return record != nil && catalog.ShortSum(digest.Of(record)) == sum, err
+}
+
+func (d *memoryDB) RemovalSince(context.Context, replica.Position) (*replica.Removal, error) {
+	return nil, nil
+}
+
+func (d *memoryDB) Gaps(context.Context) (catalog.Gaps, error) { return nil, nil }
+
+func (d *memoryDB) Unnamed(context.Context) (map[int64]bool, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	unnamed := make(map[int64]bool)
+	for _, p := range d.payloads {
+		if !slices.ContainsFunc(d.records, func(r replica.Record) bool { return bytes.Contains(r.Bytes, p.Digest[:]) }) {
+			unnamed[p.Row] = true
+		}
+	}
+	return unnamed, nil
+}
+
+func (d *memoryDB) Bookmarks() ([]replica.Bookmark, error) { return nil, nil }
+
+func (d *memoryDB) SetBookmark(replica.Bookmark) error { return nil }
+
+func (d *memoryDB) view(_ context.Context, fn func(database) error) error { return fn(d.clone()) }
+
 // Sealed implements database.
 func (d *memoryDB) Sealed() bool { return false }
 
@@ -206,6 +239,8 @@ func (t *memoryDraft) Apply(ctx context.Context, after, to replica.Position, row
 
 func (t *memoryDraft) Leave([]replica.Places) { panic("rows in memory have all content") }
 
+func (t *memoryDraft) LeaveAll(replica.Locator) { panic("rows in memory have all content") }
+
 func (t *memoryDraft) Close() {}
 
 func (d *memoryDB) apply(after, to replica.Position, rows *replica.Rows) error {
@@ -214,9 +249,15 @@ func (d *memoryDB) apply(after, to replica.Position, rows *replica.Rows) error {
 	if d.at != after {
 		return replica.ErrMoved
 	}
+	if r := rows.Removal; r != nil {
+		d.chunks = slices.DeleteFunc(slices.Clone(d.chunks), func(c replica.Chunk) bool { return slices.Contains(r.Chunks, c.Row) })
+		d.payloads = slices.DeleteFunc(slices.Clone(d.payloads), func(p replica.Payload) bool { return slices.Contains(r.Payloads, p.Row) })
+		d.records = nil
+	}
 	all := &replica.Rows{
 		Chunks: append(d.chunks, rows.Chunks...), Payloads: append(d.payloads, rows.Payloads...), Records: append(d.records, rows.Records...),
 	}
+	slices.SortFunc(all.Chunks, func(a, b replica.Chunk) int { return int(a.Row - b.Row) })
 	if err := d.check(all); err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ type Report struct {
 	Stored int64
 	// Revision is the latest revision that both sides have now.
 	Revision int64
+	// Forgot reports that a forget was passed on.
+	Forgot bool
 	// Unpushed reports that a Pull found later revisions in the file than in the bucket.
 	Unpushed bool
 	// Identity names the database in the bucket, in hexadecimal digits.
@@ -58,6 +60,10 @@ type PushOptions struct {
 	// batchChunks and packSize, for tests, make batches and packs smaller. inBatch is
 	// the maximum size of a pack embedded in its batch's object; negative means none.
 	batchChunks, packSize, inBatch int
+	// differenceBytes is the size of the rows from which a forget is sent as a snapshot.
+	differenceBytes int
+	// unaudited leaves out the search for lost objects.
+	unaudited bool
 	// sizes are those of bundles; nil means the log's own.
 	sizes []int64
 	// random is where names and nonces come from; nil means crypto/rand.
@@ -87,6 +93,9 @@ func (o *PushOptions) normalize() PushOptions {
 	}
 	if n.packSize <= 0 {
 		n.packSize = 32 << 20
+	}
+	if n.differenceBytes <= 0 {
+		n.differenceBytes = 3 * batchBytes
 	}
 	if n.inBatch == 0 {
 		n.inBatch = mostInBatch
@@ -118,9 +127,10 @@ type PullOptions struct {
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
 
-	// For tests: sizes of bundles, and how many batches are applied together.
-	sizes        []int64
-	groupBatches int64
+	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are
+	// applied together.
+	sizes                   []int64
+	groupBatches, stepBytes int64
 }
 
 func (o *PullOptions) normalize() PullOptions {
@@ -133,6 +143,9 @@ func (o *PullOptions) normalize() PullOptions {
 	}
 	if n.groupBatches <= 0 {
 		n.groupBatches = 4096
+	}
+	if n.stepBytes <= 0 {
+		n.stepBytes = 2 * groupBytes
 	}
 	return n
 }

@@ -51,6 +51,10 @@ func (w *world) batch(data []byte) {
 	if n := len(o.bytes); n > 0 {
 		previous = batch.Sum(o.bytes[n-1])
 	}
+	if b.Abandons {
+		o.db.chunks = slices.DeleteFunc(slices.Clone(o.db.chunks), func(c replica.Chunk) bool { return c.Row > b.Before.Chunk })
+		o.db.at.Chunk = b.Before.Chunk
+	}
 	if b.Number != int64(len(o.bytes))+1 || b.Previous != previous || b.Before != o.db.at || b.Identity != w.identity {
 		w.fail("rule: batch %d does not follow the one before", b.Number)
 	}

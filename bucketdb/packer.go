@@ -80,10 +80,13 @@ func (k *packer) fill(ctx context.Context, at *replica.Position) error {
 // add puts a chunk into the pack, and sends that when it is full.
 func (k *packer) add(ctx context.Context, c replica.Chunk) error {
 	var place batch.Place
-	err := k.db.read(ctx, c, func(data []byte) error {
+	err := readKept(ctx, k.db, c, func(data []byte) error {
 		place = k.pack.Add(c.Digest, data, k.compressor)
 		return nil
 	})
+	if errors.Is(err, errOvertaken) {
+		return nil // whoever needs it notices
+	}
 	if err != nil {
 		return err
 	}
@@ -119,15 +122,24 @@ func (k *packer) send(ctx context.Context) error {
 	}
 	data := k.pack.Finish()
 	k.pack = batch.Pack{}
-	// No batch may introduce a pack from before the horizon, whatever the time is.
-	name, err := ulid.New(max(ulid.Timestamp(k.options.Now()), uint64(k.batch.Horizon)+1), k.options.random)
+	name, err := newPackName(&k.options, k.batch.Horizon)
 	if err != nil {
-		return fmt.Errorf("name a pack: %w", err)
+		return err
 	}
-	k.batch.Packs = append(k.batch.Packs, batch.PackRef{Name: batch.Name(name), Size: int64(len(data))})
+	k.batch.Packs = append(k.batch.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
 	k.report.Stored += int64(len(data))
-	k.group.Go(func() error { return k.bucket.putPack(ctx, batch.Name(name), data) })
+	k.group.Go(func() error { return k.bucket.putPack(ctx, name, data) })
 	return ctx.Err()
+}
+
+// newPackName returns a name after the horizon, whatever the time is: no batch may introduce
+// another.
+func newPackName(o *PushOptions, horizon int64) (batch.Name, error) {
+	name, err := ulid.New(max(ulid.Timestamp(o.Now()), uint64(horizon)+1), o.random)
+	if err != nil {
+		err = fmt.Errorf("name a pack: %w", err)
+	}
+	return batch.Name(name), err
 }
 
 // putPack writes a pack. Its name is random, so any object with that name is ours, and

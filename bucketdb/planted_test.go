@@ -23,19 +23,19 @@ func bugs() []bug {
 	const pushes, live = "TestSimulation", "TestSimulationOfLiveDatabases"
 	const appending = "internal/batchlog/append.go"
 	return []bug{
-		{"a lost race counts as won", pushes, appending, "bytes.Equal(there, data)", "bytes.Equal(there, there)"},
+		{"a lost race counts as won", pushes, appending, "bytes.Equal(there, sent)", "bytes.Equal(there, there)"},
 		{
 			"batches replace what is there", pushes, appending,
 			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
 		{"a batch that may still arrive counts as failed", pushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
 		{"rows name chunks that are not written yet", pushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
-		{"a push forgets the horizon", pushes, "push.go", "p.last.Sum, p.last.Horizon", "p.last.Sum, 0"},
+		{"a push forgets the horizon", pushes, "bucket.go", "next.Identity, next.Previous = b.identity, last.Sum", "next.Identity, next.Previous, next.Horizon = b.identity, last.Sum, 0"},
 		{"a lost pack counts as written", pushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},
-		{"names of packs ignore the horizon", pushes, "packer.go", "uint64(k.batch.Horizon)+1", "0"},
+		{"names of packs ignore the horizon", pushes, "packer.go", "uint64(horizon)+1", "0"},
 		{"GC writes no horizon", pushes, "gc.go", "for len(c.garbage) > 0 {", "for false {"},
 		{"GC deletes what was named meanwhile", pushes, "gc.go", "delete(c.garbage, p.Name)", ""},
-		{"GC deletes nothing", pushes, "gc.go", "err = c.remove(ctx)", ""},
+		{"GC deletes nothing", pushes, "gc.go", "err = c.remove(ctx);", ""},
 		{"an unknown outcome is reported as not written", live, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
 		{"a write that only the bucket has is reported as not written", live, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
 		{"a write is refused on stale state", live, "upstream.go", "return outcome(l.latest(ctx))", "return nil"},

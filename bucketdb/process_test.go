@@ -184,6 +184,9 @@ func (w *world) judge(p *process) {
 		w.acknowledged++
 	case err == nil && (p.kind == "pull" || p.kind == "pull at"):
 		for i, end := range w.oracle.ends[:p.length] {
+			if i > 0 && withoutChunks(end) == withoutChunks(w.oracle.ends[i-1]) || withoutChunks(end) == (replica.Position{}) {
+				continue // its chunks may be abandoned
+			}
 			if p.kind == "pull" && !reaches(db.at, end) || reaches(db.at, end) && !w.agree(db, end) {
 				w.fail("equal: after a pull the replica is at %+v, and batch %d at %+v", db.at, i+1, end)
 			}

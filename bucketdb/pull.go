@@ -9,14 +9,14 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Pull applies the batches that a file lacks from the database in a store, several per
 // durable commit. Every chunk and payload is verified against its digest before
-// anything references it. Nothing else may write to the file during the pull.
+// anything references it. Nothing else may write to the file during the pull. What the
+// bucket has forgotten, the file forgets too; [stardust.DB.Compact] gives the space back.
 //
 // It returns [DivergedError] when the two have diverged; ErrDamaged, naming the object, when
 // one is missing or not what was written; ErrNoDatabase; ErrOtherDatabase; and
@@ -79,6 +79,18 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	if err := p.settleKeep(ctx); err != nil {
 		return err
 	}
+	if err := p.bucket.besideGC(ctx, func() error { return p.attempt(ctx) }); err != nil {
+		return err
+	}
+	if p.head != nil && p.head.After == p.local {
+		p.bucket.bookmark(p.db, p.head, inventory{})
+	}
+	return nil
+}
+
+// attempt applies what the file lacks, unless a GC comes in between.
+func (p *puller) attempt(ctx context.Context) error {
+	p.whole, p.group = false, group{}
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
@@ -86,7 +98,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := checkRevision("pull", p.options.At, r.end().Transaction, r.local.Transaction, store.String(), "the file"); err != nil {
+	if err := checkRevision("pull", p.options.At, r.end().Transaction, r.local.Transaction, p.bucket.store.String(), "the file"); err != nil {
 		return err
 	}
 	if err := p.noteOrigin(ctx, [16]byte(p.bucket.identity)); err != nil {
@@ -101,7 +113,20 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	if r.from == 0 {
 		return nil
 	}
-	return p.batches(ctx, r)
+	return p.catchUp(ctx, r)
+}
+
+// catchUp brings a file that is behind to the head: by the batches, or else by the state.
+func (p *puller) catchUp(ctx context.Context, r *relation) error {
+	if r.reload || r.head.Expiring && p.options.At != 0 {
+		return p.reload(ctx, r)
+	}
+	err := p.batches(ctx, r)
+	// GC may have moved the chunks of a batch, or deleted them once they were forgotten.
+	if errors.Is(err, errReload) || r.head.Expiring && errors.Is(err, errPackLost) {
+		return p.reload(ctx, r)
+	}
+	return err
 }
 
 // batches applies the batches that the file lacks.
@@ -112,10 +137,9 @@ func (p *puller) batches(ctx context.Context, r *relation) error {
 		if err != nil {
 			return err
 		}
-		if err := p.follows(l); err != nil {
+		if err := p.take(ctx, l); err != nil {
 			return err
 		}
-		p.gather(l)
 		if p.done() {
 			break
 		}
@@ -126,6 +150,26 @@ func (p *puller) batches(ctx context.Context, r *relation) error {
 		}
 	}
 	return p.apply(ctx)
+}
+
+// take adds the next batch to the group. One with a removal gets a group of its own, since it may
+// remove rows of those before it.
+func (p *puller) take(ctx context.Context, l *batchlog.Batch) error {
+	if l.Expired == nil {
+		if err := p.bucket.follows(p.last, l); err != nil {
+			return err
+		}
+	}
+	if needsState(l) {
+		return errReload
+	}
+	if l.Rows.Removal != nil {
+		if err := p.apply(ctx); err != nil {
+			return err
+		}
+	}
+	p.gather(l)
+	return nil
 }
 
 // checkOrigin refuses a bucket when the file is a replica of another. Both
@@ -171,13 +215,18 @@ func (p *puller) apply(ctx context.Context) error {
 		return err
 	}
 	if err := draft.Apply(ctx, p.local, p.next, &g.rows); err != nil {
-		if errors.Is(err, replica.ErrMismatch) || errors.Is(err, stardust.StatusEvaluationFailed) {
-			return damage.Errorf("batches up to %d of %s: %w", p.last.Number, p.bucket.store, err)
-		}
-		return err
+		return p.blame(err)
 	}
 	p.applied(p.next, &g.rows, g.batches)
 	return nil
+}
+
+// blame returns the error of rows that contradict themselves as damage to the log.
+func (p *puller) blame(err error) error {
+	if !errors.Is(err, ErrDamaged) && (errors.Is(err, replica.ErrMismatch) || errors.Is(err, stardust.StatusEvaluationFailed)) {
+		return damage.Errorf("batches up to %d of %s: %w", p.last.Number, p.bucket.store, err)
+	}
+	return err
 }
 
 // applied takes note of rows that were applied up to a position.
@@ -187,29 +236,8 @@ func (p *puller) applied(to replica.Position, rows *replica.Rows, batches int64)
 	p.report.Payloads += int64(len(rows.Payloads))
 	p.report.Transactions += int64(len(rows.Records))
 	p.report.Revision = to.Transaction
+	p.report.Forgot = p.report.Forgot || rows.Removal != nil && to.Forgets > 0
 	p.progress()
-}
-
-// follows refuses a batch that does not follow the last one.
-func (p *puller) follows(l *batchlog.Batch) error {
-	var sum digest.Digest
-	var end replica.Position
-	var horizon int64
-	if p.last != nil {
-		sum, end, horizon = p.last.Sum, p.last.After, p.last.Horizon
-	}
-	if l.Previous != sum || l.Before != end {
-		return damage.Errorf("%q in %s does not follow the batch before it: one of the two was replaced", batchlog.Path(l.Number), p.bucket.store)
-	}
-	if l.Horizon < horizon {
-		return damage.Errorf("%q in %s moves the horizon backward", batchlog.Path(l.Number), p.bucket.store)
-	}
-	for _, pack := range l.Packs {
-		if !pack.Name.InLog() && timeOf(pack.Name) <= horizon {
-			return damage.Errorf("%q in %s names %q, which lies before the horizon and may be deleted", batchlog.Path(l.Number), p.bucket.store, packPath(pack.Name))
-		}
-	}
-	return nil
 }
 
 func (p *puller) progress() {

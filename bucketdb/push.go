@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -30,18 +29,25 @@ const batchBytes = 8 << 20
 // unwritten batch are sent again. StatusNotFound means that the file has no revision
 // At, StatusConflict that the store is beyond it.
 //
+// What the file has forgotten, the database there forgets too; [GC] frees the space. After
+// everything is pushed, ErrDamaged says that an object that a clone needs is lost; see [Repair].
+//
 // Keys that were added to the file or removed from it are added and removed in a bucket with
 // the same file key. [stardust.CodeWrongKey] says that all of the file's were removed there.
 //
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
 	p := &pusher{db: rowsOfFile(db), options: options.normalize(), report: new(Report)}
+	p.audits = !p.options.unaudited
 	store, err := withKeysOf(ctx, store, db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
 	}
 	if err == nil {
 		err = syncKeys(ctx, db, store, p.options.Problem)
+	}
+	if err == nil && p.damaged != nil {
+		err = fmt.Errorf("everything was pushed, but a clone would fail: %w", p.damaged)
 	}
 	return p.report, advise(err, pushRights)
 }
@@ -57,6 +63,14 @@ type pusher struct {
 	goal  replica.Position // the file's, when the push began
 	began replica.Position // the log's
 	last  *batchlog.Batch  // the head of the log
+	// wrote, if not nil, is called with each batch that was written.
+	wrote func(*batchlog.Batch)
+
+	abandoned bool // it has given up another's unfinished push
+
+	audits  bool      // it is yet to look for lost objects
+	damaged error     // what it found
+	seen    inventory // the objects, unless one is lost
 }
 
 func (p *pusher) run(ctx context.Context, store objectstore.Store) (err error) {
@@ -66,10 +80,8 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) (err error) {
 	}
 	p.report.Identity = p.bucket.identity.String()
 	p.bucket.set(p.options.sizes, p.options.Problem)
-	err = p.attempt(ctx)
-	for errors.Is(err, errTaken) {
-		// Somebody else's batch is there. Comparing it will show what that means.
-		err = p.attempt(ctx)
+	if err = p.level(ctx); err == nil && p.last != nil && reaches(p.goal, p.last.After) {
+		p.bucket.bookmark(p.db, p.last, p.seen)
 	}
 	if err == nil {
 		err = p.bundles(ctx)
@@ -80,10 +92,20 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) (err error) {
 	return err
 }
 
+// level writes batches until the bucket has what the file had when the push began.
+func (p *pusher) level(ctx context.Context) error {
+	for {
+		// When somebody else's batch is there, comparing it will show what that means.
+		if err := p.bucket.besideGC(ctx, func() error { return p.attempt(ctx) }); !errors.Is(err, errTaken) && !errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
 // snapshot writes a snapshot, which shortens the log for a clone, when it is
 // due. Its failure does not fail the push.
 func (p *pusher) snapshot(ctx context.Context) error {
-	if p.report.Batches == 0 || p.options.At != 0 || !p.bucket.passes(p.began, p.last.After) {
+	if p.report.Batches == 0 || p.options.At != 0 || p.last.Expiring || !p.bucket.passes(p.began, p.last.After) {
 		return nil
 	}
 	err := p.bucket.snapshot(ctx, p.db, func(ctx context.Context, at replica.Position) (*batchlog.Batch, error) {
@@ -111,7 +133,7 @@ func (p *pusher) bundles(ctx context.Context) error {
 	if n/size == (n-p.report.Batches)/size {
 		return nil
 	}
-	if err := p.bucket.log.WriteBundles(ctx, n-p.report.Batches, n); err != nil {
+	if err := p.bucket.log.WriteBundles(ctx, p.last.Base.Number, n-p.report.Batches, n); err != nil {
 		p.bucket.tell(fmt.Errorf("everything was pushed, but a bundle of batches, which only saves time, was not written: %w", err))
 	}
 	return ctx.Err()
@@ -128,21 +150,46 @@ func (p *pusher) attempt(ctx context.Context) error {
 		return err
 	}
 	p.last = r.head
-	if r.from != 0 {
+	switch {
+	case r.from != 0 && (r.reload || withoutChunks(r.local) != withoutChunks(r.head.After)):
 		return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, p.bucket.store, r.head.After.Transaction, r.local.Transaction)
+	case r.finished != nil && p.abandoned: // or two pushes could go on abandoning each other
+		return &DivergedError{Revision: r.end().Transaction, What: "another file is being pushed there"}
 	}
-	if p.goal == (replica.Position{}) {
+	if p.goal == (replica.Position{}) || p.goal.Forgets != r.local.Forgets {
 		if err := p.aim(ctx, r); err != nil {
 			return err
 		}
 	}
-	p.report.Revision = r.end().Transaction
-	for at := r.end(); !reaches(at, p.goal); {
-		if at, err = p.batch(ctx, at); err != nil {
-			return err
-		}
+	if err := p.audit(ctx); err != nil {
+		return err
 	}
-	return nil
+	p.report.Revision = r.end().Transaction
+	return p.send(ctx, r.end())
+}
+
+// audit looks for lost objects, once. They do not keep the push from sending what it has.
+func (p *pusher) audit(ctx context.Context) error {
+	if !p.audits {
+		return nil
+	}
+	head := p.last
+	err := p.bucket.besideGC(ctx, func() (err error) {
+		if head == nil && p.last != nil {
+			head, err = p.bucket.head(ctx)
+		}
+		if err == nil {
+			p.seen, err = p.bucket.audit(ctx, head, bookmarkOf(p.db, p.bucket.place()))
+		}
+		head = nil
+		return err
+	})
+	if p.audits = false; errors.Is(err, ErrDamaged) {
+		p.damaged, p.seen, err = err, inventory{}, nil
+	} else if p.last == nil || p.seen != (inventory{}) {
+		p.wrote = func(l *batchlog.Batch) { p.seen.addBatch(l) }
+	}
+	return err
 }
 
 // aim finds out what to push.
@@ -151,25 +198,41 @@ func (p *pusher) aim(ctx context.Context, r *relation) error {
 	if err != nil {
 		return err
 	}
-	p.goal = r.local
-	if p.options.At != 0 {
-		p.goal, err = goalAt(ctx, p.db, p.options.At, r.end())
+	if p.goal = r.local; p.options.At != 0 {
+		p.goal, err = goalOf(ctx, p.db, p.options.At, r.end())
 	}
 	p.began = r.end()
-	p.report.TotalChunks = p.goal.Chunk - r.end().Chunk
+	p.report.TotalChunks = max(p.report.TotalChunks, p.report.Chunks+p.goal.Chunk-r.end().Chunk)
 	return err
+}
+
+// send takes the log from a position to the goal.
+func (p *pusher) send(ctx context.Context, at replica.Position) error {
+	if reaches(at, p.goal) {
+		return nil
+	}
+	forgets, err := forgetsBetween(ctx, p.db, at, p.goal)
+	if err == nil && forgets {
+		return p.sendDifference(ctx, at)
+	}
+	for err == nil && !reaches(at, p.goal) {
+		at, err = p.batch(ctx, at)
+	}
+	return err
+}
+
+// next returns the beginning of the batch after a position, which is behind the log's end if the
+// chunks after it are to be abandoned.
+func (p *pusher) next(from replica.Position) *batch.Batch {
+	b := p.bucket.next(p.last, &p.options, p.writer)
+	b.Abandons = from.Chunk < b.Before.Chunk
+	b.Before, b.Expiring = from, b.Expiring || b.Abandons
+	return b
 }
 
 // batch writes the next batch after a position and returns where it ends.
 func (p *pusher) batch(ctx context.Context, from replica.Position) (replica.Position, error) {
-	b := &batch.Batch{
-		Identity: p.bucket.identity, Number: 1, Writer: p.writer,
-		Time: p.options.Now().UTC().Truncate(time.Millisecond), Before: from,
-	}
-	_, _ = io.ReadFull(p.options.random, b.Nonce[:]) // it never fails
-	if p.last != nil {
-		b.Number, b.Previous, b.Horizon = p.last.Number+1, p.last.Sum, p.last.Horizon
-	}
+	b := p.next(from)
 	end, err := p.chunks(ctx, b, from)
 	if err != nil {
 		return from, err
@@ -181,17 +244,22 @@ func (p *pusher) batch(ctx context.Context, from replica.Position) (replica.Posi
 		}
 	}
 	b.After = end
-	if b.Tip, err = p.tip(ctx, end); err != nil {
+	if b.Tip, err = tipOf(ctx, p.db, end); err != nil {
+		return from, err
+	}
+	if err := checkForgets(ctx, p.db, p.goal); err != nil {
 		return from, err
 	}
 	return end, p.write(ctx, b)
 }
 
-// tip returns the last rows up to a position. Removed chunks and payloads have
-// a zero digest.
-func (p *pusher) tip(ctx context.Context, at replica.Position) (batch.Tip, error) {
-	record, chunk, payload, err := p.db.At(ctx, at)
-	return batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload}, err
+// checkForgets returns errOvertaken if a file has forgotten since it was at a position.
+func checkForgets(ctx context.Context, db database, at replica.Position) error {
+	now, err := db.Position(ctx)
+	if err == nil && now.Forgets != at.Forgets {
+		return errOvertaken
+	}
+	return err
 }
 
 // names returns the next payloads and transactions of a file after a position
@@ -235,6 +303,10 @@ func (p *pusher) write(ctx context.Context, b *batch.Batch) error {
 		return errTaken
 	}
 	p.last = batchlog.NewBatch(b, data)
+	if p.abandoned = p.abandoned || b.Abandons; p.wrote != nil {
+		p.wrote(p.last)
+	}
+	p.report.Forgot = p.report.Forgot || b.Before.Forgets != b.After.Forgets
 	p.report.Batches++
 	p.report.Payloads += int64(len(b.Rows.Payloads))
 	p.report.Transactions += int64(len(b.Rows.Records))

@@ -4,7 +4,6 @@ import "github.com/stardustdb/stardust"
 
 // Pushes returns the places that a file was pushed to, as far as [RecordPush] noted them: the
 // last eight. A name of over 400 bytes may be cut, and a damaged list has only words in its place.
-// A file that forgets can never be pushed again, so ask before a Forget.
 func Pushes(db *stardust.DB) ([]string, error) { return db.Replica().Pushes().Pushes() }
 
 // RecordPush notes in the file, durably, that it is pushed to a place, which should hold no

@@ -20,14 +20,14 @@ import (
 // begin begins a clone with the newest valid snapshot. A damaged or missing one
 // only costs time: the log has everything.
 func (p *puller) begin(ctx context.Context) (err error) {
-	if !p.cloning || p.db.Sealed() {
+	if !p.cloning {
 		return nil
 	}
 	if p.local, err = p.db.Position(ctx); err != nil || p.local.Transaction != 0 {
 		return err
 	}
 	if at := p.options.At; at != 0 { // before the file has anything
-		head, err := p.bucket.log.Head(ctx)
+		head, err := p.bucket.head(ctx)
 		if err != nil || head == nil {
 			return err
 		}
@@ -36,7 +36,11 @@ func (p *puller) begin(ctx context.Context) (err error) {
 		}
 	}
 	numbers, err := p.bucket.snapshots(ctx)
-	if err != nil {
+	if err != nil || len(numbers) == 0 || p.db.Sealed() {
+		return err
+	}
+	p.bucket.near(numbers[0])
+	if head, err := p.bucket.head(ctx); err != nil || head == nil || head.Expiring { // its packs may be gone
 		return err
 	}
 	for _, n := range numbers {
@@ -48,7 +52,7 @@ func (p *puller) begin(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if p.options.At != 0 && l.After.Transaction > p.options.At || !reaches(l.After, p.local) {
+		if l.Expired != nil || p.options.At != 0 && l.After.Transaction > p.options.At || !reaches(l.After, p.local) {
 			continue
 		}
 		err = p.restore(ctx, l)
@@ -101,7 +105,7 @@ func (p *puller) restore(ctx context.Context, l *batchlog.Batch) error {
 // contents fetches the chunks and payloads of all batches of a snapshot, which an
 // interrupted clone may have in part.
 func (p *puller) contents(ctx context.Context, s *snapshot) error {
-	had := comparison{p.bucket, p.db, p.local}
+	had := comparison{bucket: p.bucket, db: p.db, local: p.local}
 	p.next = p.local
 	n := int64(0)
 	for stub, err := range batch.Stubs(s.stubs()) {
@@ -316,9 +320,12 @@ func (p *puller) relate(ctx context.Context) (*relation, error) {
 	if !p.whole {
 		return p.bucket.compare(ctx, p.db)
 	}
-	head, err := p.bucket.log.HeadFrom(ctx, p.last.Number)
+	head, err := p.bucket.head(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if head == nil || head.Number < p.last.Number {
+		return nil, p.bucket.missing(batchlog.Path(p.last.Number))
 	}
 	r := &relation{local: p.local, head: head, previous: p.last}
 	if head.After != p.local {

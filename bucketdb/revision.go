@@ -41,6 +41,6 @@ func goalAt(ctx context.Context, db database, at int64, target replica.Position)
 		if err != nil {
 			return goal, err
 		}
-		goal = replica.Position{Transaction: end.Transaction, Chunk: max(goal.Chunk, end.Chunk), Payload: max(goal.Payload, end.Payload)}
+		goal = farther(goal, end)
 	}
 }

@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
@@ -26,20 +24,32 @@ func snapshotPath(n int64) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%020d", snapshotPrefix, n))
 }
 
-// snapshots returns the numbers of the batches that have snapshots, the newest first.
-// Other names belong to a later version.
-func (b *bucket) snapshots(ctx context.Context) (numbers []int64, err error) {
+// listSnapshots returns the snapshots of both kinds, ascending. Other names belong to a later
+// version.
+func (b *bucket) listSnapshots(ctx context.Context) (all []objectstore.ObjectMeta, err error) {
 	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: snapshotPrefix}) {
 		if err != nil {
 			return nil, err
 		}
-		digits, _ := strings.CutPrefix(string(meta.Path), snapshotPrefix)
-		if n, err := strconv.ParseInt(digits, 10, 64); err == nil && n > 0 && snapshotPath(n) == meta.Path {
+		if n, ok := snapshotNumber(meta.Path); ok {
+			all = append(all, meta)
+			if meta.Path != snapshotPath(n) {
+				b.near(n - 1) // its own batch may not have been written
+			}
+		}
+	}
+	return all, nil
+}
+
+// snapshots returns the numbers of the batches that have snapshots of format 1, the newest first.
+func (b *bucket) snapshots(ctx context.Context) (numbers []int64, err error) {
+	all, err := b.listSnapshots(ctx)
+	for _, meta := range slices.Backward(all) { // a list ascends, and all names have 20 digits
+		if n, _ := snapshotNumber(meta.Path); snapshotPath(n) == meta.Path {
 			numbers = append(numbers, n)
 		}
 	}
-	slices.Reverse(numbers) // a list ascends, and all names have 20 digits
-	return numbers, nil
+	return numbers, err
 }
 
 // rowsUpTo returns about how many rows there are up to a position.
@@ -59,7 +69,7 @@ func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due 
 		return 0, rowsUpTo(at) >= b.snapshotRows(), err
 	}
 	l, err := b.log.MustGet(ctx, numbers[0])
-	if err != nil {
+	if err != nil || l.Expired != nil {
 		return 0, false, err
 	}
 	then := rowsUpTo(l.After)
@@ -70,7 +80,7 @@ func (b *bucket) due(ctx context.Context, at replica.Position) (last int64, due 
 // returns the batch at which the log reaches that state, or nil if there is none.
 func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.Context, replica.Position) (*batchlog.Batch, error)) error {
 	at, err := db.Position(ctx)
-	if err != nil || db.Sealed() {
+	if err != nil || db.Sealed() || at.Forgets > 0 {
 		return err
 	}
 	last, due, err := b.due(ctx, at)
@@ -87,7 +97,7 @@ func (b *bucket) snapshot(ctx context.Context, db database, reach func(context.C
 		return err
 	}
 	l, err := reach(ctx, at)
-	if err != nil || l == nil {
+	if err != nil || l == nil || l.Expiring || l.Expired != nil { // which has bases instead
 		return err
 	}
 	w := snapshotWriter{bucket: b, db: db, image: image, of: l}

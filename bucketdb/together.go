@@ -101,7 +101,7 @@ func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []r
 			run = next[0].Places
 		}
 	}
-	all, err := f.file.Whereabouts(ctx, others)
+	all, err := f.whereabouts(ctx, others)
 	if err != nil {
 		return there
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -64,6 +65,11 @@ func (t *tracker) run(ctx context.Context) error {
 	for wait := o.Every; ; {
 		var report Report
 		err := advise(t.look(ctx, &report), pullRights)
+		if err == nil && report.Forgot {
+			if err := reclaim(ctx, t.db); err != nil && ctx.Err() == nil && o.Problem != nil {
+				o.Problem(err)
+			}
+		}
 		if report.Transactions > 0 && o.Changed != nil {
 			o.Changed(report.Revision)
 		}
@@ -110,7 +116,10 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 			if p.head, err = p.bucket.log.HeadFrom(ctx, p.last.Number+1); err != nil {
 				return err
 			}
-			return p.batches(ctx, &relation{head: p.head, from: p.last.Number + 1})
+			err := p.catchUp(ctx, &relation{head: p.head, from: p.last.Number + 1})
+			if !batchlog.IsExpired(err) && !errors.Is(err, ErrDamaged) { // or a GC may have come in between
+				return err
+			}
 		}
 	}
 	store, err := withKeysOf(ctx, t.store, t.db, true)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -24,13 +25,21 @@ func (l *live) finish(ctx context.Context) {
 	}
 }
 
+// reclaim gives back the space of what others have forgotten, in a file that stays open.
+func reclaim(ctx context.Context, db *stardust.DB) error {
+	if _, err := db.Compact(ctx, &stardust.CompactOptions{Quick: true}); err != nil {
+		return fmt.Errorf("give back the space of what was forgotten: %w", err)
+	}
+	return nil
+}
+
 // bundles writes the missing bundles when the log has passed a multiple of their size.
 func (l *live) bundles(ctx context.Context) error {
 	n, size := l.number(), l.bucket.log.BundleSizes[0]
 	if n/size <= l.bundled/size {
 		return nil
 	}
-	if err := l.bucket.log.WriteBundles(ctx, l.bundled, n); err != nil {
+	if err := l.bucket.log.WriteBundles(ctx, l.shared.Load().Base.Number, l.bundled, n); err != nil {
 		return err
 	}
 	l.bundled = n
@@ -55,7 +64,7 @@ func (l *live) keepSnapshots(ctx context.Context) {
 // snapshot writes a snapshot when it is due.
 func (l *live) snapshot(ctx context.Context) error {
 	at, err := l.file.Position(ctx)
-	if err != nil || !l.bucket.passes(l.at, at) {
+	if last := l.shared.Load(); err != nil || last != nil && last.Expiring || !l.bucket.passes(l.at, at) {
 		return err
 	}
 	err = l.bucket.snapshot(ctx, l.file, func(ctx context.Context, at replica.Position) (*batchlog.Batch, error) {
@@ -66,8 +75,7 @@ func (l *live) snapshot(ctx context.Context) error {
 		if end, err := l.bucket.log.MustGet(ctx, last); err != nil || !reaches(end.After, at) {
 			return nil, err // the file has just taken the next one
 		}
-		c := comparison{l.bucket, l.file, at}
-		_, found, err := c.search(ctx, last, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, at), nil })
+		_, found, err := l.bucket.search(ctx, last, func(l *batchlog.Batch) (bool, error) { return reaches(l.After, at), nil })
 		if err != nil || found.After != at {
 			return nil, err
 		}

@@ -35,15 +35,15 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 		return outcome(l.latest(ctx))
 	}
 	began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
-	for at := before; !reaches(at, p.goal); {
-		if at, err = p.batch(ctx, at); errors.Is(err, errTaken) {
-			l.lost++
-		}
-		if err != nil {
-			return outcome(err)
-		}
-		l.content.place(tx, p.last)
+	p.wrote = func(b *batchlog.Batch) {
+		l.content.place(tx, b)
 		ctx.Reset()
+	}
+	if err = p.send(ctx, before); errors.Is(err, errTaken) {
+		l.lost++
+	}
+	if err != nil {
+		return outcome(err)
 	}
 	l.trip, l.lost = (3*l.trip+min(time.Since(began), longestTrip))/4, 0
 	l.reached(p.last)
@@ -71,6 +71,7 @@ func (l *live) reached(last *batchlog.Batch) {
 		last.Data, last.Pack = nil, nil // nobody needs them any more
 		l.last = last
 		l.witness.latest.Store(&mark{last.Number, last.Sum})
+		l.shared.Store(last)
 		l.turns.wrote(last.Writer)
 	}
 }
@@ -148,14 +149,36 @@ type liveFollower struct {
 
 func (l *live) follower(ctx context.Context, apply commit.ApplyFunc) (*liveFollower, error) {
 	at, err := l.file.Position(ctx)
-	if err == nil && at != l.end() {
-		err = l.locate(ctx)
-	}
 	if err != nil {
 		return nil, err
 	}
 	p := &puller{db: l.file.behind(apply), bucket: l.bucket, options: l.pull, report: new(Report), local: at, next: at, last: l.last, partial: l.content.isPartial()}
-	return &liveFollower{p, l, at}, nil
+	f := &liveFollower{p, l, at}
+	if at != l.end() {
+		err = f.locate(ctx, false)
+	}
+	return f, err
+}
+
+// locate finds the file's place in the log again. It takes the log's state if no batch continues
+// the file, or if reload says so.
+func (f *liveFollower) locate(ctx context.Context, reload bool) error {
+	l := f.live
+	err := l.bucket.besideGC(ctx, func() error {
+		r, err := l.bucket.compare(ctx, l.file)
+		if err != nil {
+			return err
+		}
+		if f.local = r.local; r.from == 0 || !r.reload && !reload {
+			return l.place(r)
+		}
+		if err = f.reload(ctx, r); err == nil {
+			l.reached(r.head)
+		}
+		return err
+	})
+	f.last, f.puller.next, f.group = l.last, f.local, group{}
+	return advise(err, pullRights)
 }
 
 // next applies the next batch, when there is one.
@@ -167,25 +190,37 @@ func (f *liveFollower) next(ctx context.Context) (came bool, err error) {
 			return false, nil
 		}
 		if err == nil {
-			err = f.follows(next)
+			err = f.take(ctx, next)
 		}
 		if err == nil {
-			f.gather(next)
 			err = f.apply(ctx)
 		}
 		if err == nil {
 			l.reached(next)
 			return true, nil
 		}
+		if errors.Is(err, errReload) || errors.Is(err, errPackLost) && f.bucket.expires(ctx) {
+			if err = f.locate(ctx, true); err == nil {
+				return true, nil
+			}
+		}
 		if !objectstore.IsTransient(err) || !f.bucket.again(ctx, attempt) {
 			return false, advise(err, pullRights)
 		}
-		f.puller.last, f.puller.next, f.group = l.last, f.local, group{}
+		f.last, f.puller.next, f.group = l.last, f.local, group{}
+		if f.local != l.end() { // a reload has begun
+			if err := f.locate(ctx, true); err != nil {
+				return false, err
+			}
+		}
 	}
 }
 
 // told reports that something came.
 func (f *liveFollower) told() {
+	if f.report.Forgot {
+		f.live.freed.Store(true)
+	}
 	if changed := f.live.options.Changed; changed != nil && f.local != f.began {
 		changed(f.local.Transaction)
 	}
@@ -198,10 +233,18 @@ var errBetween = errors.New("the file has changes that are in no batch")
 // have one that was not committed here, or a commit that was reported as failed
 // may have taken place.
 func (l *live) locate(ctx context.Context) error {
-	r, err := l.bucket.compare(ctx, l.file)
-	if err != nil {
-		return advise(err, pullRights)
-	}
+	err := l.bucket.besideGC(ctx, func() error {
+		r, err := l.bucket.compare(ctx, l.file)
+		if err != nil {
+			return err
+		}
+		return l.place(r)
+	})
+	return advise(err, pullRights)
+}
+
+// place takes note of the last batch that the file has.
+func (l *live) place(r *relation) error {
 	if l.last = r.previous; r.from == 0 {
 		l.last = r.head
 	}

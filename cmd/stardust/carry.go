@@ -18,21 +18,17 @@ type carried struct {
 	Stored       int64  `json:"stored"`
 	Identity     string `json:"identity,omitempty"`
 	Unpushed     bool   `json:"unpushed,omitempty"`
+	Forgot       bool   `json:"forgot,omitempty"`
 }
 
 func carriedReport(r *bucketdb.Report) carried {
-	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed}
+	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed, r.Forgot}
 }
 
 // carry runs a push, pull or clone with a bar, and says what it did.
 func carry(e *env, label, did string, other open.Place, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
 	b := e.NewBar(label, 0)
-	report, err := run(func(p bucketdb.Progress) {
-		if p.Chunks > 0 {
-			b.SetTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // as if they were all alike
-		}
-		b.Set(p.Bytes)
-	})
+	report, err := run(showProgress(b))
 	b.Done(report.Bytes)
 	if err != nil {
 		return err
@@ -42,6 +38,15 @@ func carry(e *env, label, did string, other open.Place, asJSON bool, run func(fu
 	}
 	e.Println(carriedText(label, did, e.Name(open.Redacted(other.Text)), report))
 	return nil
+}
+
+func showProgress(b *ui.Bar) func(bucketdb.Progress) {
+	return func(p bucketdb.Progress) {
+		if p.Chunks > 0 {
+			b.SetTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // as if they were all alike
+		}
+		b.Set(p.Bytes)
+	}
 }
 
 func carriedText(label, did, other string, r *bucketdb.Report) string {
@@ -61,5 +66,9 @@ func carriedText(label, did, other string, r *bucketdb.Report) string {
 	if r.Bytes > 1<<20 && r.Stored < r.Bytes {
 		text += ", " + ui.Size(r.Stored) + " in packs"
 	}
-	return text + fmt.Sprintf(") %s %s, up to revision %d.", preposition, other, r.Revision)
+	text += fmt.Sprintf(") %s %s, up to revision %d", preposition, other, r.Revision)
+	if r.Forgot && label != "clone" {
+		text += ", and what was forgotten"
+	}
+	return text + "."
 }

@@ -14,7 +14,7 @@ import (
 
 func newCloneCommand(e *env) *cobra.Command {
 	var at revision
-	var asJSON, lazy, plain bool
+	var asJSON, lazy, plain, salvage bool
 	var keep keeping
 	cmd := &cobra.Command{
 		Use:   "clone FROM FILE",
@@ -31,7 +31,10 @@ about that size. stardust pull --keep all fetches the rest.
 
 A clone of an encrypted file or bucket is encrypted with the same keys. --encrypt
 gives the clone its own keys: use it to encrypt a plain database or to rekey an
-encrypted one.`,
+encrypted one.
+
+--salvage takes what is left of a damaged bucket, and lists what is not. The exit code
+is then 1, and FILE is a database of its own, which cannot push or pull there.`,
 		Example: `  stardust clone s3://backups/photos photos.stardust
   stardust clone s3://backups/photos before.stardust --at 1200
   stardust clone s3://backups/photos photos.stardust --keep 20GB
@@ -54,6 +57,9 @@ encrypted one.`,
 			if options.Encryption, err = e.NewEncryption(ctx); err != nil {
 				return err
 			}
+			if salvage {
+				return ui.Stopped(ctx, open.OnFullDisk(args[1], salvageClone(ctx, e, from, args[1], asJSON, &options)), "run the same command again to continue")
+			}
 			if options.At, err = at.in(ctx, e, from, nil); err != nil {
 				return err
 			}
@@ -71,6 +77,10 @@ encrypted one.`,
 	e.Keys.AddNewFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the clone of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
+	cmd.Flags().BoolVar(&salvage, "salvage", false, "take what is left of a damaged bucket")
+	for _, other := range []string{"at", "lazy", "keep"} {
+		cmd.MarkFlagsMutuallyExclusive("salvage", other)
+	}
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
@@ -91,14 +101,21 @@ func runClone(ctx context.Context, e *env, from open.Place, file string, asJSON 
 		})
 	}
 	return from.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		if _, encrypted := store.(*bucketdb.EncryptedStore); likeSource && !encrypted && e.Keys.Given() && open.CheckDatabase(ctx, store) == nil {
-			if err := e.CheckPlainCopy(file, "add --encrypt"); err != nil {
-				return err
-			}
+		if err := checkPlainClone(ctx, e, store, file, options); err != nil {
+			return err
 		}
 		return carry(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Clone(ctx, store, file, options)
 		})
 	})
+}
+
+// checkPlainClone asks before a key that was given goes unused, since the bucket is not encrypted.
+func checkPlainClone(ctx context.Context, e *env, store objectstore.Store, file string, options *bucketdb.PullOptions) error {
+	_, encrypted := store.(*bucketdb.EncryptedStore)
+	if options.Encryption == nil && !options.Plain && !encrypted && e.Keys.Given() && open.CheckDatabase(ctx, store) == nil {
+		return e.CheckPlainCopy(file, "add --encrypt")
+	}
+	return nil
 }

@@ -54,9 +54,9 @@ Content that no file ever referenced is kept unless --unnamed is given. Use it f
 database served over S3, where each part of a large upload is such content. Don't
 use it if a program looks up content by digest alone.
 
-A database that has forgotten can't be pushed to a bucket. The bytes stay in the
-file until compact erases them and returns the space. --dry-run lists what would be
-kept and forgotten.`,
+The bytes stay in the file until compact erases them and returns the space. The next
+push passes the forget on, and gc then frees the space in the bucket. --dry-run lists
+what would be kept and forgotten.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
   stardust forget photos.stardust --path /secrets.env`,
@@ -89,7 +89,7 @@ kept and forgotten.`,
 	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep all runs within this duration of the latest")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
-	flags.BoolVar(&f.detach, "detach", false, "forget even if the file is a clone or was pushed; it can then never push or pull again")
+	flags.BoolVar(&f.detach, "detach", false, "also clear the list of places that the file was pushed to")
 	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
@@ -180,18 +180,11 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if err != nil {
 		return err
 	}
-	if !f.detach && e.Upstream == "" {
-		if err := checkUnattached(ctx, s.DB); err != nil && f.DryRun {
-			e.Notice("%s", ui.Explain(err))
-		} else if err != nil {
-			return err
-		}
-	}
 	report, err := f.apply(ctx, e, s.DB, options)
 	if err != nil {
 		return ui.Stopped(ctx, err, "nothing was forgotten")
 	}
-	if !f.DryRun && (report.Forgotten > 0 || report.Paths != nil) {
+	if f.detach && !f.DryRun {
 		if err := bucketdb.ClearPushes(s.DB); err != nil {
 			return err
 		}
@@ -228,22 +221,6 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	e.Printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
 		f.phrase(report.LeftBytes), stay)
 	return nil
-}
-
-// checkUnattached refuses a file that exchanges commits with another place.
-func checkUnattached(ctx context.Context, db *stardust.DB) error {
-	origin, err := bucketdb.Origin(ctx, db)
-	if err != nil {
-		return err
-	}
-	if origin != "" {
-		return fmt.Errorf("the file is a clone of %s, and could never push or pull again after forgetting; --detach accepts that", ui.Quote(origin))
-	}
-	places, err := bucketdb.Pushes(db)
-	if err != nil || len(places) == 0 {
-		return err
-	}
-	return fmt.Errorf("the file was pushed to %s, and could never be pushed again after forgetting; --detach accepts that", ui.Quote(places[len(places)-1]))
 }
 
 // forgetFate is a revision as --json prints it.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -15,31 +16,51 @@ import (
 
 // fsckOutcome is a bucket's report as --json prints it.
 type fsckOutcome struct {
-	Revision     int64    `json:"revision"`
-	Batches      int64    `json:"batches"`
-	Packs        int64    `json:"packs"`
-	Chunks       int64    `json:"chunks"`
-	Payloads     int64    `json:"payloads"`
-	Transactions int64    `json:"transactions"`
-	Bytes        int64    `json:"bytes"`
-	Stored       int64    `json:"stored"`
-	Unnamed      int64    `json:"unnamed"`
-	Bundles      int64    `json:"bundles"`
-	Snapshots    int64    `json:"snapshots"`
-	Damaged      int64    `json:"damaged"`
-	Problems     []string `json:"problems,omitempty"`
+	Revision     int64      `json:"revision"`
+	Batches      int64      `json:"batches"`
+	Packs        int64      `json:"packs"`
+	Chunks       int64      `json:"chunks"`
+	Payloads     int64      `json:"payloads"`
+	Transactions int64      `json:"transactions"`
+	Bytes        int64      `json:"bytes"`
+	Stored       int64      `json:"stored"`
+	Unnamed      int64      `json:"unnamed"`
+	Bundles      int64      `json:"bundles"`
+	Snapshots    int64      `json:"snapshots"`
+	Damaged      int64      `json:"damaged"`
+	Problems     []string   `json:"problems,omitempty"`
+	Lost         []lostVersion `json:"lost,omitempty"`
+	// Repaired counts the problems that --repair has mended.
+	Repaired int64 `json:"repaired,omitempty"`
+}
+
+// lostVersion is a bucketdb.LostFile as --json prints it.
+type lostVersion struct {
+	Path     string `json:"path"`
+	Revision int64  `json:"revision"`
+	Current  bool   `json:"current"`
+}
+
+// fsck holds the flags of the command.
+type fsck struct {
+	read, json bool
+	repair     string
 }
 
 func newFsckCommand(e *env) *cobra.Command {
-	var read, asJSON bool
+	var f fsck
 	cmd := &cobra.Command{
 		Use:   "fsck URL",
 		Short: "Verify the database in a bucket",
 		Long: `Read the log of a database in a bucket, and check that every pack it references
 exists. With --read, also read all packs and verify every chunk against its digest.
-Any problems are listed, and the exit code is then 1.`,
+Any problems are listed, with the files that they cost, and the exit code is then 1.
+
+--repair mends the bucket from a file that was pushed there or cloned from it: lost
+content is sent again, and a snapshot of the file replaces a damaged log.`,
 		Example: `  stardust fsck s3://backups/photos
-  stardust fsck s3://backups/photos --read`,
+  stardust fsck s3://backups/photos --read
+  stardust fsck s3://backups/photos --repair photos.stardust`,
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,48 +71,99 @@ Any problems are listed, and the exit code is then 1.`,
 			if from.File != "" {
 				return ui.Usagef("%s is not a bucket; stardust check verifies a database file", ui.Quote(from.Text))
 			}
-			return from.InBucket(cmd.Context(), &e.Opener, nil, func(store objectstore.Store) error {
-				return runFsck(cmd.Context(), e, store, read, asJSON)
-			})
+			if f.repair == "" {
+				return f.run(cmd.Context(), e, from, nil)
+			}
+			return e.ReadBeside(cmd.Context(), f.repair, func(db *stardust.DB) error { return f.run(cmd.Context(), e, from, db) })
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}
-	cmd.Flags().BoolVar(&read, "read", false, "read and verify all packs")
-	jsonFlag(cmd, &asJSON)
+	cmd.Flags().BoolVar(&f.read, "read", false, "read and verify all packs")
+	cmd.Flags().StringVar(&f.repair, "repair", "", "mend the bucket from this database `file`")
+	jsonFlag(cmd, &f.json)
 	return cmd
 }
 
-func runFsck(ctx context.Context, e *env, store objectstore.Store, read, asJSON bool) error {
-	b := e.NewBar("fsck", 0)
-	report, err := bucketdb.Check(ctx, store, &bucketdb.CheckOptions{
+// run checks, and repairs from db unless that is nil.
+func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) error {
+	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
+		b := e.NewBar("fsck", 0)
+		options := checkOptions(b, f.read)
+		done := new(bucketdb.RepairReport)
+		if db == nil {
+			done.Found, err = bucketdb.Check(ctx, store, options)
+			done.Left = done.Found
+		} else {
+			done, err = bucketdb.Repair(ctx, db, store, options)
+		}
+		b.Done(done.Found.Bytes)
+		if err != nil {
+			return ui.Stopped(ctx, err, "the check did not finish")
+		}
+		return f.report(e, done)
+	})
+}
+
+// checkOptions returns those of a check that shows its progress and its problems.
+func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
+	return &bucketdb.CheckOptions{
 		Read:    read,
 		Problem: func(err error) { b.Printf("damaged: %s", ui.Explain(err)) },
 		Progress: func(p bucketdb.Progress) {
 			b.SetTotal(p.Bytes)
 			b.Set(p.Bytes)
 		},
-	})
-	b.Done(report.Bytes)
-	if err != nil {
-		return ui.Stopped(ctx, err, "the check did not finish")
 	}
-	if asJSON {
+}
+
+func (f *fsck) report(e *env, done *bucketdb.RepairReport) (err error) {
+	r := done.Left
+	if f.json {
 		outcome := fsckOutcome{
-			report.Revision, report.Batches, report.Packs, report.Chunks, report.Payloads, report.Transactions,
-			report.Bytes, report.Stored, report.Unnamed, report.Bundles, report.Snapshots, report.Damaged, nil,
+			r.Revision, r.Batches, r.Packs, r.Chunks, r.Payloads, r.Transactions,
+			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged),
 		}
-		for _, problem := range report.Problems {
+		for _, problem := range r.Problems {
 			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
 		}
 		err = e.PrintJSON(outcome)
-	} else if report.Damaged == 0 {
-		e.Println(fscked(report, read))
+	} else {
+		if done.Chunks > 0 {
+			e.Printf("Sent %s (%s) again.\n", ui.Plural(done.Chunks, "chunk", "chunks"), ui.Size(done.Bytes))
+		}
+		if done.Base {
+			e.Println("A snapshot of the file now stands for the damaged log.")
+		}
+		if printLost(e, r); r.Damaged == 0 {
+			e.Println(fscked(r, f.read))
+		}
 	}
-	if err == nil && report.Damaged > 0 {
-		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged") +
-			"; a database file that has everything can be pushed to another place")
+	if err != nil || r.Damaged == 0 {
+		return err
 	}
-	return err
+	advice := "; --repair mends the bucket from a file that has everything, and stardust clone --salvage takes what is left"
+	if f.repair != "" {
+		advice = " still; try a file that has more, or stardust clone --salvage"
+	}
+	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + advice)
+}
+
+func lostVersions(r *bucketdb.CheckReport) (files []lostVersion) {
+	for _, lost := range r.Lost {
+		files = append(files, lostVersion(lost))
+	}
+	return files
+}
+
+// printLost lists the files that damage to a bucket costs.
+func printLost(e *env, r *bucketdb.CheckReport) {
+	for _, lost := range r.Lost {
+		if lost.Current {
+			e.Printf("lost: %s\n", e.Name(lost.Path))
+		} else {
+			e.Printf("lost: %s as of revision %d\n", e.Name(lost.Path), lost.Revision)
+		}
+	}
 }
 
 // fscked says what a check without problems saw.

@@ -22,6 +22,13 @@ type collected struct {
 	Named  int64 `json:"named"`
 	// Snapshots are old ones, which only save time.
 	Snapshots int64 `json:"snapshots"`
+	Bundles   int64 `json:"bundles"`
+	Repacked  int64 `json:"repacked"`
+	Written   int64 `json:"written"`
+	Batches   int64 `json:"batches"`
+	LogBytes  int64 `json:"logBytes"`
+	Stay      int64 `json:"stay"`
+	Spared    int64 `json:"spared"`
 }
 
 func newGCCommand(e *env) *cobra.Command {
@@ -29,13 +36,16 @@ func newGCCommand(e *env) *cobra.Command {
 	var keep time.Duration
 	cmd := &cobra.Command{
 		Use:   "gc URL",
-		Short: "Delete data left in a bucket by interrupted pushes",
-		Long: `Delete packs that no commit needs, left by pushes that were interrupted or lost a
-race, and all but the three newest snapshots. It is safe to interrupt gc, and to run
-it on any machine alongside pushes, pulls and other gc runs. A push that takes
-longer than --keep must resend its data; nothing else is lost.
+		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
+		Long: `Delete the packs that no kept revision needs. Once something has been forgotten, also
+rewrite thin and tiny packs, and replace the old part of the log with a snapshot.
+gc prints what it will free before it begins. It is safe to interrupt gc, and to run
+it on any machine alongside pushes, pulls and other gc runs.
 
-Unlike push, gc needs permission to delete.`,
+What was forgotten less than --keep ago stays, and clone --at can still get it. A push
+that takes longer than --keep must resend its data; nothing else is lost.
+
+Unlike push, gc needs permission to delete, and to overwrite under log/.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos`,
 		Args:    arguments(1, 1),
@@ -58,7 +68,7 @@ Unlike push, gc needs permission to delete.`,
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only report what would be deleted")
-	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "keep anything newer than this")
+	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "spare what was forgotten or written less than this long ago")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
@@ -67,26 +77,48 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Durat
 	if keep == 0 {
 		keep = -1
 	}
-	report, err := bucketdb.GC(ctx, store, &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.Problem, Now: e.Now})
+	b := e.NewBar("gc", 0)
+	options := &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set}
+	options.Planned = func(plan bucketdb.GCReport) {
+		if b.SetTotal(plan.Written); !dryRun && !asJSON && frees(&plan) {
+			e.Println("Will free " + ui.Size(freed(&plan)) + ".")
+			_ = e.Out.Flush() // a broken pipe also fails the next write
+		}
+	}
+	r, err := bucketdb.GC(ctx, store, options)
+	b.Done(r.Written)
 	if err != nil {
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.PrintJSON(collected{dryRun, report.Packs, report.Bytes, report.Young, report.Named, report.Snapshots})
+		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared})
 	}
-	e.Println(gcText(report, dryRun))
+	e.Println(gcText(r, dryRun))
 	return nil
 }
 
+// frees reports whether a gc changes anything.
+func frees(r *bucketdb.GCReport) bool { return r.Packs+r.Batches+r.Snapshots+r.Bundles+r.Written > 0 }
+
+// freed returns by how many bytes a gc shrinks the bucket.
+func freed(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
+
 // gcText says what a gc did, or would do.
 func gcText(r *bucketdb.GCReport, dryRun bool) string {
+	tense := func(did, would string) string {
+		if dryRun {
+			return would
+		}
+		return did
+	}
 	text := "Nothing to delete"
 	if r.Packs > 0 {
-		did := "Deleted "
-		if dryRun {
-			did = "Would delete "
-		}
-		text = did + ui.Plural(r.Packs, "pack", "packs") + " (" + ui.Size(r.Bytes) + ") that nothing names"
+		text = tense("Deleted ", "Would delete ") + ui.Plural(r.Packs, "pack", "packs") + " (" + ui.Size(r.Bytes) + ") that nothing names"
+	} else if r.Batches > 0 {
+		text = "No pack to delete"
+	}
+	if r.Repacked > 0 {
+		text += " once " + ui.Plural(r.Repacked, "thin or tiny one is", "thin or tiny ones are") + " repacked"
 	}
 	var others []string
 	if r.Named > 0 {
@@ -99,12 +131,17 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		text += "; " + strings.Join(others, ", and ")
 	}
 	if r.Snapshots > 0 {
-		text += "; " + ui.Plural(r.Snapshots, "old snapshot", "old snapshots")
-		if dryRun {
-			text += " would go, too"
-		} else {
-			text += " went, too"
-		}
+		text += "; " + ui.Plural(r.Snapshots, "old snapshot", "old snapshots") + tense(" went, too", " would go, too")
 	}
-	return text + "."
+	text += "."
+	if r.Batches > 0 {
+		text += "\n" + tense("Replaced ", "Would replace ") + ui.Plural(r.Batches, "batch", "batches") + " of the log with tombstones."
+	}
+	if r.Written > 0 {
+		text += "\n" + tense("Freed ", "Would free ") + ui.Size(freed(r)) + " in all, after writing " + ui.Size(r.Written) + "."
+	}
+	if r.Spared > 0 {
+		text += "\n" + ui.Plural(r.Spared, "forget is", "forgets are") + " newer than --keep, and can still be undone; a later gc frees the space."
+	}
+	return text
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -19,20 +18,16 @@ var _ objectstore.VersionDeleter = (*Store)(nil)
 // gives the space back. A call costs about as much as a forget, however many versions it names.
 //
 // A version that a tag shows, or that another program moved to its key, is refused with
-// ErrPermissionDenied, and so are all in a file that is pushed, pulled or live. A delete marker
+// ErrPermissionDenied. A delete marker
 // goes only as the latest version, or with the version before it.
 func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Path][]string) map[objectstore.Path]error {
 	failures := make(map[objectstore.Path]error)
 	going := make(map[objectstore.Path][]stardust.Record)
 	s.retiring.Lock()
 	defer s.retiring.Unlock()
-	refusal := s.mayForget(ctx)
 	for path, ids := range versions {
-		err := refusal
-		if err == nil {
-			going[path], err = s.retire(ctx, path, ids)
-		}
-		if err != nil {
+		var err error
+		if going[path], err = s.retire(ctx, path, ids); err != nil {
 			failures[path] = s.fail(objectstore.OpDelete, path, err)
 			delete(going, path)
 		}
@@ -50,19 +45,6 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 		_, _ = s.db.Compact(ctx, &stardust.CompactOptions{Quick: true}) // or the next one gives the space back
 	}
 	return failures
-}
-
-// mayForget refuses a file that exchanges commits with others: forgetting would end that.
-func (s *Store) mayForget(ctx context.Context) error {
-	_, replica, err := s.db.Replica().Origin(ctx)
-	if err != nil {
-		return err
-	}
-	pushes, err := bucketdb.Pushes(s.db)
-	if err == nil && (replica || len(pushes) > 0) {
-		err = fmt.Errorf("%w: a database that is pushed or pulled keeps all versions", objectstore.ErrPermissionDenied)
-	}
-	return err
 }
 
 // retire makes the newest version that stays the current one, and returns the records to forget.

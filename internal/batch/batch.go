@@ -3,8 +3,10 @@ package batch
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -23,6 +25,13 @@ type Tip struct {
 	Record  digest.Digest // of the transaction's record
 	Chunk   digest.Digest
 	Payload digest.Digest
+	Forget  catalog.ForgetID
+}
+
+// Fingerprint identifies the state at a position, and tells nothing about its rows.
+func Fingerprint(at replica.Position, tip *Tip) uint64 {
+	b := appendInt(appendPosition(nil, at), at.Forgets)
+	return catalog.ShortSum(sha256.Sum256(slices.Concat(b, tip.Record[:], tip.Chunk[:], tip.Payload[:], tip.Forget[:])))
 }
 
 // Batch is one object of the log.
@@ -42,6 +51,19 @@ type Batch struct {
 	// batch before; zero means that every name is allowed.
 	Horizon int64
 
+	// Expiring says that the log is of format 3, in which rows go and chunks move. It stays set.
+	// Without it, the fields up to Packs, the removal and the counts of forgets are zero.
+	Expiring bool
+	Base     Base // at least that of the batch before
+	// Abandons says that Before is behind the batch before in its chunks. Those in between are of
+	// a push that did not finish, and go.
+	Abandons bool
+	// Snapshot, if not zero, is the digest of a snapshot with the batch's number. Its rows take
+	// the place of all that were there, the batch's own included.
+	Snapshot digest.Digest
+	Moves    []Move // ascending
+	Retired  []Name // packs that no chunk lies in any more, ascending
+
 	Packs  []PackRef
 	Places []Place // of Rows.Chunks, one each
 	Rows   replica.Rows
@@ -49,6 +71,32 @@ type Batch struct {
 	// Pack is the bytes of the pack that lies in the batch's own object, before the batch,
 	// or nil. The first of Packs names it then, by LogName.
 	Pack []byte
+}
+
+// Base names the snapshot that stands for the log up to a batch, which may become tombstones.
+// The zero value is the log's beginning.
+type Base struct {
+	Number   int64
+	Snapshot digest.Digest
+	Packs    int64 // how many the snapshot lists
+	// Swept is a batch up to which all were tombstones already.
+	Swept int64
+}
+
+// Move gives a chunk a new place, in one of the batch's packs.
+type Move struct {
+	Row int64
+	Place
+}
+
+// Next returns a batch without rows that has all that b passes on.
+func (b *Batch) Next() *Batch {
+	return &Batch{Number: b.Number + 1, Before: b.After, After: b.After, Tip: b.Tip, Horizon: b.Horizon, Expiring: b.Expiring, Base: b.Base}
+}
+
+// Removes reports whether rows that were there before the batch may be gone after it.
+func (b *Batch) Removes() bool {
+	return b.Rows.Removal != nil || b.Abandons || b.Snapshot != digest.Digest{}
 }
 
 // PackRef names a pack that a batch introduces.

@@ -74,10 +74,10 @@ func (b *Batch) entries(d *decoder) error {
 		if d.bad {
 			break
 		}
-		if kind > entryHorizon {
+		if kind > entrySnapshot {
 			return ErrNewer
 		}
-		if kind < last || kind == last && (kind == entryChunks || kind == entryHorizon) {
+		if kind < last || kind == last && (kind == entryChunks || kind >= entryHorizon) {
 			return corrupt("entries out of order")
 		}
 		last = kind
@@ -101,6 +101,8 @@ func (b *Batch) entries(d *decoder) error {
 		case entryHorizon:
 			b.Horizon = entry.positive()
 			entry.bad = entry.bad || b.Horizon >= 1<<48 // the time of a ULID
+		default:
+			b.expiry(kind, &entry)
 		}
 		d.bad = d.bad || entry.bad || len(entry.rest) > 0
 	}
@@ -119,19 +121,26 @@ func (b *Batch) chunks(d *decoder) {
 	row := b.Before.Chunk
 	for i := 0; i < n && !d.bad; i++ {
 		var c replica.Chunk
-		var p Place
 		row += d.positive()
 		c.Row = row
 		d.digest(&c.Digest)
 		c.Size = d.positive()
-		p.Pack = d.count()
-		p.Offset, p.Stored = d.positive(), d.positive()
-		p.Codec = Codec(d.byte())
-		d.bad = d.bad || c.Size > chunk.Max || p.Pack >= len(b.Packs) || p.Codec >= codecs || row > b.After.Chunk ||
-			p.Codec == Raw && p.Stored != c.Size || p.Codec != Raw && p.Stored >= c.Size ||
-			p.Offset > b.Packs[p.Pack].Size-p.Stored
+		p := d.place(b.Packs)
+		d.bad = d.bad || row > b.After.Chunk || !p.fits(c.Size)
 		b.Rows.Chunks, b.Places = append(b.Rows.Chunks, c), append(b.Places, p)
 	}
+}
+
+// place takes a place that lies within one of some packs.
+func (d *decoder) place(packs []PackRef) Place {
+	p := Place{d.count(), d.positive(), d.positive(), Codec(d.byte())}
+	d.bad = d.bad || p.Pack >= len(packs) || p.Codec >= codecs || p.Offset > packs[p.Pack].Size-p.Stored
+	return p
+}
+
+// fits reports whether a chunk of a size can lie in the place.
+func (p *Place) fits(size int64) bool {
+	return size <= chunk.Max && (p.Codec == Raw && p.Stored == size || p.Codec != Raw && p.Stored < size)
 }
 
 func (b *Batch) payload(d *decoder) {
@@ -166,13 +175,19 @@ func (b *Batch) check() error {
 	if b.Pack != nil && (len(b.Packs) == 0 || b.Packs[0].Name != LogName(b.Number)) {
 		return corrupt("a pack that it does not name")
 	}
+	if b.Base.Number >= b.Number || b.Base.Swept > b.Base.Number {
+		return corrupt("its base is batch %d", b.Base.Number)
+	}
 	return b.checkRows()
 }
 
 // checkRows compares the rows with the positions.
 func (b *Batch) checkRows() error {
-	if b.Before.Transaction > b.After.Transaction || b.Before.Chunk > b.After.Chunk || b.Before.Payload > b.After.Payload {
+	if b.Before.Transaction > b.After.Transaction || b.Before.Chunk > b.After.Chunk || b.Before.Payload > b.After.Payload || b.Before.Forgets > b.After.Forgets {
 		return corrupt("it ends before it begins")
+	}
+	if b.Before.Forgets != b.After.Forgets && b.Rows.Removal == nil && b.Snapshot == (digest.Digest{}) {
+		return corrupt("it counts a forget that it does not have")
 	}
 	id := b.Before.Transaction
 	for _, r := range b.Rows.Records {

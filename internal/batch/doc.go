@@ -7,6 +7,8 @@
 //   - A [Batch] is one object of the log: rows that follow those of the batch
 //     before, and where the bytes of their chunks lie.
 //   - A [Pack] is an object of chunks' bytes, one after the other.
+//   - A [State] is the rows that some batches leave, and where their chunks lie. A base's
+//     snapshot holds one, and a [Tombstone] is what is left of a batch before the base.
 //
 // Decoders accept exactly what encoders write, byte for byte. They allocate in
 // proportion to their input.

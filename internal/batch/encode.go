@@ -19,6 +19,11 @@ const (
 	entryPayload
 	entryTransaction
 	entryHorizon
+	entryExpiry
+	entryMoves
+	entryRetired
+	entryRemoval
+	entrySnapshot
 )
 
 // Encode returns the bytes of the batch's object.
@@ -72,6 +77,9 @@ func (b *Batch) body() []byte {
 	if b.Horizon > 0 {
 		out = appendEntry(out, entryHorizon, binary.AppendUvarint(entry[:0], uint64(b.Horizon)))
 	}
+	if b.Expiring {
+		out = b.appendExpiry(out)
+	}
 	return out
 }
 
@@ -84,10 +92,18 @@ func (b *Batch) appendChunks(out []byte) []byte {
 		row = c.Row
 		out = append(out, c.Digest[:]...)
 		out = binary.AppendUvarint(out, uint64(c.Size))
-		out = binary.AppendUvarint(out, uint64(place.Pack))
-		out = binary.AppendUvarint(out, uint64(place.Offset))
-		out = binary.AppendUvarint(out, uint64(place.Stored))
-		out = append(out, byte(place.Codec))
+		out = appendPlace(out, place)
+	}
+	return out
+}
+
+func appendPlace(out []byte, p Place) []byte {
+	return append(appendNumbers(out, int64(p.Pack), p.Offset, p.Stored), byte(p.Codec))
+}
+
+func appendNumbers(out []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		out = binary.AppendUvarint(out, uint64(n))
 	}
 	return out
 }

@@ -39,9 +39,35 @@ func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Place {
 		p.bytes = append(p.bytes[:place.Offset], data...)
 		place.Stored, place.Codec = int64(len(data)), Raw
 	}
+	return p.list(d, int64(len(data)), place)
+}
+
+// AddStored is Add for a chunk of a size as another pack stores it.
+func (p *Pack) AddStored(d digest.Digest, size int64, stored []byte, codec Codec) Place {
+	if len(p.bytes) == 0 {
+		p.bytes = append(p.bytes, packMagic...)
+	}
+	place := Place{Offset: int64(len(p.bytes)), Stored: int64(len(stored)), Codec: codec}
+	p.bytes = append(p.bytes, stored...)
+	return p.list(d, size, place)
+}
+
+// PackSize returns the size in bytes of a pack of these chunks, in this order.
+func PackSize(chunks []*Chunk) int64 {
+	offset := int64(len(packMagic))
+	footer := appendNumbers(nil, int64(len(chunks)))
+	for _, c := range chunks {
+		footer = appendNumbers(footer, c.Size, offset, c.Stored)
+		offset += c.Stored
+	}
+	return offset + int64(len(footer)+len(chunks)*(len(digest.Digest{})+1+4)+trailer)
+}
+
+// list adds the chunk that was just appended to the footer.
+func (p *Pack) list(d digest.Digest, size int64, place Place) Place {
 	p.count++
 	p.footer = append(p.footer, d[:]...)
-	p.footer = binary.AppendUvarint(p.footer, uint64(len(data)))
+	p.footer = binary.AppendUvarint(p.footer, uint64(size))
 	p.footer = binary.AppendUvarint(p.footer, uint64(place.Offset))
 	p.footer = binary.AppendUvarint(p.footer, uint64(place.Stored))
 	p.footer = append(p.footer, byte(place.Codec))

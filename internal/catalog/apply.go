@@ -21,15 +21,10 @@ func (t *Tx) Apply(tr *Transaction) error {
 		return err
 	}
 	defer func() { t.last = max(t.last, tr.ID) }()
-	for facts := tr.Facts; len(facts) > 0; {
-		n := 1
-		for n < len(facts) && facts[n].Entity == facts[0].Entity {
-			n++
-		}
-		if err := t.applyEntity(tr.ID, facts[0].Entity, facts[:n]); err != nil {
+	for facts := range byEntity(tr.Facts) {
+		if err := t.applyEntity(tr.ID, facts[0].Entity, facts); err != nil {
 			return err
 		}
-		facts = facts[n:]
 	}
 	return nil
 }

@@ -253,6 +253,11 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 		if err = conn.exec(`COMMIT`); err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
 			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
 		}
+		for _, fn := range t.committed {
+			if err == nil {
+				fn()
+			}
+		}
 	}
 	if !conn.sq.GetAutocommit() {
 		if undo := conn.sq.Exec(`ROLLBACK`); undo != nil {

@@ -19,7 +19,7 @@ type Counts struct {
 // says what ended the check itself, such as the end of ctx.
 func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	c := checker{view: v, problem: problem}
-	err := c.run(ctx, c.integrity, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.settings, c.places)
+	err := c.run(ctx, c.integrity, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
 	return c.counts, err
 }
 

@@ -20,9 +20,9 @@ type conn struct {
 }
 
 // translate is the function translate, but names the damaged page or the moved file
-// where SQLite only reports an I/O error.
+// where SQLite only reports an I/O error, or a table that is not there.
 func (c *conn) translate(err error) error {
-	if errors.Is(err, sqlite3.IOERR) && c.placed != nil {
+	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.placed != nil {
 		if moved := c.placed(); moved != nil {
 			return moved
 		}

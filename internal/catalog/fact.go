@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/digest"
@@ -35,6 +36,11 @@ type Value struct {
 	Int    int64
 	Bytes  []byte // Text and JSON
 	Digest digest.Digest
+}
+
+// Equal reports whether two values are the same.
+func (v *Value) Equal(other *Value) bool {
+	return v.Kind == other.Kind && v.Int == other.Int && v.Digest == other.Digest && bytes.Equal(v.Bytes, other.Bytes)
 }
 
 // Fact says that an entity has a value of an attribute from its transaction on.

@@ -1,7 +1,7 @@
 package catalog
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"slices"
 
 	"github.com/ncruces/go-sqlite3"
@@ -9,7 +9,12 @@ import (
 
 // rewriteLog reduces every transaction to the facts that led to a kept version. The
 // node, version and attribute rows are already in their final state.
-func (t *Tx) rewriteLog(f *Forgetting) error {
+func (t *Tx) rewriteLog(f *Forgetting, c *changes) error {
+	return t.eachTransaction(func(tr *Transaction) error { return t.rewrite(f, tr, c) })
+}
+
+// eachTransaction calls fn with every transaction, in order. fn may write.
+func (t *Tx) eachTransaction(fn func(*Transaction) error) error {
 	const page, pageFacts = 256, 16 << 10
 	for next, more := int64(1), true; more; {
 		var list []*Transaction
@@ -26,7 +31,7 @@ func (t *Tx) rewriteLog(f *Forgetting) error {
 			return err
 		}
 		for _, tr := range list {
-			if err := t.rewrite(f, tr); err != nil {
+			if err := fn(tr); err != nil {
 				return err
 			}
 		}
@@ -35,39 +40,40 @@ func (t *Tx) rewriteLog(f *Forgetting) error {
 }
 
 // rewrite reduces a transaction to the facts that led to kept versions.
-func (t *Tx) rewrite(f *Forgetting, tr *Transaction) error {
+func (t *Tx) rewrite(f *Forgetting, tr *Transaction, c *changes) error {
 	var facts []Fact
-	touched := false
-	for rest := tr.Facts; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].Entity == rest[0].Entity {
-			n++
-		}
-		if entity := rest[0].Entity; f.affected[entity] {
-			touched = true
+	var edited []int64
+	for group := range byEntity(tr.Facts) {
+		if entity := group[0].Entity; f.affected[entity] {
 			left, err := t.factsOf(f, entity, tr.ID)
 			if err != nil {
 				return err
 			}
-			facts = append(facts, left...)
-		} else {
-			facts = append(facts, rest[:n]...)
+			if !slices.EqualFunc(group, left, sameFact) {
+				group, edited = left, append(edited, entity)
+			}
 		}
-		rest = rest[n:]
+		facts = append(facts, group...)
 	}
 	_, kept := slices.BinarySearch(f.keep, tr.ID)
-	if len(facts) == 0 && !kept {
+	gone := len(facts) == 0 && !kept
+	if gone {
 		f.Transactions++
+	} else if edited == nil {
+		return nil
+	}
+	c.records = append(c.records, changedRecord{tr.ID, ShortSum(sha256.Sum256(AppendRecord(nil, tr))), sortedSet(edited)})
+	return t.replaceRecord(&Transaction{ID: tr.ID, Time: tr.Time, Facts: facts}, gone)
+}
+
+func sameFact(a, b Fact) bool { return a.Attribute == b.Attribute && a.Value.Equal(&b.Value) }
+
+// replaceRecord writes a transaction's record again, or removes it.
+func (t *Tx) replaceRecord(tr *Transaction, gone bool) error {
+	if gone {
 		return t.conn.exec(`DELETE FROM log WHERE id = ?`, tr.ID)
 	}
-	if !touched {
-		return nil
-	}
-	record := AppendRecord(nil, &Transaction{ID: tr.ID, Time: tr.Time, Facts: facts})
-	if bytes.Equal(record, AppendRecord(nil, tr)) {
-		return nil
-	}
-	record, err := t.keepRecord(record)
+	record, err := t.keepRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,31 @@ import (
 // a version extends to the next kept one, and a transaction's record has the facts that
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if f.also.rewrites() || f.gaps == nil && len(f.Payloads) > 0 { // no gap tells of these
+	if f.gaps == nil && !f.also.rewrites() && len(f.Payloads) == 0 {
+		return nil
+	}
+	entry, err := t.beginForget()
+	if err != nil {
+		return err
+	}
+	c := &changes{purge: len(f.also.Entities) > 0}
+	for i := range f.Payloads {
+		c.payloads = append(c.payloads, f.Payloads[i].ID)
+	}
+	for i := range f.Chunks {
+		c.chunks = append(c.chunks, f.Chunks[i].ID)
+	}
+	if err := t.forget(f, c); err != nil {
+		return err
+	}
+	if err := t.Relocate(nil); err != nil {
+		return err
+	}
+	return t.endForget(entry, c)
+}
+
+func (t *Tx) forget(f *Forgetting, c *changes) error {
+	if f.also.rewrites() || f.gaps == nil { // no gap tells of these
 		if err := t.removeRow(kindUnnamed, 1); err != nil {
 			return err
 		}
@@ -38,7 +62,7 @@ func (t *Tx) Forget(f *Forgetting) error {
 			return err
 		}
 	}
-	if err := t.rewriteLog(f); err != nil {
+	if err := t.rewriteLog(f, c); err != nil {
 		return err
 	}
 	if err := t.dropRows(f); err != nil || f.gaps == nil {

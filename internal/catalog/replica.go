@@ -12,6 +12,8 @@ import (
 // removed ones included. Zero stands for none.
 type Position struct {
 	Transaction, Chunk, Payload int64
+	// Forgets counts the forgets that changed earlier rows.
+	Forgets int64
 }
 
 // Position returns the tables' current position.
@@ -26,6 +28,10 @@ func (v *View) Position() (p Position, err error) {
 		return p, err
 	}
 	if there, err := v.hasTable(`removed`); err != nil || !there {
+		return p, err
+	}
+	last, _, err := v.lastForget()
+	if p.Forgets = last.last; err != nil {
 		return p, err
 	}
 	chunk, err := v.removedRow(kindChunk)
@@ -72,6 +78,12 @@ func (v *View) FindPayload(id int64) (p Payload, found bool, err error) {
 		return false
 	})
 	return p, found, err
+}
+
+// Unnamed returns the rows of the payloads that neither a node nor a version references.
+func (v *View) Unnamed() (map[int64]bool, error) {
+	rows := make(map[int64]bool)
+	return rows, v.findUnnamed(rows)
 }
 
 // Manifest is a payload with all of its entries.

@@ -23,7 +23,11 @@ type Tx struct {
 	counted map[digest.Digest]bool
 	// published holds some of the payloads inserted by this Tx.
 	published map[digest.Digest]Payload
+	committed []func()
 }
+
+// OnCommit has fn called once the Tx is durable, and never if it is not.
+func (t *Tx) OnCommit(fn func()) { t.committed = append(t.committed, fn) }
 
 // mostPublished bounds what a Tx keeps in published: a few commits of an import.
 const mostPublished = 8192

@@ -39,10 +39,6 @@ type Upstream interface {
 // ErrUpstreamAhead is the error of an Append when others wrote first.
 var ErrUpstreamAhead = errors.New("the upstream has commits that are not here")
 
-// ErrUpstreamKeeps is the error of a write that forgets revisions: an upstream has them
-// all.
-var ErrUpstreamKeeps = errors.New("a database in a bucket keeps its whole history")
-
 // UpstreamError is the error of a group that an upstream has not taken, or may have
 // taken.
 type UpstreamError struct {
@@ -179,13 +175,6 @@ func WithRetry(u Upstream, write func() (appended bool, err error), apply ApplyF
 // the upstream is still consulted if a write was judged against the local state, which
 // others may have changed.
 func (q *Queue) appendUpstream(tx *catalog.Tx, before catalog.Position, judged bool) (appended bool, err error) {
-	forgotten, err := tx.HasForgotten()
-	if err == nil && forgotten {
-		err = ErrUpstreamKeeps
-	}
-	if err != nil {
-		return false, &UpstreamError{Err: err}
-	}
 	after, err := tx.Position()
 	if err != nil || after == before && !judged {
 		return false, err

@@ -23,23 +23,35 @@ const (
 	maxPlace, maxPushes = 440, 8
 
 	pushesContext = "pushes"
+	endOfPlaces   = "\x00\x00" // before the bookmarks
 )
 
 // UnknownPlace stands for the places of a list that is damaged.
 const UnknownPlace = "an unknown place"
 
+// pushList is what the file notes of its pushes.
+type pushList struct {
+	places    []string
+	bookmarks []Bookmark
+}
+
 // Pushes returns the places that the file was pushed to, the latest new one last.
 func (c *Container) Pushes() ([]string, error) {
+	list, err := c.readPushes()
+	return list.places, err
+}
+
+func (c *Container) readPushes() (pushList, error) {
 	p := make([]byte, pushesSize)
 	if n, err := c.disk.readAt(p, pushesOff); n < len(p) && !isEOF(err) {
-		return nil, err
+		return pushList{}, err
 	}
 	if len(bytes.Trim(p, "\x00")) == 0 {
-		return nil, nil
+		return pushList{}, nil
 	}
 	list, ok := decodePushes(p, c.keys)
 	if !ok {
-		return []string{UnknownPlace}, nil
+		return pushList{places: []string{UnknownPlace}}, nil
 	}
 	return list, nil
 }
@@ -50,11 +62,11 @@ func (c *Container) Pushes() ([]string, error) {
 func (c *Container) AddPush(place string) error {
 	place = strings.ToValidUTF8(strings.ReplaceAll(place[:min(len(place), maxPlace)], "\x00", ""), "")
 	list, err := c.Pushes()
-	if err != nil || slices.Contains(list, place) {
+	if err != nil || place == "" || slices.Contains(list, place) {
 		return err
 	}
-	return c.changePushes(func(list []string) []string {
-		return append(list[max(0, len(list)+1-maxPushes):], place)
+	return c.changePushes(func(list *pushList) {
+		list.places = append(list.places[max(0, len(list.places)+1-maxPushes):], place)
 	})
 }
 
@@ -64,10 +76,10 @@ func (c *Container) SetPushes(places []string) error {
 	if err != nil || slices.Equal(list, places) {
 		return err
 	}
-	return c.changePushes(func([]string) []string { return places })
+	return c.changePushes(func(list *pushList) { list.places = places })
 }
 
-func (c *Container) changePushes(change func([]string) []string) error {
+func (c *Container) changePushes(change func(*pushList)) error {
 	f, _, err := openFile(c.path, false)
 	if err != nil {
 		return err
@@ -82,23 +94,30 @@ func (c *Container) changePushes(change func([]string) []string) error {
 	} else if err != nil {
 		return err
 	}
-	list, err := c.Pushes()
+	list, err := c.readPushes()
 	if err != nil {
 		return err
 	}
+	change(&list)
 	d := &disk{file: f, hook: c.hook}
-	if err := d.write(pushesOff, encodePushes(change(list), c.keys)); err != nil {
+	if err := d.write(pushesOff, encodePushes(list, c.keys)); err != nil {
 		return err
 	}
 	return d.sync(SyncPushes)
 }
 
-func encodePushes(list []string, keys *seal.Keys) []byte {
+func encodePushes(list pushList, keys *seal.Keys) []byte {
 	p := make([]byte, pushesSize)
-	if len(list) == 0 {
+	body := []byte(strings.Join(list.places, "\x00"))
+	if len(list.bookmarks) > 0 {
+		body, _ = binary.Append(append(body, endOfPlaces...), binary.LittleEndian, list.bookmarks) // they have a fixed size
+	}
+	if len(body) == 0 {
 		return p
 	}
-	body := []byte(strings.Join(list, "\x00"))
+	if len(body) > pushesSize-pushesHeader-seal.Overhead {
+		return encodePushes(pushList{list.places[1:], list.bookmarks}, keys)
+	}
 	if keys != nil {
 		salted := keys.Pages.New()
 		body = salted.Seal(slices.Clone(salted.Salt()), body, 0, []byte(pushesContext))
@@ -108,22 +127,28 @@ func encodePushes(list []string, keys *seal.Keys) []byte {
 	return p
 }
 
-func decodePushes(p []byte, keys *seal.Keys) (list []string, ok bool) {
+func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
 	size := binary.LittleEndian.Uint32(p[4:])
 	if crc32.Checksum(p[4:], castagnoli()) != binary.LittleEndian.Uint32(p) || size > pushesSize-pushesHeader {
-		return nil, false
+		return list, false
 	}
 	body := p[pushesHeader:][:size]
 	if keys != nil {
 		if len(body) < seal.Overhead {
-			return nil, false
+			return list, false
 		}
 		var err error
 		if body, err = keys.Pages.At(body[:seal.SaltSize]).Open(nil, body[seal.SaltSize:], 0, []byte(pushesContext)); err != nil {
-			return nil, false
+			return list, false
 		}
 	}
-	return strings.Split(string(body), "\x00"), true
+	places, rest, _ := bytes.Cut(body, []byte(endOfPlaces))
+	if len(places) > 0 {
+		list.places = strings.Split(string(places), "\x00")
+	}
+	list.bookmarks = make([]Bookmark, len(rest)/binary.Size(Bookmark{}))
+	_, err := binary.Decode(rest, binary.LittleEndian, list.bookmarks)
+	return list, err == nil
 }
 
 // Pushes is [Container.Pushes], or none where the list cannot be read.

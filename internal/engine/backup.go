@@ -39,7 +39,12 @@ type backup struct {
 
 // write fills the new file.
 func (b *backup) write(ctx context.Context, target *File) error {
-	err := b.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+	// They must be of states that the copy has been through.
+	bookmarks, err := b.engine.Container.Bookmarks()
+	if err != nil {
+		return err
+	}
+	err = b.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 		totals, err := v.ChunkTotals()
 		if err != nil {
 			return err
@@ -53,6 +58,9 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	pushes, err := b.engine.Container.Pushes()
 	if err == nil {
 		err = target.Container.SetPushes(pushes)
+	}
+	if err == nil {
+		err = target.Container.SetBookmarks(bookmarks...)
 	}
 	if err != nil {
 		return err

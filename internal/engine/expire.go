@@ -8,9 +8,6 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// ErrAttached says that a file exchanges commits with another place, which forgetting would end.
-var ErrAttached = errors.New("the file is a clone or was pushed, and could never push or pull again after forgetting")
-
 // Activity changes whenever something may have expired.
 type Activity struct{ revision, released int64 }
 
@@ -32,9 +29,11 @@ func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (left bool, err er
 	if e.guest != nil {
 		return false, nil // that is the holder's job
 	}
-	if err := e.checkUnattached(ctx); err != nil {
+	live, err := e.Queue.Attached(ctx)
+	if err != nil {
 		return false, err
 	}
+	o.Unnamed = o.Unnamed && !live // other writers' uploads may be waiting for their names
 	o.unattended, o.pinned = true, e.inUse.pinned
 	due := o.Unnamed
 	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
@@ -63,24 +62,4 @@ func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (left bool, err er
 	report, failed := e.Compact(ctx, true, nil)
 	e.compacted.Store(failed == nil && !report.Waiting)
 	return left || report.Waiting, errors.Join(err, failed)
-}
-
-func (e *Engine) checkUnattached(ctx context.Context) error {
-	attached, err := e.Queue.Attached(ctx)
-	if err != nil {
-		return err
-	}
-	places, err := e.Container.Pushes()
-	if err != nil {
-		return err
-	}
-	clone := false
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		_, clone, err = v.Origin()
-		return err
-	})
-	if err == nil && (attached || clone || len(places) > 0) {
-		return ErrAttached
-	}
-	return err
 }

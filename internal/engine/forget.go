@@ -94,9 +94,6 @@ func (f *forgetting) run(ctx context.Context) error {
 		}
 		return f.remove(p.Tx())
 	}})
-	if err == nil {
-		f.retire()
-	}
 	return err
 }
 
@@ -111,29 +108,38 @@ func (f *forgetting) plan(p *commit.Plan) error {
 
 // remove removes the rows of what is gone.
 func (f *forgetting) remove(tx *catalog.Tx) error {
-	if err := f.engine.Payloads.Depart(&tx.View, f.report.Gone.Payloads); err != nil {
+	gone := f.report.Gone
+	if err := f.engine.Depart(tx, gone.Payloads, gone.Chunks); err != nil {
 		return err
 	}
+	tx.OnCommit(func() {
+		if gone.Transactions+gone.Versions > 0 {
+			f.engine.compacted.Store(false)
+		}
+	})
 	for d, temporary := range f.temporary {
 		if err := tx.SetTemporary(d, temporary); err != nil {
 			return err
 		}
 	}
-	return tx.Forget(f.report.Gone)
+	return tx.Forget(gone)
 }
 
-// retire gives up the records of what is gone, once that is committed.
-func (f *forgetting) retire() {
-	gone := make([]heap.Location, 0, len(f.report.Gone.Chunks))
-	for i := range f.report.Gone.Chunks {
-		if c := &f.report.Gone.Chunks[i]; c.Local() {
+// Depart prepares the removal of payloads and chunks by a transaction: their open readers go on,
+// and their records are given up once it is committed. The heap must have learned its free space.
+func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
+	var gone []heap.Location
+	for i := range chunks {
+		if c := &chunks[i]; c.Local() {
 			gone = append(gone, payload.Place(c))
 		}
 	}
-	f.engine.Heap.Retire(gone)
-	if g := f.report.Gone; g.Transactions+g.Versions > 0 || len(g.Payloads) > 0 {
-		f.engine.compacted.Store(false)
-	}
+	tx.OnCommit(func() {
+		if e.Heap.Retire(gone); len(payloads) > 0 {
+			e.compacted.Store(false)
+		}
+	})
+	return e.Payloads.Depart(&tx.View, payloads)
 }
 
 // look determines what to remove, and reports it.

@@ -163,9 +163,6 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Wri
 			v.draft(number).Doubt()
 		}
 	}
-	if err == nil && w.Forget != nil {
-		f.retire()
-	}
 	return revision, err
 }
 

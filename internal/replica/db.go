@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -19,6 +20,9 @@ type Parts struct {
 	// Begin marks a call as under way, and returns a context that also ends with the
 	// database, and a function that converts the call's error to a database error.
 	Begin func(ctx context.Context) (inner context.Context, end func(error) error, err error)
+	// Depart is called by a transaction that is about to remove these rows.
+	Depart func(*catalog.Tx, []catalog.Payload, []catalog.Chunk) error
+	Path   string
 	// Placed fails when the open file is no longer the one at its path.
 	Placed func() error
 	// Sealed says that the file is encrypted.
@@ -33,7 +37,7 @@ type Parts struct {
 // concurrently. It ends with the database.
 type DB struct {
 	parts Parts
-	tx    *catalog.Tx // of a view from within a transaction, or nil
+	view  *catalog.View // that all reads use, or nil
 }
 
 // New returns the rows of a database.
@@ -47,6 +51,8 @@ type PushList interface {
 	Pushes() ([]string, error)
 	AddPush(place string) error
 	SetPushes(places []string) error
+	Bookmarks() ([]Bookmark, error)
+	SetBookmarks(bookmarks ...Bookmark) error
 }
 
 // Pushes returns the file's list of places.
@@ -54,7 +60,21 @@ func (d *DB) Pushes() PushList { return d.parts.Pushes }
 
 // Within returns the rows, for reading, as a transaction under way sees them.
 // It is valid within the transaction.
-func (d *DB) Within(tx *catalog.Tx) *DB { return &DB{d.parts, tx} }
+func (d *DB) Within(tx *catalog.Tx) *DB { return &DB{d.parts, &tx.View} }
+
+// View calls fn with the rows, for reading, as they are at one moment. They are valid within
+// the call, for one goroutine.
+func (d *DB) View(ctx context.Context, fn func(*DB) error) error {
+	var failed error // as fn returned it
+	err := d.read(ctx, func(v *catalog.View) error {
+		failed = fn(&DB{d.parts, v})
+		return nil
+	})
+	return cmp.Or(failed, err)
+}
+
+// Path returns the file's path.
+func (d *DB) Path() string { return d.parts.Path }
 
 // Attach makes commits go to an upstream; see [commit.Queue.Attach].
 func (d *DB) Attach(ctx context.Context, u commit.Upstream) error {
@@ -77,27 +97,13 @@ func (d *DB) queued(ctx context.Context, do func(context.Context, *commit.Queue)
 	return end(do(ctx, d.parts.Queue))
 }
 
-// Position returns how far the database reaches. It fails with ErrForgotten
-// when a part of its history was forgotten: its rows then differ from those of
-// replicas with the whole history, and rows that were not copied there before
-// no longer can be.
+// Position returns how far the database reaches.
 func (d *DB) Position(ctx context.Context) (p Position, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
-		p, err = position(v)
+		p, err = v.Position()
 		return err
 	})
 	return p, err
-}
-
-func position(v *catalog.View) (Position, error) {
-	forgotten, err := v.HasForgotten()
-	if err == nil && forgotten {
-		err = ErrForgotten
-	}
-	if err != nil {
-		return Position{}, err
-	}
-	return v.Position()
 }
 
 // Origin returns the database of which this is a replica, and whether it is
@@ -212,8 +218,8 @@ func (d *DB) Records(ctx context.Context, after, last int64, limit int) (records
 
 // ReadChunk fills data, of the chunk's size, with the chunk's verified bytes.
 func (d *DB) ReadChunk(ctx context.Context, row int64, data []byte) error {
-	if d.tx != nil {
-		c, err := d.tx.Chunk(row)
+	if d.view != nil {
+		c, err := d.view.Chunk(row)
 		if err != nil {
 			return err
 		}
@@ -247,8 +253,8 @@ func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 }
 
 func (d *DB) read(ctx context.Context, fn func(*catalog.View) error) error {
-	if d.tx != nil {
-		return fn(&d.tx.View)
+	if d.view != nil {
+		return fn(d.view)
 	}
 	ctx, end, err := d.parts.Begin(ctx)
 	if err != nil {

@@ -5,8 +5,8 @@
 //
 //   - A [DB] is an open database, seen as its rows.
 //   - A [Position] marks a point in a database's history: the largest ids of its
-//     transactions, chunks and payloads. Rows up to a position never change, though
-//     some may be removed.
+//     transactions, chunks and payloads. Rows up to a position change only by a
+//     [Removal], which the position counts.
 //   - [Rows] are what lies between two positions. Two databases that applied
 //     the same rows are replicas: their tables are equal, except for the
 //     chunks' places in the file.

@@ -18,9 +18,6 @@ var (
 	ErrMoved = errors.New("somebody else wrote to the database meanwhile")
 	// ErrMismatch: a chunk's bytes are not those that its digest names.
 	ErrMismatch = errors.New("bytes do not match their digest")
-	// ErrForgotten: a part of the database's history was forgotten.
-	ErrForgotten = errors.New("a part of the file's history was forgotten, and buckets and clones have the whole history; " +
-		"copy it with backup, or with salvage for new keys; for a bucket, import its contents into a new file and push that")
 )
 
 // Draft is rows on their way into a database: first Add the bytes of their
@@ -37,6 +34,7 @@ type Draft struct {
 
 	partial bool             // chunks may be missing
 	places  []catalog.Places // where they are
+	locate  Locator          // or nil
 }
 
 // NewDraft returns an empty Draft. The caller closes it.
@@ -78,6 +76,9 @@ func (t *Draft) Leave(places []Places) {
 	t.places = append(t.places, places...)
 }
 
+// LeaveAll is Leave for a caller that knows where all chunks are, the file's earlier ones too.
+func (t *Draft) LeaveAll(locate Locator) { t.partial, t.locate = true, locate }
+
 // Apply writes the rows in one durable commit. Their chunks must have been passed to
 // Add or Leave. The database must be at position after, or Apply returns ErrMoved. The
 // rows end at position to, which may be beyond the last chunk and payload if later ones
@@ -86,10 +87,15 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Rows) error
 	if err := t.verify(ctx, rows); err != nil {
 		return err
 	}
+	if rows.Removal != nil { // so that nothing freed now is reused while others may read it
+		if err := t.db.parts.Heap.Learn(); err != nil {
+			return err
+		}
+	}
 	return t.db.queued(ctx, func(ctx context.Context, q *commit.Queue) (err error) {
 		var inPlan error
 		plan := func(p *commit.Plan) error {
-			inPlan = t.replay(p, after, to, rows)
+			inPlan = t.plan(ctx, p, after, to, rows)
 			return inPlan
 		}
 		if t.commit != nil {
@@ -104,15 +110,30 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Rows) error
 	})
 }
 
-func (t *Draft) replay(p *commit.Plan, after, to Position, rows *Rows) error {
+func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, rows *Rows) error {
 	tx := p.Tx()
-	at, err := position(&tx.View)
+	at, err := tx.Position()
 	if err != nil {
 		return err
 	}
 	if at != after {
 		return ErrMoved
 	}
+	if rows.Removal == nil {
+		return t.replay(p, to, rows)
+	}
+	payloads, chunks, err := tx.Removed(rows.Removal)
+	if err == nil {
+		err = t.db.parts.Depart(tx, payloads, chunks)
+	}
+	if err != nil {
+		return err
+	}
+	return tx.Remove(ctx, rows.Removal, to, func() error { return t.replay(p, to, rows) })
+}
+
+func (t *Draft) replay(p *commit.Plan, to Position, rows *Rows) error {
+	tx := p.Tx()
 	chunks := make([]catalog.Chunk, len(rows.Chunks))
 	for i, c := range rows.Chunks {
 		location, ok := t.records[c.Row]
@@ -129,6 +150,11 @@ func (t *Draft) replay(p *commit.Plan, after, to Position, rows *Rows) error {
 	}
 	for i := range t.places {
 		if err := tx.PutPlaces(&t.places[i]); err != nil {
+			return err
+		}
+	}
+	if t.locate != nil {
+		if err := tx.Relocate(t.locate); err != nil {
 			return err
 		}
 	}

@@ -24,7 +24,8 @@ func (d *DB) WriteImage(ctx context.Context, path string) (at Position, err erro
 	if err := end(err); err != nil {
 		return at, err
 	}
-	_, err = d.Position(ctx) // ErrForgotten, which stays so
+	now, err := d.Position(ctx)
+	at.Forgets = now.Forgets // if there are any, the image may be of a state after them
 	return at, err
 }
 
@@ -35,7 +36,7 @@ func (d *DB) WriteImage(ctx context.Context, path string) (at Position, err erro
 func (d *DB) LoadImage(ctx context.Context, path string, to Position) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error {
 		return q.LoadImage(ctx, path, func(tx *catalog.Tx) error {
-			at, err := position(&tx.View)
+			at, err := tx.Position()
 			if err != nil {
 				return err
 			}

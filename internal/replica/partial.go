@@ -56,6 +56,14 @@ func (d *DB) PutPlaces(ctx context.Context, places []Places) error {
 	})
 }
 
+// Locator returns where a bucket has a chunk, and whether it has it.
+type Locator = func(*catalog.Chunk) (catalog.Location, bool)
+
+// Relocate notes where the chunks of a partial file lie now.
+func (d *DB) Relocate(ctx context.Context, locate Locator) error {
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.Relocate(locate) })
+}
+
 // Missing returns up to limit chunks after a row that the file lacks, ascending.
 func (d *DB) Missing(ctx context.Context, after int64, limit int) (chunks []ChunkRef, err error) {
 	err = d.read(ctx, func(v *catalog.View) error {

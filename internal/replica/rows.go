@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
@@ -10,6 +11,12 @@ type Position = catalog.Position
 
 // Origin identifies the database that a replica was made from.
 type Origin = catalog.Origin
+
+// Removal is what forgets did to earlier rows.
+type Removal = catalog.Removal
+
+// Bookmark is the last state that a file is known to have shared with a place.
+type Bookmark = container.Bookmark
 
 // ChunkRef is one chunk of a payload.
 type ChunkRef = catalog.ChunkRef
@@ -35,7 +42,11 @@ type Rows struct {
 	Chunks   []Chunk
 	Payloads []Payload
 	Records  []Record
+	// Removal, if not nil, changes earlier rows before these are added.
+	Removal *Removal
 }
 
 // Empty reports whether there are no rows.
-func (r *Rows) Empty() bool { return len(r.Chunks)+len(r.Payloads)+len(r.Records) == 0 }
+func (r *Rows) Empty() bool {
+	return len(r.Chunks)+len(r.Payloads)+len(r.Records) == 0 && r.Removal == nil
+}

@@ -60,17 +60,9 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 		}
 		return found != nil
 	}
-	ids := make([]int64, len(known))
-	for i, tr := range known {
-		ids[i] = tr.ID
-	}
-	plan.Gaps = f.Gaps.Fit(ids)
-	t := newTree(e, known, whole)
-	for _, tr := range known {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		plan.Transactions = append(plan.Transactions, t.apply(tr, plan.Gaps.Has(tr.ID)))
+	t, err := plan.replay(ctx, e, known, whole)
+	if err != nil {
+		return nil, err
 	}
 	var nameless []digest.Digest
 	for _, row := range f.Payloads {
@@ -92,6 +84,23 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 	plan.count(t, p)
 	plan.number(f)
 	return plan, nil
+}
+
+// replay adds the transactions in the form that they take without what is lost.
+func (plan *Plan) replay(ctx context.Context, e *events, known []*catalog.Transaction, whole func(digest.Digest) bool) (*tree, error) {
+	ids := make([]int64, len(known))
+	for i, tr := range known {
+		ids[i] = tr.ID
+	}
+	plan.Gaps = e.found.Gaps.Fit(ids)
+	t := newTree(e, known, whole)
+	for _, tr := range known {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		plan.Transactions = append(plan.Transactions, t.apply(tr, plan.Gaps.Has(tr.ID)))
+	}
+	return t, nil
 }
 
 // hints learns from the transactions which payload a row id belonged to.
@@ -146,6 +155,11 @@ func (plan *Plan) tidy(t *tree, e *events, p *payloads) {
 			plan.Orphans, p.whole[d] = append(plan.Orphans, d), p.single(d)
 		}
 	}
+	plan.finish(t)
+}
+
+// finish adds the transactions that fill the lost and found directory.
+func (plan *Plan) finish(t *tree) {
 	next := t.attic + 1
 	add := func() {
 		if facts := t.said(); len(facts) > 0 {

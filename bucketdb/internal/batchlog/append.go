@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
@@ -31,7 +32,7 @@ func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc)
 		there, other := l.readBack(ctx, n)
 		switch {
 		case other == nil:
-			return bytes.Equal(there, data), nil
+			return l.same(n, there, data)
 		case refused(err) && !late:
 			return false, err
 		case errors.Is(other, objectstore.ErrNotFound) && !late && !objectstore.IsTransient(err):
@@ -43,6 +44,18 @@ func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc)
 		}
 		return false, fmt.Errorf("%w (%q in %s): %w", ErrUnknown, Path(n), l.store, errors.Join(err, other))
 	}
+}
+
+// same reports whether the object of batch n is, or was, the one that was sent.
+func (l *Log) same(n int64, there, sent []byte) (bool, error) {
+	if !batch.IsTombstone(there) {
+		return bytes.Equal(there, sent), nil
+	}
+	expired, err := l.decodeTombstone(n, there)
+	if err != nil {
+		return false, fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return expired.Sum == batch.Sum(sent), nil
 }
 
 // refused reports whether a store turned a write away for a reason that may keep it from

@@ -72,6 +72,9 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
+	if batch.IsTombstone(last) {
+		return nil, &ExpiredError{s.Last}
+	}
 	u, err := l.decodeBundle(s, data)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", err, ErrFallback)
@@ -86,6 +89,9 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	for i, data := range u.Batches {
 		if batches[i], err = l.decode(s.First+int64(i), data); err != nil {
 			return nil, wrong("has a damaged batch: " + err.Error())
+		}
+		if batches[i].Expired != nil {
+			return nil, wrong("has a tombstone")
 		}
 		if i > 0 && batches[i].Previous != batches[i-1].Sum {
 			return nil, wrong("has batches that do not follow each other")
@@ -128,8 +134,9 @@ func (l *Log) readBundleObject(ctx context.Context, path objectstore.Path) ([]by
 }
 
 // WriteBundles writes the bundles that became due after batch since and up to head, and some
-// earlier ones that are missing. A range whose batches are too large for a bundle is left out.
-func (l *Log) WriteBundles(ctx context.Context, since, head int64) error {
+// earlier ones that are missing, after the base. A range whose batches are too large for a bundle
+// is left out.
+func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 	there := make(map[Span]bool)
 	for meta, err := range l.store.List(ctx, &objectstore.ListOptions{Prefix: BundlePrefix}) {
 		if err != nil {
@@ -141,7 +148,7 @@ func (l *Log) WriteBundles(ctx context.Context, since, head int64) error {
 	}
 	written := 0
 	for _, size := range l.BundleSizes {
-		for last := size; last <= head; last += size {
+		for last := (base + 2*size - 1) / size * size; last <= head; last += size {
 			s := Span{last - size + 1, last}
 			if there[s] || last <= since && written >= MaxOverdue {
 				continue
@@ -164,6 +171,9 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 		batches = l.segments(ctx, s.First, s.Last, nil) // there are no smaller bundles to list
 	}
 	for got, err := range batches {
+		if IsExpired(err) {
+			return nil // a snapshot stands for it by now
+		}
 		if err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 
 func TestBundlesSaveRequests(t *testing.T) {
 	l := newLog(t, 21)
-	if err := l.WriteBundles(t.Context(), 0, 21); err != nil {
+	if err := l.WriteBundles(t.Context(), 0, 0, 21); err != nil {
 		t.Fatal(err)
 	}
 	var gets atomic.Int64

@@ -4,6 +4,7 @@
 //   - A [Log] appends batches, reads them and finds its head, the last one.
 //   - A bundle is a copy of the batches of a [Span] in one object. It only saves requests:
 //     when it is missing or damaged, the batches themselves are read.
+//   - A tombstone takes the place of a batch that a snapshot stands for.
 //
 // It knows neither files nor keys: the store that it is given may encrypt. The format is
 // in docs/formats-bucket.md.

@@ -1,6 +1,7 @@
 package batchlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -29,8 +30,25 @@ func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
 		case n == 0:
 			return nil, nil
 		}
-		return l.Get(ctx, n)
+		head, err := l.Get(ctx, n)
+		if err != nil || head.Expired == nil {
+			return head, err
+		}
+		// A base has been committed since, unless the tombstone is forged.
+		if more, err := l.Has(ctx, n+1); err != nil || !more {
+			return nil, cmp.Or(err, damage.Errorf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
+		}
+		known = n + 1
 	}
+}
+
+// HeadNear is Head for a log that probably has batch n.
+func (l *Log) HeadNear(ctx context.Context, n int64) (*Batch, error) {
+	head, err := l.HeadFrom(ctx, n)
+	if n > 0 && errors.Is(err, objectstore.ErrNotFound) {
+		return l.Head(ctx)
+	}
+	return head, err
 }
 
 // Has reports whether the log has a batch of that number.

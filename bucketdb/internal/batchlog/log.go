@@ -33,13 +33,25 @@ type Batch struct {
 	*batch.Batch
 	Data []byte        // the whole object
 	Sum  digest.Digest // what the next batch has as Previous
+	// Expired is set if only a tombstone is left. The batch then has its Number and After.
+	Expired *batch.Tombstone
 }
 
 // NewBatch returns the Batch of b, whose object is data.
-func NewBatch(b *batch.Batch, data []byte) *Batch { return &Batch{b, data, batch.Sum(data)} }
+func NewBatch(b *batch.Batch, data []byte) *Batch {
+	return &Batch{Batch: b, Data: data, Sum: batch.Sum(data)}
+}
 
-// Get reads a batch. A missing one is objectstore.ErrNotFound; one that is not batch n of
-// this database is damage.Err.
+// Summary returns what a tombstone keeps of the batch.
+func (b *Batch) Summary() *batch.Tombstone {
+	if b.Expired != nil {
+		return b.Expired
+	}
+	return b.Tombstone(b.Sum)
+}
+
+// Get reads a batch or its tombstone. A missing one is objectstore.ErrNotFound; one that is not
+// batch n of this database is damage.Err.
 func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) {
 	data, err := l.read(ctx, Path(n))
 	if err != nil {
@@ -58,6 +70,9 @@ func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
 }
 
 func (l *Log) decode(n int64, data []byte) (*Batch, error) {
+	if batch.IsTombstone(data) {
+		return l.decodeTombstone(n, data)
+	}
 	got, err := batch.Decode(data)
 	switch {
 	case err != nil:

@@ -27,7 +27,8 @@ func (s *segment) weight() int {
 }
 
 // Range yields the batches from first to last. They are read ahead, from bundles
-// where there are any. A missing one is damage.Err. A yielded error ends the iteration.
+// where there are any. A missing one is damage.Err, and a tombstone an [ExpiredError]. A yielded
+// error ends the iteration.
 func (l *Log) Range(ctx context.Context, first, last int64) iter.Seq2[*Batch, error] {
 	return func(yield func(*Batch, error) bool) {
 		spans, err := l.spans(ctx, first, last)
@@ -39,10 +40,10 @@ func (l *Log) Range(ctx context.Context, first, last int64) iter.Seq2[*Batch, er
 	}
 }
 
-// Scan yields each batch up to last, or the error of reading it, from the log itself.
-func (l *Log) Scan(ctx context.Context, last int64) iter.Seq2[*Batch, error] {
+// Scan yields each batch from first to last, or the error of reading it, from the log itself.
+func (l *Log) Scan(ctx context.Context, first, last int64) iter.Seq2[*Batch, error] {
 	return func(yield func(*Batch, error) bool) {
-		for next := int64(1); next <= last; {
+		for next := first; next <= last; {
 			for got, err := range l.segments(ctx, next, last, nil) {
 				if next++; !yield(got, err) {
 					return
@@ -105,6 +106,9 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 func (l *Log) readSegment(ctx context.Context, s *segment) ([]*Batch, error) {
 	if s.bundle == nil {
 		got, err := l.MustGet(ctx, s.First)
+		if err == nil && got.Expired != nil {
+			err = &ExpiredError{s.First}
+		}
 		return []*Batch{got}, err
 	}
 	batches, err := l.readBundle(ctx, s.bundle)

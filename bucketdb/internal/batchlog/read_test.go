@@ -26,7 +26,7 @@ func (l *testLog) mustRange(first, last int64) {
 func TestEveryRangeIsReadInOrder(t *testing.T) {
 	const n = 22
 	l := newLog(t, n)
-	if err := l.WriteBundles(t.Context(), 0, n); err != nil {
+	if err := l.WriteBundles(t.Context(), 0, 0, n); err != nil {
 		t.Fatal(err)
 	}
 	for last := int64(1); last <= n; last++ {
@@ -40,7 +40,7 @@ func TestScanGoesOnPastAMissingBatch(t *testing.T) {
 	l := newLog(t, 4)
 	l.remove(Path(2))
 	var damaged []bool
-	for _, err := range l.Scan(t.Context(), 4) {
+	for _, err := range l.Scan(t.Context(), 1, 4) {
 		damaged = append(damaged, errors.Is(err, damage.Err))
 	}
 	if !slices.Equal(damaged, []bool{false, true, false, false}) {

@@ -332,13 +332,13 @@ func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, ur
 	return db, AboutStore(o.Upstream, err)
 }
 
-// RecordPush notes a place in the file, so that forget can ask before it ends the pushes.
+// RecordPush notes a place in the file, so that push and pull remember it.
 func (o *Opener) RecordPush(db *stardust.DB, to Place) {
 	name, err := to.Absolute()
 	if err == nil {
 		err = bucketdb.RecordPush(db, name)
 	}
 	if err != nil {
-		o.Notice("the file does not record this push, so forget will not warn that it ends pushing: %s", ui.Explain(err))
+		o.Notice("the file does not record this push, so the next one has to name its place again: %s", ui.Explain(err))
 	}
 }

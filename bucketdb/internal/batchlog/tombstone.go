@@ -1,0 +1,62 @@
+package batchlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// ExpiredError says that a batch that was to be read is a tombstone.
+type ExpiredError struct{ Number int64 }
+
+// Error implements error.
+func (e *ExpiredError) Error() string { return fmt.Sprintf("%q is a tombstone", Path(e.Number)) }
+
+// IsExpired reports whether err wraps an ExpiredError.
+func IsExpired(err error) bool { return errors.As(err, new(*ExpiredError)) }
+
+func (l *Log) decodeTombstone(n int64, data []byte) (*Batch, error) {
+	t, err := batch.DecodeTombstone(data, l.identity)
+	if err != nil {
+		return nil, DecodeError(l.store, Path(n), err)
+	}
+	if t.Number != n {
+		return nil, damage.Errorf("%q in %s is the tombstone of batch %d under another name", Path(n), l.store, t.Number)
+	}
+	return &Batch{Batch: &batch.Batch{Number: n, After: t.After}, Data: data, Sum: t.Sum, Expired: t}, nil
+}
+
+// Expire replaces batch n with its tombstone, unless that was done. A base must stand for it.
+// Any number of processes may do this, in any order, and their requests may arrive late.
+func (l *Log) Expire(ctx context.Context, n int64) error {
+	got, err := l.Get(ctx, n)
+	switch {
+	case err == nil && got.Expired != nil:
+		return nil
+	case err == nil:
+		return l.putTombstone(ctx, got.Summary())
+	case !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err):
+		return err
+	}
+	// What is lost gets the position of the batch before it, so that searches pass it by.
+	lost := &batch.Tombstone{Number: n}
+	for before := n - 1; before > 0; before-- {
+		if got, err = l.Get(ctx, before); err == nil {
+			lost.After = got.After
+			break
+		} else if !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err) {
+			return err
+		}
+	}
+	return l.putTombstone(ctx, lost)
+}
+
+// putTombstone makes the only write without a condition.
+func (l *Log) putTombstone(ctx context.Context, t *batch.Tombstone) error {
+	_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)
+	return err
+}
