@@ -29,12 +29,12 @@ func Clone(ctx context.Context, store objectstore.Store, path string, options *P
 	return p.report, advise(p.clone(ctx, store, path), pullRights)
 }
 
-func (p *puller) clone(ctx context.Context, store objectstore.Store, path string) error {
+func (p *puller) clone(ctx context.Context, store objectstore.Store, path string) (err error) {
 	// Check that there is something to clone before making a file.
 	if err := checkNew(path); err != nil {
 		return err
 	}
-	if _, err := open(ctx, store); err != nil {
+	if p.bucket, err = open(ctx, store); err != nil {
 		return err
 	}
 	return p.makeFile(path, p.keysOf(store), func(partial string) error {

@@ -31,11 +31,13 @@ type expiry struct {
 	steps   []repackStep
 	batches []int64 // that become tombstones, the base's own first
 	log     map[int64]objectstore.ObjectMeta
+	// tombstones has those of the batches that were read.
+	tombstones map[int64]*batch.Tombstone
 }
 
 // planExpiry reads the log up to its head, and works out what can go.
 func (c *collection) planExpiry(ctx context.Context, head *batchlog.Batch) (err error) {
-	e := &expiry{held: make(map[batch.Name]bool), replaced: make(map[objectstore.Path]bool)}
+	e := &expiry{held: make(map[batch.Name]bool), replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*batch.Tombstone)}
 	if e.trusted, err = c.bucket.trustedBase(ctx, head); err != nil {
 		return err
 	}
@@ -49,6 +51,7 @@ func (c *collection) planExpiry(ctx context.Context, head *batchlog.Batch) (err 
 	e.base = e.trusted
 	removes, erases := false, false // since e.base
 	err = e.state.each(ctx, head, func(l *batchlog.Batch) error {
+		e.tombstones[l.Number] = l.Summary()
 		if l.Number > cut {
 			c.hold(e, l)
 		}

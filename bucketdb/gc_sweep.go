@@ -61,8 +61,13 @@ func (c *collection) sweep(ctx context.Context) error {
 		return nil
 	}
 	var mu sync.Mutex
-	expire := func(ctx context.Context, n int64) error {
-		if err := c.bucket.log.Expire(ctx, n); err != nil {
+	expire := func(ctx context.Context, n int64) (err error) {
+		if t := e.tombstones[n]; t != nil {
+			err = c.bucket.log.PutTombstone(ctx, t)
+		} else {
+			err = c.bucket.log.Expire(ctx, n)
+		}
+		if err != nil {
 			return err
 		}
 		mu.Lock()

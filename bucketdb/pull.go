@@ -68,8 +68,10 @@ func (p *puller) run(ctx context.Context, store objectstore.Store) error {
 
 // rows compares the file with the log, and applies what it lacks.
 func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) {
-	if p.bucket, err = open(ctx, store); err != nil {
-		return err
+	if p.bucket == nil {
+		if p.bucket, err = open(ctx, store); err != nil {
+			return err
+		}
 	}
 	p.bucket.set(p.options.sizes, p.options.Problem)
 	p.report.Identity = p.bucket.identity.String()

@@ -38,7 +38,7 @@ func (l *Log) Expire(ctx context.Context, n int64) error {
 	case err == nil && got.Expired != nil:
 		return nil
 	case err == nil:
-		return l.putTombstone(ctx, got.Summary())
+		return l.PutTombstone(ctx, got.Summary())
 	case !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err):
 		return err
 	}
@@ -52,11 +52,11 @@ func (l *Log) Expire(ctx context.Context, n int64) error {
 			return err
 		}
 	}
-	return l.putTombstone(ctx, lost)
+	return l.PutTombstone(ctx, lost)
 }
 
-// putTombstone makes the only write without a condition.
-func (l *Log) putTombstone(ctx context.Context, t *batch.Tombstone) error {
+// PutTombstone is Expire for a batch that was read. It makes the only write without a condition.
+func (l *Log) PutTombstone(ctx context.Context, t *batch.Tombstone) error {
 	_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)
 	return err
 }
