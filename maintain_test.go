@@ -3,12 +3,10 @@ package stardust_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -212,14 +210,14 @@ func TestMaintainSparesAnUploadUntilItsNameIsLate(t *testing.T) {
 	}
 }
 
-func TestAPushedFileNeverExpires(t *testing.T) {
+func TestAPushedFileExpiresToo(t *testing.T) {
 	x := newExpiring(t, stardust.ForgetOptions{KeepLast: 1})
 	x.put("f", []byte("1"))
 	x.put("f", []byte("2"))
 	x.must(bucketdb.RecordPush(x.db, "s3://bucket/db"))
 	log := x.maintain()
-	x.eventually("a warning", func() bool { return strings.Contains(log.String(), "was pushed") })
-	if err := x.db.Expire(t.Context(), nil); !errors.Is(err, stardust.StatusConflict) || !x.has([]byte("1")) {
-		t.Errorf("Expire: %v", err)
+	x.eventually("the first version go", func() bool { return !x.has([]byte("1")) })
+	if log.String() != "" {
+		t.Errorf("the log has %q", log)
 	}
 }

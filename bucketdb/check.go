@@ -147,7 +147,7 @@ func (c *check) foundBesideGC(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrDamaged) || c.head == nil {
 		return c.found(err)
 	}
-	for n := c.head.Number + 1; ; n++ {
+	for n := c.lastNumber() + 1; ; n++ {
 		l, other := c.bucket.log.Get(ctx, n)
 		if other != nil {
 			return c.found(err)

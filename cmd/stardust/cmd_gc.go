@@ -22,13 +22,13 @@ type collected struct {
 	Named  int64 `json:"named"`
 	// Snapshots are old ones, which only save time.
 	Snapshots int64 `json:"snapshots"`
-	Bundles   int64 `json:"bundles"`
-	Repacked  int64 `json:"repacked"`
-	Written   int64 `json:"written"`
-	Batches   int64 `json:"batches"`
-	LogBytes  int64 `json:"logBytes"`
-	Stay      int64 `json:"stay"`
-	Spared    int64 `json:"spared"`
+	Bundles   int64 `json:"bundles,omitempty"`
+	Repacked  int64 `json:"repacked,omitempty"`
+	Written   int64 `json:"written,omitempty"`
+	Batches   int64 `json:"batches,omitempty"`
+	LogBytes  int64 `json:"logBytes,omitempty"`
+	Stay      int64 `json:"stay,omitempty"`
+	Spared    int64 `json:"spared,omitempty"`
 }
 
 func newGCCommand(e *env) *cobra.Command {

@@ -111,7 +111,7 @@ func TestAVersionedBucketIsEmptiedAndDeleted(t *testing.T) {
 	}
 }
 
-func TestTagsAndPushesKeepVersions(t *testing.T) {
+func TestTagsKeepVersionsAndPushesDoNot(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	c := serve(t, db, s3.Options{})
@@ -132,7 +132,9 @@ func TestTagsAndPushesKeepVersions(t *testing.T) {
 	if err := bucketdb.RecordPush(db, "s3://elsewhere"); err != nil {
 		t.Fatal(err)
 	}
-	refused("pushed", untagged)
+	if err := deleteVersion(t, c, "k", untagged); err != nil {
+		t.Errorf("pushed: %v", err)
+	}
 }
 
 func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {

@@ -50,7 +50,7 @@ func example(t testing.TB) (*Batch, []byte) {
 			})}},
 		},
 	}
-	b.Tip = Tip{RecordSum(b.Rows.Records[0].Bytes), digest.Of(random), digest.Of([]byte("both"))}
+	b.Tip = Tip{Record: RecordSum(b.Rows.Records[0].Bytes), Chunk: digest.Of(random), Payload: digest.Of([]byte("both"))}
 	bytes := pack.Finish()
 	b.Packs = []PackRef{{Name{9}, int64(len(bytes))}}
 	return b, bytes

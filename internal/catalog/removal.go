@@ -130,20 +130,20 @@ func (g Gaps) Before(revision int64) Gaps {
 
 // AppendRemoval appends the one encoding of a removal.
 func AppendRemoval(out []byte, r *Removal) []byte {
-	out = append(append(out, r.ID[:]...), flag(r.Purge))
+	out = append(append(out, r.ID[:]...), flagByte(r.Purge))
 	out = binary.AppendUvarint(AppendIDs(AppendIDs(out, r.Payloads), r.Chunks), uint64(len(r.Gaps)))
 	for _, g := range r.Gaps {
 		out = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(out, uint64(g.first)), uint64(g.last)), g.time.UnixNano())
 	}
 	for i := range r.Edits {
 		e := &r.Edits[i]
-		out = AppendIDs(append(out, flag(e.Gone)), e.Entities)
+		out = AppendIDs(append(out, flagByte(e.Gone)), e.Entities)
 		out = appendBytes(out, AppendRecord(nil, &Transaction{ID: e.Transaction, Time: time.Unix(0, 0), Facts: e.Facts}))
 	}
 	return out
 }
 
-func flag(set bool) byte {
+func flagByte(set bool) byte {
 	if set {
 		return 1
 	}

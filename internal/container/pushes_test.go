@@ -48,19 +48,23 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 func TestTheLongestListOfPushesIsEncrypted(t *testing.T) {
 	keys := seal.NewKey().Of([16]byte{}, nil)
 	list := slices.Repeat([]string{strings.Repeat("s", maxPlace)}, maxPushes)
-	p := encodePushes(list, keys)
-	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got, list) || bytes.Contains(p, []byte("ssssssss")) {
-		t.Errorf("%d places, %v", len(got), ok)
+	p := encodePushes(pushList{places: list}, keys)
+	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got.places, list) || bytes.Contains(p, []byte("ssssssss")) {
+		t.Errorf("%d places, %v", len(got.places), ok)
+	}
+	bookmarks := slices.Repeat([]Bookmark{{Place: 1}}, maxPushes)
+	if got, ok := decodePushes(encodePushes(pushList{list, bookmarks}, keys), keys); !ok || len(got.places) != maxPushes-1 || !slices.Equal(got.bookmarks, bookmarks) {
+		t.Errorf("with bookmarks: %d places, %v, %v", len(got.places), got.bookmarks, ok)
 	}
 }
 
 func FuzzPushes(f *testing.F) {
-	f.Add(encodePushes([]string{"a", "b"}, nil))
+	f.Add(encodePushes(pushList{[]string{"a", "b"}, []Bookmark{{Place: 1, Batch: 2}}}, nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p := append(data, make([]byte, pushesSize)...)[:pushesSize]
 		if list, ok := decodePushes(p, nil); ok {
-			if again, ok := decodePushes(encodePushes(list, nil), nil); !ok || !slices.Equal(again, list) {
-				t.Errorf("%q came back as %q", list, again)
+			if again, ok := decodePushes(encodePushes(list, nil), nil); !ok || !slices.Equal(again.places, list.places) || !slices.Equal(again.bookmarks, list.bookmarks) {
+				t.Errorf("%v came back as %v", list, again)
 			}
 		}
 	})
