@@ -31,7 +31,7 @@ type call struct {
 	p     *process
 	what  string
 	grant chan fate
-	gone  bool // its caller has given up
+	gone  bool // it has passed, or its caller has given up
 }
 
 // gate blocks a process's call until the world releases it.
@@ -84,7 +84,11 @@ func (s *gated) Put(ctx context.Context, path objectstore.Path, body objectstore
 		return nil, err
 	}
 	put := func() (*objectstore.PutResult, error) {
-		return s.Store.Put(context.Background(), path, objectstore.Bytes(data), options)
+		result, err := s.Store.Put(context.Background(), path, objectstore.Bytes(data), options)
+		if err == nil {
+			s.w.touch(path)
+		}
+		return result, err
 	}
 	f, err := s.w.gate(ctx, s.p, "put "+string(path))
 	s.doubt(path, f != goesWell || err != nil)
@@ -153,7 +157,7 @@ func (s *gated) Delete(ctx context.Context, path objectstore.Path) error {
 		return s.fail(objectstore.OpDelete, path, err)
 	}
 	remove := func() error {
-		s.w.deleted(path)
+		s.w.touch(path)
 		return s.Store.Delete(context.Background(), path)
 	}
 	switch f {
@@ -183,8 +187,8 @@ func (s *gated) List(ctx context.Context, options *objectstore.ListOptions) iter
 			yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err))
 			return
 		}
-		for i, meta := range s.w.listing(f == isStale) {
-			if f == isCut && i > 2 {
+		for i, meta := range s.w.listing(options, f == isStale) {
+			if f == isCut && i > 1 {
 				yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), objectstore.Transient(errCut, 0)))
 				return
 			}

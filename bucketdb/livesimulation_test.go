@@ -2,51 +2,32 @@ package bucketdb
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"runtime/debug"
-	"sort"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
-	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// answers counts the outcomes reported to callers of live databases.
-type answers struct{ written, refused, notWritten, notHere, unknown, followed int }
-
-// ordered is a write of a key in the log.
-type ordered struct{ key, revision, number int64 }
-
-// latest returns the revision of the last write of a key in the log up to a batch, or
-// zero.
-func (o *oracle) latest(key, number int64) (revision int64) {
-	for _, at := range o.order {
-		if at.key == key && at.number <= number {
-			revision = at.revision
-		}
+// inOrder checks a write that came to the log against its caller's expectation and the reported
+// outcome. previous is the commit before it.
+func (w *world) inOrder(label string, revision int64, previous *pastCommit) {
+	if w.oracle.labels[label] != 0 {
+		w.fail("once: the write %q is in the log twice", label)
 	}
-	return revision
-}
-
-// inOrder checks a logged write against its caller's expectation and the reported outcome.
-func (w *world) inOrder(label string, revision, number int64) {
+	w.oracle.labels[label] = revision
 	a := w.oracle.asks[label]
 	if a == nil {
 		return // it was not written to a live database
 	}
-	if last := w.oracle.latest(a.key, number); a.expect >= 0 && a.expect != last {
+	if last := previous.latest(a.key); a.expect >= 0 && a.expect != last {
 		w.fail("expected: the write %q follows revision %d, and expected %d", label, last, a.expect)
 	}
 	if a.never {
 		w.fail("told: the write %q is in the log, and its caller was told: %v", label, a.err)
 	}
-	w.oracle.order = append(w.oracle.order, ordered{a.key, revision, number})
 }
 
 // actLive picks an action for a member whose database may be open through the bucket.
@@ -78,28 +59,17 @@ func (w *world) close(s *session) {
 // write submits a write to a session. Some are conditional on being the next write of their
 // key.
 func (w *world) write(s *session) {
-	w.writes++
-	a := &ask{s: s, label: fmt.Sprintf("w%d", w.writes), key: 1 + int64(w.draw(3)), expect: -1, time: w.now}
-	switch w.draw(3) {
-	case 0:
-		a.expect = w.oracle.latest(a.key, int64(len(w.oracle.bytes)))
-	case 1:
-		a.expect = s.latest(a.key)
+	a := &ask{s: s, change: w.newChange(w.now), expect: -1}
+	if a.forget == nil {
+		a.key = 1 + int64(w.draw(3))
+		a.expect = []int64{-1, w.oracle.db.commit.latest(a.key), s.commit.latest(a.key)}[w.draw(3)]
 	}
-	for range 1 + w.draw(2) {
-		data := fmt.Appendf(nil, "content %d", w.draw(12)) // others may have it
-		if w.draw(2) == 0 {
-			data = fmt.Appendf(nil, "%s %x", a.label, w.random.Uint64())
-		}
-		a.chunks = append(a.chunks, data)
-	}
-	w.know(a.chunks)
 	w.oracle.asks[a.label] = a
 	w.ask(a)
 }
 
 func (w *world) ask(a *ask) {
-	a.done, a.length, a.calm = make(chan struct{}), len(w.oracle.bytes), w.quiet
+	a.done, a.length, a.calm = make(chan struct{}), len(w.oracle.batches), w.quiet
 	w.tell("%d: asked for %q, key %d, expects %d", a.s.p.id, a.label, a.key, a.expect)
 	w.asked = append(w.asked, a)
 	a.s.asks <- a
@@ -127,13 +97,13 @@ func (w *world) busy() bool {
 	return len(w.processes) > open || len(w.asked) > 0
 }
 
-// answered verifies the sessions' answers and what their members see.
+// answered verifies the sessions' answers.
 func (w *world) answered() {
 	left := w.asked[:0]
 	for _, a := range w.asked {
 		select {
 		case <-a.done:
-			w.tell("%d: answered %q: %d, %v", a.s.p.id, a.label, a.revision, a.err)
+			w.tell("%d: answered %q: %d, %v", a.s.p.id, a.label, a.revision, a.s.p.outcome(a.err))
 			w.judgeAnswer(a)
 		default:
 			if !a.s.p.done {
@@ -142,24 +112,6 @@ func (w *world) answered() {
 		}
 	}
 	w.asked = left
-	for _, m := range w.members {
-		if s := m.session; s != nil && s.seen != m.db.at {
-			if !reaches(m.db.at, s.seen) {
-				w.fail("monotonic: a replica went from %+v to %+v", s.seen, m.db.at)
-			}
-			s.seen = m.db.at
-			w.follows(m.db)
-		}
-	}
-}
-
-// follows checks that a replica equals the log at some batch boundary.
-func (w *world) follows(db *memoryDB) {
-	ends := w.oracle.ends
-	i := sort.Search(len(ends), func(i int) bool { return reaches(ends[i], db.at) })
-	if db.at != (replica.Position{}) && (i == len(ends) || ends[i] != db.at) || !w.agree(db, db.at) {
-		w.fail("equal: a live replica is at %+v, where no batch ends, or has something else", db.at)
-	}
 }
 
 func (w *world) judgeAnswer(a *ask) {
@@ -169,10 +121,11 @@ func (w *world) judgeAnswer(a *ask) {
 	revision := w.oracle.labels[a.label]
 	switch {
 	case a.err == nil && a.label == "":
-		if a.length > 0 && !killed && !reaches(a.s.at, w.oracle.ends[a.length-1]) {
-			w.fail("sync: a replica is at %+v, and batch %d at %+v", a.s.at, a.length, w.oracle.ends[a.length-1])
+		if then := w.oracle.states[a.length]; !killed && !a.s.includes(then) {
+			w.fail("sync: a replica is at %+v, and batch %d at %+v", a.s.at, a.length, then.at)
 		}
-		w.answers.followed++
+		w.count("answers: followed", 1)
+	case a.idle && !isFalseAlarm(a.err):
 	case a.err == nil:
 		if revision == 0 || revision != a.revision {
 			w.fail("acknowledged: the write %q at %d is in the log at %d", a.label, a.revision, revision)
@@ -180,27 +133,27 @@ func (w *world) judgeAnswer(a *ask) {
 		if !killed && a.s.at.Transaction < revision {
 			w.fail("own: a replica is at %d after a write at %d", a.s.at.Transaction, revision)
 		}
-		w.answers.written++
+		w.count("answers: written", 1)
 	case killed:
 	case errors.Is(a.err, errStale):
-		if w.oracle.latest(a.key, int64(a.length)) == a.expect && w.oracle.latest(a.key, int64(len(w.oracle.bytes))) == a.expect {
+		if w.oracle.states[a.length].commit.latest(a.key) == a.expect && w.oracle.db.commit.latest(a.key) == a.expect {
 			w.fail("told: the write %q was refused, and revision %d is the last of key %d", a.label, a.expect, a.key)
 		}
 		a.never = true
-		w.answers.refused++
-	case a.calm:
+		w.count("answers: refused", 1)
+	case a.calm, isFalseAlarm(a.err):
 		w.fail("%q failed for no reason: %v", a.label, a.err)
 	case a.label == "":
 	case e != nil && e.Code == CodeNotWritten, e == nil && errors.Is(a.err, errFull):
 		a.never = true
-		w.answers.notWritten++
+		w.count("answers: not written", 1)
 	case e != nil && e.Code == CodeNotHere:
 		if revision == 0 {
 			w.fail("told: the write %q is not in the log: %v", a.label, a.err)
 		}
-		w.answers.notHere++
+		w.count("answers: not here", 1)
 	case e != nil && e.Code == CodeUnknownOutcome && a.s.p.doubtful:
-		w.answers.unknown++
+		w.count("answers: unknown", 1)
 	default:
 		w.fail("%q: %v", a.label, a.err)
 	}
@@ -214,7 +167,7 @@ func (w *world) closeAll() {
 	for _, m := range w.members {
 		if s := m.session; s != nil {
 			w.alone(func() { w.ask(&ask{s: s}) })
-			if !m.db.has(w.oracle.db) || !w.oracle.db.has(m.db) {
+			if !m.db.equal(w.oracle.head()) {
 				w.fail("equal: in the end a live replica is at %+v, the log at %+v", m.db.at, w.oracle.db.at)
 			}
 			w.alone(func() { w.close(s) })
@@ -235,37 +188,5 @@ func TestSimulationOfLiveDatabases(t *testing.T) {
 	case count > 1 && os.Getenv("STARDUST_SCHEDULES") == "":
 		count /= 3
 	}
-	compressor, err := batch.NewCompressor()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer compressor.Close()
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
-	var total answers
-	batches, packs := 0, 0
-	for seed := first; seed < first+count; seed++ {
-		w := simulate(t, seed, compressor, true, count == 1)
-		if t.Failed() {
-			t.Fatalf("seed %d; STARDUST_SEED=%d prints what happened", seed, seed)
-		}
-		total.add(&w.answers)
-		batches, packs = batches+len(w.oracle.bytes), packs+w.collected
-	}
-	t.Logf("%d schedules, %d batches, %d packs collected; of the callers' answers: %+v", count, batches, packs, total)
-}
-
-func (a *answers) add(b *answers) {
-	a.written += b.written
-	a.refused += b.refused
-	a.notWritten += b.notWritten
-	a.notHere += b.notHere
-	a.unknown += b.unknown
-	a.followed += b.followed
-}
-
-// know stores chunk data where every replica can find it.
-func (w *world) know(chunks [][]byte) {
-	for _, data := range chunks {
-		w.oracle.db.data[digest.Of(data)] = data
-	}
+	simulateAll(t, first, count, true)
 }

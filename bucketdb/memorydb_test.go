@@ -2,43 +2,63 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// memoryDB is an in-memory database whose writes produce every kind of row. As in a file,
-// rows are only appended and must be consistent with earlier ones.
+// memoryDB is an in-memory database whose writes produce every kind of row. As in a file, rows
+// are appended or forgotten, and must be consistent with each other.
 type memoryDB struct {
-	mu       sync.Mutex
+	mu sync.Mutex
+	memoryTables
+	data         map[digest.Digest][]byte // shared by all databases in a world
+	past         *ancestry                // likewise; may be nil
+	origin       replica.Origin
+	cloned       bool
+	sealed       bool
+	bookmarks    []replica.Bookmark
+	journalLimit int // in entries
+	// gate blocks a running process before and after each commit.
+	gate func(ctx context.Context, what string) error
+}
+
+// memoryTables is what a commit changes. Copies share the slices, which are never changed in place.
+type memoryTables struct {
 	at       replica.Position
 	chunks   []replica.Chunk
 	payloads []replica.Payload
 	records  []replica.Record
-	data     map[digest.Digest][]byte // shared by all databases in a world
-	origin   replica.Origin
-	cloned   bool
-	// gate blocks a running process before and after each commit.
-	gate func(ctx context.Context, what string) error
+	gaps     catalog.Gaps
+	journal  []memoryEntry // the newest last
+
+	// The code under test cannot see these.
+	commit *pastCommit // the last, or nil
+	forgot *pastForget // likewise
 }
 
 func (d *memoryDB) clone() *memoryDB {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &memoryDB{
-		at: d.at, chunks: slices.Clip(d.chunks), payloads: slices.Clip(d.payloads), records: slices.Clip(d.records),
-		data: d.data, origin: d.origin, cloned: d.cloned,
+		memoryTables: d.memoryTables, data: d.data, past: d.past, origin: d.origin, cloned: d.cloned, sealed: d.sealed,
+		bookmarks: d.bookmarks, journalLimit: d.journalLimit,
 	}
 }
+
+// tables returns the tables as they are now.
+func (d *memoryDB) tables() *memoryTables { return &d.clone().memoryTables }
+
+// appended returns a copy of a slice with one more element.
+func appended[T any](all []T, one T) []T { return append(slices.Clip(all), one) }
 
 func (d *memoryDB) Position(context.Context) (replica.Position, error) {
 	d.mu.Lock()
@@ -113,52 +133,79 @@ func (d *memoryDB) Records(_ context.Context, after, last int64, limit int) (out
 	return out, nil
 }
 
-func (d *memoryDB) Extent(context.Context, []replica.Record) (replica.Position, error) {
-	return d.at, nil
+func (d *memoryDB) Extent(_ context.Context, records []replica.Record) (end replica.Position, err error) {
+	named := namedBy(records)
+	end.Transaction = lastOf(records)
+	for _, p := range d.tables().payloads {
+		if named[p.Digest] {
+			end.Payload = p.Row
+			for _, e := range p.Entries {
+				end.Chunk = max(end.Chunk, e.Chunk)
+			}
+		}
+	}
+	return end, nil
 }
 
 func (d *memoryDB) CheckTables(_ context.Context, problem func(error)) error {
-	if err := d.check(&replica.Rows{Chunks: d.chunks, Payloads: d.payloads, Records: d.records}); err != nil {
+	if err := d.check(d.tables()); err != nil {
 		problem(err)
 	}
 	return nil
 }
 
-func (d *memoryDB) ForgetID(context.Context, int64) (catalog.ForgetID, error) {
-	return catalog.ForgetID{}, nil
-}
-
-func (d *memoryDB) HadRecord(ctx context.Context, id int64, sum uint64) (bool, error) {
-	record, _, _, err := d.At(ctx, replica.Position{Transaction: id})
-	return record != nil && catalog.ShortSum(digest.Of(record)) == sum, err
-}
-
-func (d *memoryDB) RemovalSince(context.Context, replica.Position) (*replica.Removal, error) {
-	return nil, nil
-}
-
-func (d *memoryDB) Gaps(context.Context) (catalog.Gaps, error) { return nil, nil }
+func (d *memoryDB) Gaps(context.Context) (catalog.Gaps, error) { return d.tables().gaps, nil }
 
 func (d *memoryDB) Unnamed(context.Context) (map[int64]bool, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	unnamed := make(map[int64]bool)
-	for _, p := range d.payloads {
-		if !slices.ContainsFunc(d.records, func(r replica.Record) bool { return bytes.Contains(r.Bytes, p.Digest[:]) }) {
+	t, unnamed := d.tables(), make(map[int64]bool)
+	named := namedBy(t.records)
+	for _, p := range t.payloads {
+		if !named[p.Digest] {
 			unnamed[p.Row] = true
 		}
 	}
 	return unnamed, nil
 }
 
-func (d *memoryDB) Bookmarks() ([]replica.Bookmark, error) { return nil, nil }
+// decoded returns the transaction of a record that was checked before.
+func decoded(r replica.Record) *catalog.Transaction {
+	t, err := catalog.DecodeRecord(r.Bytes)
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
 
-func (d *memoryDB) SetBookmark(replica.Bookmark) error { return nil }
+// namedBy returns the payloads that records name.
+func namedBy(records []replica.Record) map[digest.Digest]bool {
+	named := make(map[digest.Digest]bool)
+	for _, r := range records {
+		for _, f := range decoded(r).Facts {
+			if f.Value.Kind == catalog.DigestValue {
+				named[f.Value.Digest] = true
+			}
+		}
+	}
+	return named
+}
+
+func (d *memoryDB) Bookmarks() ([]replica.Bookmark, error) { return d.clone().bookmarks, nil }
+
+// SetBookmark implements database. A world has one place.
+func (d *memoryDB) SetBookmark(b replica.Bookmark) error {
+	if err := d.gate(context.Background(), "bookmark"); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.bookmarks = []replica.Bookmark{b}
+	return nil
+}
 
 func (d *memoryDB) view(_ context.Context, fn func(database) error) error { return fn(d.clone()) }
 
 // Sealed implements database.
-func (d *memoryDB) Sealed() bool { return false }
+func (d *memoryDB) Sealed() bool { return d.sealed }
 
 // WriteImage implements database: an image is the records, one after the other.
 func (d *memoryDB) WriteImage(_ context.Context, path string) (replica.Position, error) {
@@ -195,10 +242,10 @@ type memoryImage struct{ memoryDB }
 func (*memoryImage) Close() error { return nil }
 
 func (d *memoryDB) read(_ context.Context, c replica.Chunk, use func([]byte) error) error {
-	d.mu.Lock()
-	data := d.data[c.Digest]
-	d.mu.Unlock()
-	return use(data)
+	if !slices.Contains(d.tables().chunks, c) {
+		return fmt.Errorf("%w: there is no chunk %d", catalog.ErrCorrupt, c.Row)
+	}
+	return use(d.data[c.Digest])
 }
 
 func (d *memoryDB) draft() draft {
@@ -243,51 +290,58 @@ func (t *memoryDraft) LeaveAll(replica.Locator) { panic("rows in memory have all
 
 func (t *memoryDraft) Close() {}
 
+// apply does what a file does in [replica.Draft.Apply].
 func (d *memoryDB) apply(after, to replica.Position, rows *replica.Rows) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.at != after {
 		return replica.ErrMoved
 	}
+	t := d.memoryTables
 	if r := rows.Removal; r != nil {
-		d.chunks = slices.DeleteFunc(slices.Clone(d.chunks), func(c replica.Chunk) bool { return slices.Contains(r.Chunks, c.Row) })
-		d.payloads = slices.DeleteFunc(slices.Clone(d.payloads), func(p replica.Payload) bool { return slices.Contains(r.Payloads, p.Row) })
-		d.records = nil
+		if err := t.remove(r, to, d.journalLimit); err != nil {
+			return err
+		}
+		t.at.Chunk, t.at.Forgets, t.forgot = to.Chunk, to.Forgets, d.past.forgetOf(r.ID)
 	}
-	all := &replica.Rows{
-		Chunks: append(d.chunks, rows.Chunks...), Payloads: append(d.payloads, rows.Payloads...), Records: append(d.records, rows.Records...),
+	t.chunks, t.payloads, t.records = slices.Concat(t.chunks, rows.Chunks), slices.Concat(t.payloads, rows.Payloads), slices.Concat(t.records, rows.Records)
+	if rows.Removal != nil { // rows may come back
+		slices.SortFunc(t.chunks, func(a, b replica.Chunk) int { return cmp.Compare(a.Row, b.Row) })
+		slices.SortFunc(t.payloads, func(a, b replica.Payload) int { return cmp.Compare(a.Row, b.Row) })
 	}
-	slices.SortFunc(all.Chunks, func(a, b replica.Chunk) int { return int(a.Row - b.Row) })
-	if err := d.check(all); err != nil {
+	t.at.Transaction, t.at.Chunk, t.at.Payload = lastOf(t.records), max(t.at.Chunk, to.Chunk), max(t.at.Payload, to.Payload)
+	if err := d.check(&t); err != nil {
 		return err
 	}
-	d.chunks, d.payloads, d.records, d.at = all.Chunks, all.Payloads, all.Records, to
+	t.commit = d.past.commitOf(t.records)
+	d.memoryTables = t
 	return nil
 }
 
 // check returns an error if the rows are inconsistent or out of order.
-func (d *memoryDB) check(rows *replica.Rows) error {
+func (d *memoryDB) check(t *memoryTables) error {
 	chunks := make(map[int64]replica.Chunk)
 	payloads := make(map[digest.Digest]bool)
 	last := replica.Position{}
-	for _, c := range rows.Chunks {
-		if c.Row <= last.Chunk {
-			return fmt.Errorf("%w: chunk row %d after %d", catalog.ErrCorrupt, c.Row, last.Chunk)
+	for _, c := range t.chunks {
+		if c.Row <= last.Chunk || c.Row > t.at.Chunk {
+			return fmt.Errorf("%w: chunk row %d after %d, of %d", catalog.ErrCorrupt, c.Row, last.Chunk, t.at.Chunk)
 		}
 		last.Chunk, chunks[c.Row] = c.Row, c
 	}
-	for i := range rows.Payloads {
-		p := &rows.Payloads[i]
-		var whole []byte
+	var whole []byte
+	for i := range t.payloads {
+		p := &t.payloads[i]
+		whole = whole[:0]
 		for _, e := range p.Entries {
 			whole = append(whole, d.data[chunks[e.Chunk].Digest]...)
 		}
 		if p.Row <= last.Payload || payloads[p.Digest] || digest.Of(whole) != p.Digest {
-			return fmt.Errorf("%w: payload row %d of %d entries %v, whole %d of %d", replica.ErrMismatch, p.Row, len(rows.Payloads), p.Entries, len(whole), p.Size)
+			return fmt.Errorf("%w: payload row %d, with the chunks %v", replica.ErrMismatch, p.Row, p.Entries)
 		}
 		last.Payload, payloads[p.Digest] = p.Row, true
 	}
-	for _, r := range rows.Records {
+	for _, r := range t.records {
 		t, err := catalog.DecodeRecord(r.Bytes)
 		if err != nil {
 			return err
@@ -305,65 +359,22 @@ func (d *memoryDB) check(rows *replica.Rows) error {
 	return nil
 }
 
-// has reports whether other's rows are a prefix of d's.
-func (d *memoryDB) has(other *memoryDB) bool {
-	if !reaches(d.at, other.at) {
-		return false
-	}
-	end := other.at
-	chunks := slices.DeleteFunc(slices.Clone(d.chunks), func(c replica.Chunk) bool { return c.Row > end.Chunk })
-	payloads := slices.DeleteFunc(slices.Clone(d.payloads), func(p replica.Payload) bool { return p.Row > end.Payload })
-	records := slices.DeleteFunc(slices.Clone(d.records), func(r replica.Record) bool { return r.ID > end.Transaction })
-	return slices.Equal(chunks, other.chunks) &&
-		slices.EqualFunc(payloads, other.payloads, func(a, b replica.Payload) bool {
-			return a.Row == b.Row && a.Digest == b.Digest && slices.Equal(a.Entries, b.Entries)
-		}) &&
-		slices.EqualFunc(records, other.records, func(a, b replica.Record) bool { return bytes.Equal(a.Bytes, b.Bytes) })
+// equal reports whether two have the same rows.
+func (t *memoryTables) equal(other *memoryTables) bool {
+	return t.at == other.at && slices.Equal(t.chunks, other.chunks) && t.equalButChunks(other)
 }
 
-// write commits one of the following under a name: new content of one or two chunks,
-// existing content, content alone, or just a row that is removed immediately.
-func (d *memoryDB) write(random *rand.Rand, name string, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	kind := random.IntN(8)
-	if kind == 0 {
-		d.at.Chunk++ // it was removed
-	}
-	var p *replica.Payload
-	if kind < 6 || len(d.payloads) == 0 {
-		p = d.publish(random, 1+kind%2, name)
-	} else {
-		p = &d.payloads[random.IntN(len(d.payloads))]
-	}
-	if kind == 1 {
-		return
-	}
-	d.at.Transaction += 2
-	id := d.at.Transaction
-	record := catalog.AppendRecord(nil, &catalog.Transaction{ID: id, Time: now.UTC(), Facts: []catalog.Fact{
-		catalog.Int64(id-1, catalog.AttributeParent, 0), catalog.String(id-1, catalog.AttributeName, name),
-		catalog.Digest(id-1, catalog.AttributeDigest, p.Digest),
-	}})
-	d.records = append(d.records, replica.Record{ID: id, Bytes: record})
+func (t *memoryTables) equalButChunks(other *memoryTables) bool {
+	return withoutChunks(t.at) == withoutChunks(other.at) && slices.Equal(t.gaps, other.gaps) &&
+		slices.EqualFunc(t.payloads, other.payloads, samePayload) && slices.EqualFunc(t.records, other.records, sameRecord)
 }
 
-// publish adds chunks and a payload of them.
-func (d *memoryDB) publish(random *rand.Rand, chunks int, name string) *replica.Payload {
-	p := replica.Payload{}
-	var whole []byte
-	for i := range chunks {
-		data := fmt.Appendf(nil, "%s %d %x", name, i, random.Uint64())
-		if random.IntN(2) == 0 {
-			data = bytes.Repeat(data, 1+random.IntN(9))
-		}
-		c := replica.Chunk{Row: d.at.Chunk + 1, Digest: digest.Of(data), Size: int64(len(data))}
-		d.at.Chunk, d.chunks, d.data[c.Digest] = c.Row, append(d.chunks, c), data
-		whole = append(whole, data...)
-		p.Size += c.Size
-		p.Entries = append(p.Entries, replica.ChunkRef{Chunk: c.Row, Size: c.Size})
-	}
-	p.Row, p.Digest = d.at.Payload+1, digest.Of(whole)
-	d.at.Payload, d.payloads = p.Row, append(d.payloads, p)
-	return &p
+func samePayload(a, b replica.Payload) bool {
+	return a.Row == b.Row && a.Digest == b.Digest && slices.Equal(a.Entries, b.Entries)
+}
+
+func sameRecord(a, b replica.Record) bool { return bytes.Equal(a.Bytes, b.Bytes) }
+
+func listsPayload(all []replica.Payload, p replica.Payload) bool {
+	return slices.ContainsFunc(all, func(other replica.Payload) bool { return samePayload(p, other) })
 }

@@ -1,10 +1,9 @@
 package bucketdb
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -14,159 +13,262 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// oracle follows the log from outside, batch by batch, and checks its invariants.
+// oracle follows the log from outside, batch by batch, and checks its invariants. Of package batch
+// it uses only the decoders.
 type oracle struct {
 	db      *memoryDB
-	bytes   [][]byte // of the batches
-	ends    []replica.Position
-	horizon int64
-	named   map[objectstore.Path]int64
-	labels  map[string]int64 // the revisions of what was written
-	asks    map[string]*ask  // writes to live databases
-	order   []ordered        // those that are in the log
+	batches []loggedBatch
+	states  []*memoryTables // before the first batch, and after each
+	objects map[objectstore.Path][]byte
+
+	chunks []*loggedChunk
+	rows   map[int64]*loggedChunk
+	named  map[objectstore.Path]bool // the packs that batches have introduced
+	// old is the last batch that some GC could take for older than its grace period.
+	old int64
+	// purge is the last batch that brought a purge, or zero.
+	purge int64
+
+	labels map[string]int64 // the revisions of what was written
+	asks   map[string]*ask  // writes to live databases
 }
 
-// observe processes new batches in the log.
-func (w *world) observe() {
-	for {
-		data, _, err := objectstore.ReadAll(context.Background(), w.inner, batchlog.Path(int64(len(w.oracle.bytes))+1))
-		if errors.Is(err, objectstore.ErrNotFound) {
-			return
-		}
-		if err != nil {
-			w.fail("log: %v", err)
-		}
-		w.batch(data)
+// loggedBatch is a batch as it was written.
+type loggedBatch struct {
+	*batch.Batch
+	path objectstore.Path
+	data []byte
+	time time.Time // the store's
+}
+
+// loggedChunk is a chunk that the log has or had.
+type loggedChunk struct {
+	replica.Chunk
+	places    []loggedPlace
+	gone      int64 // the batch that removed it, or zero
+	abandoned bool
+}
+
+// loggedPlace is where a chunk lies from a batch on.
+type loggedPlace struct {
+	since  int64
+	pack   objectstore.Path
+	offset int64
+}
+
+func newOracle() oracle {
+	past := &ancestry{commits: make(map[int64]*pastCommit), forgets: make(map[catalog.ForgetID]*pastForget)}
+	return oracle{
+		db: &memoryDB{data: make(map[digest.Digest][]byte), past: past}, states: []*memoryTables{{}}, objects: make(map[objectstore.Path][]byte),
+		rows: make(map[int64]*loggedChunk), named: make(map[objectstore.Path]bool), labels: make(map[string]int64), asks: make(map[string]*ask),
 	}
+}
+
+// head returns the rows after the last batch.
+func (o *oracle) head() *memoryTables { return o.states[len(o.batches)] }
+
+// last returns the last batch, or the zero value.
+func (o *oracle) last() loggedBatch {
+	if len(o.batches) == 0 {
+		return loggedBatch{Batch: new(batch.Batch)}
+	}
+	return o.batches[len(o.batches)-1]
 }
 
 // batch checks and applies the next batch of the log.
 func (w *world) batch(data []byte) {
 	o := &w.oracle
+	last, before := o.last(), o.head()
 	b, err := batch.Decode(data)
 	if err != nil {
-		w.fail("batch %d: %v", len(o.bytes)+1, err)
+		w.fail("batch %d: %v", last.Number+1, err)
+	}
+	w.tell("batch %d: %+v, base %d, abandons %v, removes %v", b.Number, b.After, b.Base.Number, b.Abandons, b.Removes())
+	if b.Abandons {
+		w.abandon(b)
 	}
 	var previous digest.Digest
-	if n := len(o.bytes); n > 0 {
-		previous = batch.Sum(o.bytes[n-1])
+	if last.Number > 0 {
+		previous = batch.Sum(last.data)
 	}
-	if b.Abandons {
-		o.db.chunks = slices.DeleteFunc(slices.Clone(o.db.chunks), func(c replica.Chunk) bool { return c.Row > b.Before.Chunk })
-		o.db.at.Chunk = b.Before.Chunk
-	}
-	if b.Number != int64(len(o.bytes))+1 || b.Previous != previous || b.Before != o.db.at || b.Identity != w.identity {
+	if b.Number != last.Number+1 || b.Previous != previous || b.Before != o.db.at || b.Identity != w.identity {
 		w.fail("rule: batch %d does not follow the one before", b.Number)
 	}
-	w.packs(b)
-	for _, r := range b.Rows.Records {
-		t, err := catalog.DecodeRecord(r.Bytes)
-		if err != nil {
-			w.fail("batch %d: %v", b.Number, err)
-		}
-		label := string(t.Facts[1].Value.Bytes)
-		if o.labels[label] != 0 {
-			w.fail("once: the write %q is in the log twice", label)
-		}
-		o.labels[label] = r.ID
-		w.inOrder(label, r.ID, b.Number)
+	if b.Horizon < last.Horizon || last.Expiring && !b.Expiring || b.Base != last.Base && b.Base.Number <= last.Base.Number {
+		w.fail("rule: batch %d takes the horizon, the format or the base back", b.Number)
 	}
-	if err := o.db.apply(b.Before, b.After, &b.Rows); err != nil {
-		w.fail("rule: batch %d: %v", b.Number, err)
+	w.places(b, last.Horizon)
+	w.rows(b)
+	o.batches, o.states = append(o.batches, loggedBatch{b, batchlog.Path(b.Number), data, w.now}), append(o.states, o.db.tables())
+	w.descends(b.Number, before, o.head())
+	if b.Base != last.Base {
+		w.base(b.Base)
 	}
-	record, chunk, payload, _ := o.db.At(context.Background(), b.After)
-	if b.Tip != (batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload}) {
-		w.fail("rule: batch %d says otherwise what its last rows are", b.Number)
-	}
-	if b.Horizon < o.horizon {
-		w.fail("rule: batch %d takes the horizon back", b.Number)
-	}
-	o.horizon = b.Horizon
-	o.bytes, o.ends = append(o.bytes, data), append(o.ends, b.After)
+	w.count("batches", 1)
 }
 
-// packs checks that a batch's chunks are where the batch says they are.
-func (w *world) packs(b *batch.Batch) {
+// abandon drops the chunks of a push that did not finish.
+func (w *world) abandon(b *batch.Batch) {
+	o := &w.oracle
+	for row, c := range o.rows {
+		if row > b.Before.Chunk {
+			c.gone, c.abandoned = b.Number, true
+			delete(o.rows, row)
+		}
+	}
+	o.db.chunks = slices.DeleteFunc(slices.Clone(o.db.chunks), func(c replica.Chunk) bool { return c.Row > b.Before.Chunk })
+	o.db.at.Chunk = min(o.db.at.Chunk, b.Before.Chunk)
+	w.count("pushes abandoned", 1)
+}
+
+// places checks that the chunks that a batch adds or moves are where it says they are.
+func (w *world) places(b *batch.Batch, horizon int64) {
+	o := &w.oracle
 	packs := make([][]byte, len(b.Packs))
 	for i, ref := range b.Packs {
-		path := packPath(ref.Name)
-		if _, own := ref.Name.LogNumber(); own {
+		if ref.Name.InLog() {
 			packs[i] = b.Pack // which was decoded with the batch
 			continue
 		}
-		if _, ok := w.oracle.named[path]; ok {
+		path := packPath(ref.Name)
+		if o.named[path] {
 			w.fail("rule: batch %d introduces %s again", b.Number, path)
 		}
-		w.oracle.named[path] = ref.Size
-		if timeOf(ref.Name) <= w.oracle.horizon {
+		if timeOf(ref.Name) <= horizon {
 			w.fail("rule: batch %d names %s, which lies before the horizon", b.Number, path)
 		}
-		var err error
-		if packs[i], _, err = objectstore.ReadAll(context.Background(), w.inner, path); err != nil || int64(len(packs[i])) != ref.Size {
-			w.fail("named: batch %d names %s of %d bytes, and there is: %d bytes, %v", b.Number, path, ref.Size, len(packs[i]), err)
+		if packs[i], o.named[path] = o.objects[path], true; int64(len(packs[i])) != ref.Size {
+			w.fail("needed: batch %d names %s of %d bytes, and there are %d", b.Number, path, ref.Size, len(packs[i]))
 		}
+	}
+	place := func(c *loggedChunk, at batch.Place) {
+		data, err := w.compressor.Open(nil, packs[at.Pack][at.Offset:at.Offset+at.Stored], at.Codec, c.Size)
+		if err != nil || digest.Of(data) != c.Digest {
+			w.fail("needed: batch %d: chunk %d is not where it says: %v", b.Number, c.Row, err)
+		}
+		c.places = append(c.places, loggedPlace{b.Number, packPath(b.Packs[at.Pack].Name), at.Offset})
 	}
 	for i, c := range b.Rows.Chunks {
-		place := b.Places[i]
-		data, err := w.compressor.Open(nil, packs[place.Pack][place.Offset:place.Offset+place.Stored], place.Codec, c.Size)
-		if err != nil || digest.Of(data) != c.Digest {
-			w.fail("named: batch %d: chunk %v is not where it says: %v", b.Number, c.Digest, err)
+		if slices.ContainsFunc(o.chunks, func(old *loggedChunk) bool { return old.Digest == c.Digest && !old.abandoned }) {
+			w.count("chunks that came back", 1)
+		}
+		o.rows[c.Row] = &loggedChunk{Chunk: c}
+		o.chunks = append(o.chunks, o.rows[c.Row])
+		place(o.rows[c.Row], b.Places[i])
+	}
+	for _, m := range b.Moves {
+		if o.rows[m.Row] == nil {
+			w.fail("rule: batch %d moves chunk %d, which is not there", b.Number, m.Row)
+		}
+		place(o.rows[m.Row], m.Place)
+	}
+	w.count("chunks moved", len(b.Moves))
+	w.count("packs retired", len(b.Retired))
+}
+
+// rows applies the rows of a batch, or those of its snapshot.
+func (w *world) rows(b *batch.Batch) {
+	o, rows := &w.oracle, &b.Rows
+	if b.Snapshot != (digest.Digest{}) {
+		s := w.stateOf(b.Number, b.Snapshot)
+		if s.at != b.After || slices.ContainsFunc(s.chunks, func(c replica.Chunk) bool { return o.rows[c.Row] == nil || o.rows[c.Row].Chunk != c }) {
+			w.fail("rule: the snapshot of batch %d ends elsewhere, or has a chunk that the log lacks", b.Number)
+		}
+		o.db.chunks, o.db.payloads = nil, nil
+		rows = &replica.Rows{Chunks: s.chunks, Payloads: s.payloads, Records: s.records, Removal: &replica.Removal{ID: b.Tip.Forget, All: true, Gaps: s.gaps}}
+		w.count("forgets sent as snapshots", 1)
+	} else if rows.Removal != nil {
+		w.count("forgets sent as differences", 1)
+	}
+	if err := o.db.apply(b.Before, b.After, rows); err != nil || o.db.at != b.After {
+		w.fail("rule: batch %d leads to %+v: %v", b.Number, o.db.at, err)
+	}
+	record, chunk, payload, _ := o.db.At(context.Background(), b.After)
+	forget, _ := o.db.ForgetID(context.Background(), b.After.Forgets)
+	if b.Tip != (batch.Tip{Record: batch.RecordSum(record), Chunk: chunk, Payload: payload, Forget: forget}) {
+		w.fail("rule: batch %d says otherwise what its last rows are", b.Number)
+	}
+	for _, c := range o.rows {
+		if there := slices.Contains(o.db.chunks, c.Chunk); c.gone == 0 && !there {
+			c.gone = b.Number
+		} else if c.gone != 0 && there {
+			w.fail("rule: batch %d has chunk %d, which batch %d removed", b.Number, c.Row, c.gone)
 		}
 	}
 }
 
-// deleted records a violation if the log refers to the deleted object.
-func (w *world) deleted(path objectstore.Path) {
-	if _, ok := w.oracle.named[path]; ok {
-		w.violation = "named: " + string(path) + " was deleted, which the log names"
+// descends checks that batch n loses what members have forgotten, and nothing else.
+func (w *world) descends(n int64, before, now *memoryTables) {
+	if err := now.checkPast(); err != nil {
+		w.fail("kept: the log after batch %d: %v", n, err)
+	}
+	if !now.includes(before) {
+		w.fail("kept: batch %d drops a commit, a forget or a payload", n)
+	}
+	for c := now.commit; c != before.commit; c = c.parent {
+		w.inOrder(c.label, c.record.ID, c.parent)
+		w.count("commits", 1)
+	}
+	for f := now.forgot; f != before.forgot; f = f.parent {
+		if slices.ContainsFunc(f.payloads, func(p replica.Payload) bool { return listsPayload(now.payloads, p) }) ||
+			slices.ContainsFunc(f.chunks, func(c replica.Chunk) bool { return slices.Contains(now.chunks, c) }) {
+			w.fail("forgotten: batch %d keeps content that its forget dropped", n)
+		}
+		if f.purged != "" {
+			w.oracle.purge = n
+			w.count("purges", 1)
+		} else {
+			w.inOrder(f.label, f.after.at.Transaction, nil)
+			w.count("forgets", 1)
+		}
 	}
 }
 
-// snapshotsAreRight compares the snapshots with the log.
-func (w *world) snapshotsAreRight() {
-	b := newBucket(w.inner, w.identity)
-	numbers, err := b.snapshots(context.Background())
+// snapshotOf returns the snapshot that a batch names.
+func (w *world) snapshotOf(n int64, sum digest.Digest) *batch.State {
+	s, err := batch.DecodeState(w.oracle.objects[statePath(n, sum)], w.identity, n, sum)
 	if err != nil {
-		w.fail("%v", err)
+		w.fail("needed: the log names %s: %v", statePath(n, sum), err)
 	}
-	for _, n := range numbers {
-		s, err := b.getSnapshot(context.Background(), n)
-		if err == nil {
-			err = s.fill()
-		}
-		if err == nil {
-			_, err = s.verify(context.Background(), w.oracle.db, n, batch.Sum(w.oracle.bytes[n-1]))
-			err = errors.Join(err, s.Close())
-		}
-		if err != nil {
-			w.fail("snapshot: %v", err)
-		}
-		w.snapshots++
-	}
+	return s
 }
 
-// unchanged checks that the log and its bundles have not changed since they were written.
-func (w *world) unchanged() {
-	for _, meta := range w.listing(false) {
-		s, ok := batchlog.SpanOf(meta.Path)
-		if !ok {
+func (w *world) stateOf(n int64, sum digest.Digest) *memoryTables {
+	return tablesOf(w.snapshotOf(n, sum))
+}
+
+func tablesOf(s *batch.State) *memoryTables {
+	rows := s.Rows()
+	return &memoryTables{at: s.Position, chunks: rows.Chunks, payloads: rows.Payloads, records: rows.Records, gaps: s.Gaps}
+}
+
+// base checks a new base against the log.
+func (w *world) base(base batch.Base) {
+	o, s := &w.oracle, w.snapshotOf(base.Number, base.Snapshot)
+	if base.Number > o.old {
+		w.fail("grace: batch %d is the base, and only those up to %d are old enough", base.Number, o.old)
+	}
+	if !tablesOf(s).equal(o.states[base.Number]) || int64(len(s.Packs)) != base.Packs {
+		w.fail("snapshot: that of base %d is not what the log has", base.Number)
+	}
+	for _, c := range o.chunks {
+		if c.places[0].since > base.Number || c.gone != 0 && c.gone <= base.Number {
 			continue
 		}
-		data, _, err := objectstore.ReadAll(context.Background(), w.inner, meta.Path)
-		if err != nil {
-			w.fail("%v", err)
+		var then loggedPlace
+		for _, at := range c.places {
+			if at.since <= base.Number {
+				then = at
+			}
 		}
-		u, err := batch.DecodeBundle(data)
-		if err != nil || u.First != s.First || !slices.EqualFunc(u.Batches, w.oracle.bytes[s.First-1:s.Last], bytes.Equal) {
-			w.fail("bundle: %s is not what the log has: %v", meta.Path, err)
-		}
-		w.bundles++
-	}
-	w.snapshotsAreRight()
-	for i, data := range w.oracle.bytes {
-		now, _, err := objectstore.ReadAll(context.Background(), w.inner, batchlog.Path(int64(i)+1))
-		if err != nil || !bytes.Equal(now, data) {
-			w.fail("log: batch %d was changed: %v", i+1, err)
+		if at := s.Chunks[c.Row]; packPath(at.Pack) != then.pack || at.Offset != then.offset {
+			w.fail("snapshot: that of base %d has chunk %d elsewhere", base.Number, c.Row)
 		}
 	}
+	for n := range base.Swept {
+		if !o.isTombstone(batchlog.Path(n + 1)) {
+			w.fail("rule: base %d says that batch %d is a tombstone", base.Number, n+1)
+		}
+	}
+	w.count("bases", 1)
 }

@@ -1,18 +1,20 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"math"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// process is a push or pull under way.
+// process is a push, pull, GC or session under way.
 type process struct {
 	id     int
 	kind   string
@@ -26,28 +28,39 @@ type process struct {
 	done     bool
 	err      error
 
-	began  replica.Position // the replica's
-	length int              // of the log, when it began
-	calm   bool             // no fault was injected while it ran
+	began   *memoryTables // the replica's
+	length  int           // of the log, when it began
+	rate    float64       // of faults
+	stalled int           // the step until which its calls wait
+	at      int64         // the revision to stop at, or zero
+	gc      *GCOptions
+	report  *GCReport
 }
 
 // member is the owner of a replica.
 type member struct {
 	db     *memoryDB
-	saved  *memoryDB // an earlier copy, or nil
+	seen   *memoryTables // when they were last checked
+	saved  *memoryDB     // an earlier copy, or nil
 	skew   time.Duration
 	worker *process
 	// session is the live database that the worker has open, if any.
 	session *session
 }
 
+// use gives a member another file.
+func (m *member) use(db *memoryDB) { m.db, m.seen = db, db.tables() }
+
 // start runs a function as a process, whose calls wait at gates.
-func (w *world) start(kind string, m *member, run func(context.Context, objectstore.Store, *process) error) {
+func (w *world) start(kind string, m *member, run func(context.Context, objectstore.Store, *process) error) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.last++
-	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.bytes), calm: w.quiet}
+	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.batches)}
+	if !w.quiet { // at the full rate, few that take many calls come to an end
+		p.rate = w.rate * []float64{0, 0.1, 0.3, 1}[w.draw(4)]
+	}
 	if m != nil {
-		m.worker, p.began = p, m.db.at
+		m.worker, p.began = p, m.db.tables()
 		m.db.gate = func(ctx context.Context, what string) error {
 			f, err := w.gate(ctx, p, what)
 			if f == isFull {
@@ -58,83 +71,132 @@ func (w *world) start(kind string, m *member, run func(context.Context, objectst
 	}
 	w.processes = append(w.processes, p)
 	w.tell("%d: %s", p.id, kind)
+	if m != nil {
+		w.tell("of member %d at %+v", slices.Index(w.members, m), p.began.at)
+	}
 	go func() {
-		err := run(ctx, &gated{w.inner, w, p}, p)
+		err := run(ctx, w.decrypted(&gated{w.raw, w, p}), p)
 		cancel()
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		p.done, p.err = true, err
 	}()
+	return p
 }
 
-// source returns a process's random source for names. In a live world processes may run
-// concurrently, so each needs its own.
+// source returns a process's own random source for names.
 func (w *world) source() io.Reader {
-	if !w.live {
-		return w.names
-	}
 	var key [32]byte
 	_, _ = w.names.Read(key[:]) // it never fails
 	return rand.NewChaCha8(key)
 }
 
-func (w *world) push(m *member) {
-	o := &PushOptions{
-		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), inBatch: 200*w.draw(3) - 1, random: w.source(), sizes: []int64{3, 9}, Problem: w.problem,
-		Now: w.clock(m.skew),
+func (w *world) pushOptions(m *member) *PushOptions {
+	return &PushOptions{
+		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), inBatch: 200*w.draw(3) - 1,
+		differenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), sizes: []int64{3, 9}, Problem: w.problem, Now: w.clock(m.skew),
 	}
-	w.start("push", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		p := &pusher{db: m.db, options: o.normalize(), report: new(Report)}
-		return p.run(ctx, store)
-	})
 }
 
-func (w *world) pull(m *member) {
-	o := &PullOptions{Workers: 1 + w.draw(3), sizes: []int64{3, 9}, Problem: w.problem}
-	if !w.quiet && w.draw(4) == 0 {
-		o.At = m.db.at.Transaction + int64(w.draw(6))
+func (w *world) pullOptions() *PullOptions {
+	return &PullOptions{
+		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), sizes: []int64{3, 9}, Problem: w.problem,
 	}
-	kind := "pull"
-	if o.At != 0 {
-		kind = "pull at"
+}
+
+func (w *world) push(m *member) *process {
+	o, audits := w.pushOptions(m), w.draw(2) == 0
+	if !w.quiet && w.draw(8) == 0 {
+		o.At = max(0, m.db.at.Transaction-int64(w.draw(6)))
+		w.tell("at %d", o.At)
 	}
-	w.start(kind, m, func(ctx context.Context, store objectstore.Store, _ *process) error {
+	started := w.start("push", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
+		p := &pusher{db: m.db, options: o.normalize(), report: new(Report), audits: audits}
+		err := p.run(ctx, store)
+		return cmp.Or(p.damaged, err)
+	})
+	started.at = o.At
+	return started
+}
+
+func (w *world) pull(m *member) *process {
+	o := w.pullOptions()
+	if !w.quiet && w.draw(5) == 0 {
+		o.At = m.db.at.Transaction + int64(w.draw(10))
+		w.tell("at %d", o.At)
+	}
+	started := w.start("pull", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
 		p := &puller{db: m.db, options: o.normalize(), report: new(Report), cloning: !m.db.cloned}
 		err := p.run(ctx, store)
 		if p.whole {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.restored++
+			w.count("clones that began with a snapshot", 1)
 		}
 		return err
 	})
+	started.at = o.At
+	return started
+}
+
+func (w *world) gcOptions() GCOptions {
+	o := GCOptions{
+		Grace: time.Duration(1+w.draw(36)) * time.Hour, Workers: 1 + w.draw(3), packSize: 1 << w.draw(13),
+		sizes: []int64{3 << (2 * w.draw(3))}, Problem: w.problem, Now: w.clock(0),
+	}
+	if w.draw(2) == 0 || w.quiet {
+		o.Grace = -1
+	}
+	return o
 }
 
 // collect starts a GC in a process that has no replica.
-func (w *world) collect() {
-	o := &GCOptions{
-		Grace: time.Duration(w.draw(48)-12) * time.Hour, Workers: 1 + w.draw(3), DryRun: !w.quiet && w.draw(8) == 0,
-		sizes: []int64{3, 9}, random: w.source(), Problem: w.problem, Now: w.clock(0),
-	}
-	if o.Grace == 0 || w.quiet {
-		o.Grace = -1
-	}
-	w.start("gc", nil, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		report, err := GC(ctx, store, o)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.collected += int(report.Packs)
+func (w *world) collect(o GCOptions) *process {
+	o.random = w.source()
+	w.tell("grace %v, dry %v", o.Grace, o.DryRun)
+	started := w.start("gc", nil, func(ctx context.Context, store objectstore.Store, p *process) (err error) {
+		if p.report, err = GC(ctx, store, &o); !o.DryRun {
+			w.count("packs deleted", int(p.report.Packs))
+		}
 		return err
 	})
+	started.gc = &o
+	return started
+}
+
+// collectAsPlanned runs a dry run and a GC, with nothing in between.
+func (w *world) collectAsPlanned() {
+	var reports []GCReport
+	o := w.gcOptions()
+	for _, o.DryRun = range []bool{true, false} {
+		p := w.collect(o)
+		p.rate = 0
+		if w.hurry(p, math.MaxInt); !p.done {
+			w.fail("stuck: a GC waits for nothing")
+		}
+		reports = append(reports, *p.report)
+	}
+	if reports[0] != reports[1] {
+		w.fail("dry run: it said %+v, and the GC did %+v", reports[0], reports[1])
+	}
+	w.count("dry runs compared", 1)
 }
 
 // problem records an error that a process worked around.
 func (w *world) problem(err error) {
+	if errors.Is(err, errUndone) {
+		w.count("forgets undone", 1)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if errors.Is(err, ErrDamaged) {
-		w.violation = "bundle: " + err.Error()
+	// A push that goes on for a snapshot may lose a race.
+	if errors.Is(err, ErrDamaged) || isFalseAlarm(err) && !strings.HasPrefix(err.Error(), "everything was pushed") {
+		w.violation = "told: " + err.Error()
 	}
+}
+
+// isFalseAlarm reports whether an error is never true of a replica that is open: nobody damages
+// the store, or writes past the bucket.
+func isFalseAlarm(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrDiverged) || errors.Is(err, errBetween)
 }
 
 func (w *world) kill(p *process) {
@@ -142,11 +204,20 @@ func (w *world) kill(p *process) {
 		return // it has not woken up since
 	}
 	w.tell("%d: killed", p.id)
+	w.count("kills of a "+p.kind, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p.killed = true
 	p.cancel()
 	close(p.dead)
+}
+
+// outcome returns an error for the trace. After a kill, any of several calls may be the first to fail.
+func (p *process) outcome(err error) error {
+	if err != nil && p.killed {
+		return errKilled
+	}
+	return err
 }
 
 // reap collects finished processes and verifies their results.
@@ -157,7 +228,7 @@ func (w *world) reap() {
 			left = append(left, p)
 			continue
 		}
-		w.tell("%d: %s ended: %v", p.id, p.kind, p.err)
+		w.tell("%d: %s ended: %v", p.id, p.kind, p.outcome(p.err))
 		if p.of != nil {
 			p.of.worker, p.of.session, p.of.db.gate = nil, nil, nil
 		}
@@ -166,64 +237,4 @@ func (w *world) reap() {
 		}
 	}
 	w.processes = left
-}
-
-// judge verifies the result that a process reported.
-func (w *world) judge(p *process) {
-	err, all := p.err, w.oracle.db
-	var db *memoryDB
-	if p.of != nil {
-		db = p.of.db
-	}
-	switch {
-	case err == nil && p.kind == "push":
-		// What the replica had when the push began is in the log.
-		if !reaches(all.at, p.began) || !w.agree(p.of.db, p.began) {
-			w.fail("acknowledged: a push of %+v succeeded, and the log is at %+v, or has something else", p.began, all.at)
-		}
-		w.acknowledged++
-	case err == nil && (p.kind == "pull" || p.kind == "pull at"):
-		for i, end := range w.oracle.ends[:p.length] {
-			if i > 0 && withoutChunks(end) == withoutChunks(w.oracle.ends[i-1]) || withoutChunks(end) == (replica.Position{}) {
-				continue // its chunks may be abandoned
-			}
-			if p.kind == "pull" && !reaches(db.at, end) || reaches(db.at, end) && !w.agree(db, end) {
-				w.fail("equal: after a pull the replica is at %+v, and batch %d at %+v", db.at, i+1, end)
-			}
-		}
-	case err == nil:
-	case errors.Is(err, ErrDiverged):
-		if db.has(all) || all.has(db) {
-			w.fail("told: a %s said that two have diverged which have not: %v", p.kind, err)
-		}
-		p.of.db = w.empty() // as its owner eventually would
-	case errors.Is(err, ErrBehind):
-		if db.has(all) {
-			w.fail("told: a %s was told to pull, and there is nothing: %v", p.kind, err)
-		}
-	case errors.Is(err, ErrUnknown):
-		if !p.doubtful {
-			w.fail("told: a %s does not know what it could: %v", p.kind, err)
-		}
-		w.unknown++
-	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusConflict):
-		// a revision that does not exist or has already been passed
-	case errors.Is(err, errCut), errors.Is(err, context.DeadlineExceeded), errors.Is(err, errFull):
-		if p.calm {
-			w.fail("a %s failed for no reason: %v", p.kind, err)
-		}
-	default:
-		w.fail("%s: %v", p.kind, err)
-	}
-	// No part of a failed push may arrive later.
-	if p.kind != "gc" && p.err != nil && !errors.Is(p.err, ErrUnknown) {
-		w.failed[p] = true
-	}
-}
-
-// agree reports whether a replica and the log have the same rows at a position.
-func (w *world) agree(db *memoryDB, at replica.Position) bool {
-	a, b, c, _ := db.At(context.Background(), at)
-	d, e, f, _ := w.oracle.db.At(context.Background(), at)
-	return string(a) == string(d) && b == e && c == f
 }

@@ -3,14 +3,10 @@ package bucketdb
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -23,10 +19,9 @@ type session struct {
 	live *live
 
 	asks    chan *ask
-	stop    chan struct{}    // ends the goroutine that commits
-	closed  chan struct{}    // ends the session
-	closing bool             // set once the driver closes it
-	seen    replica.Position // by the driver
+	stop    chan struct{} // ends the goroutine that commits
+	closed  chan struct{} // ends the session
+	closing bool          // set once the driver closes it
 
 	tx *memoryDB // the tables as seen by the current commit
 }
@@ -34,18 +29,16 @@ type session struct {
 // ask is a request to a session, and its answer. It is a write or, if it has no label, a
 // request to fetch other writers' changes.
 type ask struct {
+	change
 	s      *session
-	label  string
-	key    int64 // writes to one key may be conditional on each other
 	expect int64 // the last revision of the key, or -1 for any
-	chunks [][]byte
-	time   time.Time
 
 	length int  // of the log at the beginning
 	calm   bool // faults have stopped
 
 	done     chan struct{}
 	never    bool // it is not in the log, and never will be
+	idle     bool // there was nothing to forget
 	revision int64
 	err      error
 }
@@ -65,8 +58,7 @@ func newSession(db *memoryDB, o *LiveOptions) *session {
 func (w *world) open(m *member) {
 	o := (&LiveOptions{Problem: w.problem, Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
-	push := &s.live.push
-	push.random, push.Workers, push.batchChunks, push.packSize, push.inBatch = w.source(), 1+w.draw(2), 1+w.draw(6), 1+w.draw(600), 200*w.draw(3)-1
+	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions().normalize()
 	w.start("live", m, func(ctx context.Context, store objectstore.Store, p *process) error {
 		s.p = p
 		var queue, polls sync.WaitGroup
@@ -84,7 +76,7 @@ func (w *world) open(m *member) {
 			return again(waits, attempt)
 		}
 		w.mu.Lock()
-		m.session, s.seen = s, m.db.at
+		m.session = s
 		w.mu.Unlock()
 		polling, stop := context.WithCancel(ctx)
 		polls.Go(func() { s.live.poll(polling) })
@@ -95,6 +87,7 @@ func (w *world) open(m *member) {
 		}
 		stop()
 		polls.Wait()
+		s.live.bucket.bookmark(s, s.live.shared.Load(), inventory{})
 		return nil
 	})
 }
@@ -187,64 +180,17 @@ func (s *session) write(group []*ask) (appended bool, err error) {
 func (d *memoryDB) take(tx *memoryDB) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.at, d.chunks, d.payloads, d.records = tx.at, tx.chunks, tx.payloads, tx.records
+	d.memoryTables = tx.memoryTables
 }
 
-// plan performs or refuses a write, whose content may already exist.
+// plan performs or refuses a write.
 func (d *memoryDB) plan(a *ask) (revision int64, err error) {
-	if a.expect >= 0 && d.latest(a.key) != a.expect {
+	if a.expect >= 0 && d.commit.latest(a.key) != a.expect {
 		return 0, errStale
 	}
-	p := replica.Payload{Row: d.at.Payload + 1}
-	var whole []byte
-	for _, data := range a.chunks {
-		c := d.chunk(data)
-		p.Entries = append(p.Entries, replica.ChunkRef{Chunk: c.Row, Size: c.Size})
-		p.Size += c.Size
-		whole = append(whole, data...)
+	a.time = a.time.Add(1) // another attempt is another commit
+	if a.idle = !d.write(&a.change); a.idle {
+		return 0, nil
 	}
-	p.Digest = digest.Of(whole)
-	if !d.names(p.Digest) {
-		d.at.Payload, d.payloads = p.Row, append(d.payloads, p)
-	}
-	d.at.Transaction += 2
-	id := d.at.Transaction
-	record := catalog.AppendRecord(nil, &catalog.Transaction{ID: id, Time: a.time.UTC(), Facts: []catalog.Fact{
-		catalog.Int64(id-1, catalog.AttributeParent, a.key), catalog.String(id-1, catalog.AttributeName, a.label),
-		catalog.Digest(id-1, catalog.AttributeDigest, p.Digest),
-	}})
-	d.records = append(d.records, replica.Record{ID: id, Bytes: record})
-	return id, nil
-}
-
-// chunk returns a chunk's row, adding it if necessary.
-func (d *memoryDB) chunk(data []byte) replica.Chunk {
-	c := replica.Chunk{Row: d.at.Chunk + 1, Digest: digest.Of(data), Size: int64(len(data))}
-	for _, there := range d.chunks {
-		if there.Digest == c.Digest {
-			return there
-		}
-	}
-	d.at.Chunk, d.chunks = c.Row, append(d.chunks, c)
-	return c
-}
-
-func (d *memoryDB) names(payload digest.Digest) bool {
-	for i := range d.payloads {
-		if d.payloads[i].Digest == payload {
-			return true
-		}
-	}
-	return false
-}
-
-// latest returns the revision of the last write of a key, or zero.
-func (d *memoryDB) latest(key int64) int64 {
-	for _, r := range slices.Backward(d.records) {
-		t, err := catalog.DecodeRecord(r.Bytes)
-		if err == nil && t.Facts[0].Value.Int == key {
-			return t.ID
-		}
-	}
-	return 0
+	return d.at.Transaction, nil
 }

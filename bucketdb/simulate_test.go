@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"maps"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"testing"
@@ -48,6 +49,12 @@ func TestSimulation(t *testing.T) {
 	if os.Getenv("STARDUST_LONG") != "" {
 		count = 10000
 	}
+	simulateAll(t, first, count, false)
+}
+
+// simulateAll runs the schedules of some seeds, and logs what they have reached.
+func simulateAll(t *testing.T, first, count int, live bool) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // or GC takes a third of the time
 	compressor, err := batch.NewCompressor()
 	if err != nil {
 		t.Fatal(err)
@@ -55,18 +62,13 @@ func TestSimulation(t *testing.T) {
 	defer compressor.Close()
 	totals := make(map[string]int)
 	for seed := first; seed < first+count; seed++ {
-		w := simulate(t, seed, compressor, false, count == 1)
+		w := simulate(t, seed, compressor, live, count == 1)
 		if t.Failed() {
 			t.Fatalf("seed %d; STARDUST_SEED=%d prints what happened", seed, seed)
 		}
-		totals["writes"] += w.writes
-		totals["pushes that succeeded"] += w.acknowledged
-		totals["unknown outcomes"] += w.unknown
-		totals["packs collected"] += w.collected
-		totals["bundles"] += w.bundles
-		totals["snapshots"] += w.snapshots
-		totals["clones that began with one"] += w.restored
-		totals["batches"] += len(w.oracle.bytes)
+		for what, n := range w.totals {
+			totals[what] += n
+		}
 	}
 	t.Logf("%d schedules:", count)
 	for _, what := range slices.Sorted(maps.Keys(totals)) {

@@ -15,14 +15,15 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// world is one seeded schedule. Several replicas concurrently write, push, pull, get lost
-// and are restored from old copies, over a store that loses requests and responses, repeats
+// world is one seeded schedule. Several replicas concurrently write, forget, push, pull, get
+// lost and are restored from old copies, over a store that loses requests and responses, repeats
 // or delays some, and returns stale listings. Every store call and local commit waits at a
 // gate; the seed decides which proceeds and with what outcome. See docs/testing.md for
 // the properties.
@@ -31,29 +32,32 @@ type world struct {
 	seed     int
 	random   *rand.Rand
 	names    *rand.ChaCha8
-	inner    objectstore.Store
+	raw      objectstore.Store
+	inner    objectstore.Store // raw, decrypted
+	key      *seal.Key         // nil unless the store is encrypted
 	identity batch.Identity
 
 	mu      sync.Mutex // guards what runs between two choices
 	waiting []*call
 	late    []late
+	touched []objectstore.Path // written or deleted, and not yet observed
+	totals  map[string]int
 
-	live       bool // some members write through the bucket
-	asked      []*ask
-	members    []*member
-	processes  []*process
-	oracle     oracle
-	compressor *batch.Compressor
-	now        time.Time // the store's
-	last       int       // the latest process
-	rate       float64
-	quiet      bool
-	listings   [][]objectstore.ObjectMeta
-	failed     map[*process]bool
-	violation  string // seen by a process
-
-	writes, acknowledged, unknown, bundles, snapshots, restored, collected int
-	answers                                                                answers
+	live          bool // some members write through the bucket
+	forgets       bool // members forget
+	asked         []*ask
+	members       []*member
+	processes     []*process
+	oracle        oracle
+	compressor    *batch.Compressor
+	now           time.Time // the store's
+	last          int       // the latest process
+	steps, writes int
+	rate          float64
+	quiet         bool
+	listings      [][]objectstore.ObjectMeta
+	failed        map[*process]bool
+	violation     string // seen by a process
 
 	keep  bool
 	trace []string
@@ -79,32 +83,52 @@ func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *
 	key[0], key[1], key[2] = byte(seed), byte(seed>>8), byte(seed>>16)
 	w := &world{
 		t: t, seed: seed, random: rand.New(rand.NewPCG(uint64(seed), 1)), names: rand.NewChaCha8(key),
-		now: time.Unix(1_700_000_000, 0), compressor: compressor, failed: make(map[*process]bool), live: live,
+		now: time.Unix(1_700_000_000, 0), compressor: compressor, failed: make(map[*process]bool), totals: make(map[string]int), live: live,
 	}
-	w.inner = memory.New(&memory.Options{Now: w.clock(0)})
 	_, _ = w.names.Read(w.identity[:]) // it never fails
-	w.oracle = oracle{db: w.empty(), named: make(map[objectstore.Path]int64), labels: make(map[string]int64), asks: make(map[string]*ask)}
+	if w.draw(5) == 0 {
+		key := seal.NewKey()
+		w.key = &key
+		w.count("schedules that were encrypted", 1)
+	}
+	w.raw = memory.New(&memory.Options{Now: w.clock(0)})
+	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
 	w.rate = w.random.Float64() * 0.3
 	genesis := objectstore.Bytes(batch.Genesis{Identity: w.identity}.Encode())
 	if _, err := w.inner.Put(context.Background(), genesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)
 	}
 	for range 2 + w.draw(3) {
-		m := &member{db: w.empty()}
-		if w.draw(3) == 0 {
-			m.skew = time.Duration(w.draw(40)-20) * 365 * 24 * time.Hour
+		m := new(member)
+		if m.use(w.empty()); w.draw(3) == 0 {
+			m.skew = time.Duration(w.draw(40)-20) * year
 		}
 		w.members = append(w.members, m)
 	}
 	return w
 }
 
-func (w *world) empty() *memoryDB {
-	data := make(map[digest.Digest][]byte)
-	if w.oracle.db != nil {
-		data = w.oracle.db.data
+const year = 365 * 24 * time.Hour
+
+// decrypted returns a store as those see it who have the world's key, if there is one.
+func (w *world) decrypted(store objectstore.Store) objectstore.Store {
+	if w.key == nil {
+		return store
 	}
-	return &memoryDB{data: data}
+	genesis := batch.Genesis{Identity: w.identity, Key: w.key.Name(w.identity)}
+	return &EncryptedStore{store: store, genesis: genesis, key: *w.key, objects: crypt.New(store, w.key.Objects(w.identity))}
+}
+
+// empty returns a new file.
+func (w *world) empty() *memoryDB {
+	return &memoryDB{data: w.oracle.db.data, past: w.oracle.db.past, sealed: w.key != nil, journalLimit: []int{1, 2, 100, 100}[w.draw(4)]}
+}
+
+// count adds to one of the totals that show what the schedules have reached.
+func (w *world) count(what string, n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.totals[what] += n
 }
 
 func (w *world) draw(n int) int { return w.random.IntN(n) }
@@ -144,13 +168,20 @@ func (w *world) later(p *process, what string, run func() error) {
 	w.late = append(w.late, late{p, what, run})
 }
 
-// listing returns a current or stale listing of the store.
-func (w *world) listing(stale bool) []objectstore.ObjectMeta {
+// touch notes that an object was written or deleted.
+func (w *world) touch(path objectstore.Path) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.touched = append(w.touched, path)
+}
+
+// listing returns a current listing of the store, or a stale one of all of it.
+func (w *world) listing(options *objectstore.ListOptions, stale bool) []objectstore.ObjectMeta {
 	if stale && len(w.listings) > 0 {
 		return w.listings[w.draw(len(w.listings))]
 	}
 	var all []objectstore.ObjectMeta
-	for meta, err := range w.inner.List(context.Background(), nil) {
+	for meta, err := range w.raw.List(context.Background(), options) {
 		if err != nil {
 			w.fail("list: %v", err)
 		}
@@ -161,7 +192,7 @@ func (w *world) listing(stale bool) []objectstore.ObjectMeta {
 
 // run runs a schedule from start to finish.
 func (w *world) run() {
-	steps := 200 + w.draw(400)
+	steps := 100 + w.draw(200)
 	if w.live {
 		steps /= 2 // each step does more
 	}
@@ -175,27 +206,27 @@ func (w *world) run() {
 // settle waits until every goroutine is blocked.
 func (w *world) settle() {
 	synctest.Wait()
-	w.calls()
+	w.dropCalls()
 	if w.violation != "" {
 		w.fail("%s", w.violation)
 	}
 	w.observe()
+	w.observeReplicas()
 	w.answered()
 	w.reap()
 }
 
-// calls drops abandoned calls and returns the number still waiting.
-func (w *world) calls() int {
+// dropCalls drops the calls that no longer wait.
+func (w *world) dropCalls() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.waiting = slices.DeleteFunc(w.waiting, func(c *call) bool { return c.gone })
-	return len(w.waiting)
 }
 
 // sleep advances time. The mutex ensures that goroutines that wake meanwhile see what the
 // driver did before.
 func (w *world) sleep(d time.Duration) {
-	w.calls()
+	w.dropCalls()
 	wait(d)
 }
 
@@ -217,23 +248,30 @@ func (w *world) advance(d time.Duration) {
 
 // step makes one choice.
 func (w *world) step() {
+	w.steps++
 	w.advance(time.Duration(w.draw(1000)) * time.Millisecond)
-	if w.draw(40) == 0 {
+	if w.draw(20) == 0 {
 		w.advance(time.Duration(w.draw(72)) * time.Hour)
 	}
 	if w.draw(20) == 0 {
-		w.listings = append(w.listings, w.listing(false))
+		w.listings = append(w.listings, w.listing(nil, false))
 	}
 	switch what := w.draw(100); {
-	case what < 64 && w.calls() > 0:
-		w.letGo()
-	case what < 70 && len(w.late) > 0:
+	case what < 40 && w.letGo(nil):
+	case what >= 40 && what < 54 && len(w.processes) > 0:
+		w.hurry(w.processes[w.draw(len(w.processes))], w.draw(60))
+	case what >= 54 && what < 60 && len(w.late) > 0:
 		w.arrive()
-	case what < 71 && len(w.processes) > 0 && (!w.live || what == 70):
+	case what == 60 && len(w.processes) > 0:
 		w.kill(w.processes[w.draw(len(w.processes))])
-	case what == 71:
-		w.collect()
-	case w.live && what < 78:
+	case what == 61, what == 62:
+		p := w.collect(w.gcOptions())
+		if w.hurry(p, w.draw(100)); !p.done && w.draw(4) == 0 {
+			w.kill(p)
+		}
+	case what == 63 && w.draw(2) == 0:
+		w.collectAsPlanned()
+	case w.live && what >= 64 && what < 70:
 		w.pass()
 	case w.live:
 		w.actLive(w.members[w.draw(len(w.members))])
@@ -244,49 +282,92 @@ func (w *world) step() {
 
 // act has a member do something.
 func (w *world) act(m *member) {
-	what := w.draw(20)
-	switch {
-	case what < 6 && (m.worker == nil || m.worker.kind == "push"):
-		// A push can run alongside a writer; a pull is itself a writer.
-		w.writes++
-		w.tell("write %d", w.writes)
-		m.db.write(w.random, fmt.Sprintf("w%d", w.writes), w.now.Add(m.skew))
+	// A push can run alongside a writer; a pull is itself a writer.
+	switch what := w.draw(24); {
+	case what < 7 && (m.worker == nil || m.worker.kind == "push"):
+		w.writeTo(m)
 	case m.worker != nil:
 	case what < 12:
 		w.push(m)
-	case what < 17:
+	case what < 16:
 		w.pull(m)
-	case what == 17:
+	case what < 20:
+		w.backUp(m)
+	case what == 20:
 		w.tell("saved")
 		m.saved = m.db.clone()
-	case what == 18 && m.saved != nil:
+	case what == 21 && m.saved != nil:
 		w.tell("restored")
-		m.db = m.saved.clone()
-	case what == 19 && w.draw(3) == 0:
+		m.use(m.saved.clone())
+	case what == 22:
+		w.tell("bookmarks lost")
+		m.db.bookmarks = nil
+	case what == 23 && w.draw(2) == 0:
 		w.tell("lost")
-		m.db = w.empty()
+		m.use(w.empty())
 	}
 }
 
-// choose picks a waiting call.
-func (w *world) choose() *call {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	slices.SortStableFunc(w.waiting, func(a, b *call) int {
-		if a.p.id != b.p.id {
-			return a.p.id - b.p.id
-		}
-		return strings.Compare(a.what, b.what)
-	})
-	i := w.draw(len(w.waiting))
-	c := w.waiting[i]
-	w.waiting = slices.Delete(w.waiting, i, i+1)
-	return c
+// writeTo changes a member's file.
+func (w *world) writeTo(m *member) {
+	c := w.newChange(w.now.Add(m.skew))
+	if w.draw(8) == 0 {
+		c.skips = true
+	} else if c.forget == nil {
+		c.unnamed = w.draw(7) == 0
+	}
+	m.db.write(&c)
+	m.seen = m.db.tables()
+	w.tell("member %d writes %s: %+v", slices.Index(w.members, m), c.label, m.db.at)
 }
 
-// letGo releases a waiting call.
-func (w *world) letGo() {
-	c := w.choose()
+// backUp has a member pull, write and begin to push, which more often than not extends the log.
+func (w *world) backUp(m *member) {
+	if w.hurry(w.pull(m), 100); m.worker != nil {
+		return
+	}
+	for range 1 + w.draw(3) {
+		w.writeTo(m)
+	}
+	w.hurry(w.push(m), w.draw(60))
+}
+
+// hurry lets up to n calls of one process pass, while all others wait.
+func (w *world) hurry(p *process, n int) {
+	for w.settle(); n > 0 && w.letGo(p); n-- {
+		w.settle()
+	}
+}
+
+// choose picks a waiting call of a process, or of any if that is nil. It returns nil if there is
+// none.
+func (w *world) choose(of *process) *call {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ready := slices.DeleteFunc(slices.Clone(w.waiting), func(c *call) bool {
+		return of != nil && c.p != of || c.p.stalled > w.steps && !w.quiet
+	})
+	if len(ready) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(ready, func(a, b *call) int { return cmp.Or(a.p.id-b.p.id, strings.Compare(a.what, b.what)) })
+	return ready[w.draw(len(ready))]
+}
+
+// letGo releases a waiting call, as choose picks it, and reports whether there was one.
+func (w *world) letGo(of *process) bool {
+	c := w.choose(of)
+	if c == nil || w.stalls(c) {
+		return false
+	}
+	w.mu.Lock()
+	c.gone = true
+	w.mu.Unlock()
+	if c.p.stalled > 0 {
+		c.p.stalled = -1
+		w.advance(year)
+		w.count("calls that were a year late", 1)
+	}
 	f := w.fate(c)
 	w.tell("%d: %s: %d", c.p.id, c.what, f)
 	c.grant <- f
@@ -294,15 +375,31 @@ func (w *world) letGo() {
 		synctest.Wait()
 		w.sleep(time.Duration(w.draw(20)) * time.Millisecond)
 	}
+	return true
+}
+
+// stalls decides whether a process stops at a call for a good part of the schedule. That matters
+// most at a write.
+func (w *world) stalls(c *call) bool {
+	odds := 150
+	if strings.HasPrefix(c.what, "put ") {
+		odds = 15
+	}
+	if w.quiet || c.p.rate == 0 || c.p.stalled != 0 || w.draw(odds) > 0 {
+		return false
+	}
+	c.p.stalled = w.steps + 20 + w.draw(100)
+	w.tell("%d: stalls at %s", c.p.id, c.what)
+	return true
 }
 
 // fate decides the outcome of a call.
 func (w *world) fate(c *call) fate {
-	rate := w.rate
+	rate := c.p.rate
 	if c.p.kind == "live" && c.p.of.session == nil {
 		rate /= 10 // any fault ends an Open
 	}
-	if w.quiet || w.random.Float64() > rate {
+	if w.quiet || w.random.Float64() >= rate {
 		return goesWell
 	}
 	op, _, _ := strings.Cut(c.what, " ")
@@ -315,6 +412,8 @@ func (w *world) fate(c *call) fate {
 		return []fate{isLost, isCut, isStale, isStale}[w.draw(4)]
 	case objectstore.OpGet, objectstore.OpHead:
 		return []fate{isLost, isCut}[w.draw(2)]
+	case "bookmark":
+		return isFull
 	case "commit", "apply":
 		if c.p.kind == "live" {
 			return isFull
@@ -325,10 +424,8 @@ func (w *world) fate(c *call) fate {
 
 // arrive delivers a late request.
 func (w *world) arrive() {
-	if w.live {
-		// Several may have been abandoned at the same time.
-		slices.SortStableFunc(w.late, func(a, b late) int { return cmp.Or(a.id()-b.id(), strings.Compare(a.what, b.what)) })
-	}
+	// Several may have been abandoned at the same time.
+	slices.SortStableFunc(w.late, func(a, b late) int { return cmp.Or(a.id()-b.id(), strings.Compare(a.what, b.what)) })
 	i := w.draw(len(w.late))
 	l := w.late[i]
 	w.late = slices.Delete(w.late, i, i+1)
@@ -359,19 +456,16 @@ func (w *world) finish() {
 			w.alone(func() { w.push(m) })
 		}
 	}
+	w.collectAsPlanned()
+	w.onlyNeededIsLeft()
+	clone := new(member)
+	clone.use(w.empty())
+	w.members = append(w.members, clone)
 	for i, m := range w.members {
-		w.alone(func() { w.pull(m) })
-		if !m.db.has(w.oracle.db) || !w.oracle.db.has(m.db) {
+		if w.alone(func() { w.pull(m) }); !m.db.equal(w.oracle.head()) {
 			w.fail("equal: in the end replica %d is at %+v, the log at %+v", i, m.db.at, w.oracle.db.at)
 		}
 	}
-	w.alone(w.collect)
-	for _, meta := range w.listing(false) {
-		if _, named := w.oracle.named[meta.Path]; !named && strings.HasPrefix(string(meta.Path), packPrefix) {
-			w.fail("garbage: %s is left, which nothing names", meta.Path)
-		}
-	}
-	w.unchanged()
 }
 
 // alone runs a process to completion.
@@ -385,8 +479,7 @@ func (w *world) drain() {
 	for waits := 0; ; {
 		w.settle()
 		switch {
-		case w.calls() > 0:
-			w.letGo()
+		case w.letGo(nil):
 		case len(w.late) > 0:
 			w.arrive()
 		case w.live && w.busy() && waits < 1000:
