@@ -3,7 +3,7 @@
 //
 // There are only a few nouns:
 //
-//   - A bucket's database is a log of batches, each written once and never changed, and
+//   - A bucket's database is a log of batches, each written once, and
 //     the packs with the bytes of the chunks that they name. It is stored under a
 //     prefix of a store and has an identity of its own.
 //
@@ -12,7 +12,10 @@
 //     lacks, [Pull] does the reverse, and [Clone] makes a new file.
 //
 //   - A file and a bucket have diverged when each has something that the other lacks.
-//     Nothing is merged: the error [DivergedError] says where.
+//     The error [DivergedError] says where, and [Replay] resolves it.
+//
+//   - What a file forgets is pushed and pulled like a commit. [GC] frees its space, and lets
+//     a snapshot, the base, stand for the old part of the log.
 //
 //   - A partial file holds only the content selected by its [Keep] setting. A [Fetcher]
 //     reads the rest from the bucket.

@@ -44,8 +44,7 @@ func newSalvageCommand(e *env) *cobra.Command {
 verified in the damaged FILE, page by page and chunk by chunk. FILE is not modified.
 Any losses are listed, and the exit code is then 1. Orphaned items go to lost+found.
 
---encrypt gives NEW its own keys. Use it to encrypt or rekey a database that has
-forgotten revisions, which clone refuses.`,
+--encrypt gives NEW its own keys.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
 		Args:    arguments(2, 2),
 		GroupID: groupCare,
