@@ -3,11 +3,12 @@
 #
 #   - the S3 server versitygw and the tests that it brings, and fake-gcs-server, an emulator of Google Cloud
 #     Storage, into bin/ (tools/versitygw/go.mod, tools/fakegcs/go.mod)
+#   - nfpm, which makes the .deb and the .rpm, into bin/ (tools/nfpm/go.mod)
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
 #     Blob Storage, what compiles the TypeScript client, and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
-#     g++, clang with its sanitizers, valgrind, pkg-config and python3; and mypy, where apt-get works
+#     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
@@ -67,6 +68,7 @@ packages() {
 	ls /usr/lib/llvm-*/lib/clang/*/lib/linux/libclang_rt.asan-* >/dev/null 2>&1 || missing="$missing libclang-rt-dev"
 	[ -x /usr/bin/pkg-config ] || missing="$missing pkg-config"
 	[ -x /usr/bin/python3 ] || missing="$missing python3"
+	[ -x /usr/bin/pip3 ] || missing="$missing python3-pip"
 	[ -x /usr/bin/mypy ] || missing="$missing mypy"
 	[ -x /usr/bin/valgrind ] || missing="$missing valgrind libc6-dbg"
 	[ -x /usr/bin/rclone ] || missing="$missing rclone"
@@ -141,6 +143,7 @@ servers() {
 	build versitygw versitygw github.com/versity/versitygw/cmd/versitygw
 	build versitygw versitygw-suite ./suite
 	build fakegcs fake-gcs-server github.com/fsouza/fake-gcs-server
+	build nfpm nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
 }
 
 linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)

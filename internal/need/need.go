@@ -47,6 +47,10 @@ const (
 	PkgConfig       Thing = "pkg-config"         // tells compilers where it is
 	Python          Thing = "python3"            // calls it, as does Node.js with koffi
 	Koffi           Thing = "koffi"              // calls C from Node.js, by npm
+	Pip             Thing = "pip"                // a Python that has pip
+	Npm             Thing = "npm"                // packs and installs tarballs
+	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
+	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
 	GCCSanitizers   Thing = "gcc's sanitizers"   // find faults of memory
 	ClangSanitizers Thing = "clang's sanitizers" // the same with clang
 	Attributes      Thing = "xattr"              // extended attributes in the temporary directory
@@ -117,6 +121,10 @@ func entries() []entry {
 		{PkgConfig, "what pkg-config says of the C library", "apt-get install pkg-config", program("pkg-config")},
 		{Python, "the C library from Python", "apt-get install python3", program("python3")},
 		{Koffi, "the C library from Node.js", deps + ", with npm", module("bindings/node/node_modules/koffi")},
+		{Pip, "the wheel", "apt-get install python3-pip", pip},
+		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
+		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
+		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},
 		{GCCSanitizers, "faults of memory in the C library", "apt-get install gcc", sanitizers("gcc")},
 		{ClangSanitizers, "the same with clang", "apt-get install clang libclang-rt-dev", sanitizers("clang")},
 		{Attributes, "what runs versitygw", "set TMPDIR to a file system with extended attributes", attributes},
