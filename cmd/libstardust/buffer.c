@@ -21,3 +21,7 @@ stardust_result stardust_stream_read(stardust_stream stream, void *buffer, size_
 stardust_result stardust_stream_read_at(stardust_stream stream, void *buffer, size_t length, int64_t offset, size_t *count) {
 	return libstardust_stream_read_at(stream, (uintptr_t)buffer, length, offset, count);
 }
+
+stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags) {
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags);
+}

@@ -4,7 +4,6 @@
 
 #include "stardust.h"
 
-#include <pthread.h>
 #include <stdlib.h>
 
 /* Go has no const: these names give its exports the types of the header, which
@@ -24,10 +23,6 @@ static inline int stardust_run_progress(stardust_progress_fn fn, uintptr_t conte
 
 static inline int stardust_run_problem(stardust_problem_fn fn, uintptr_t context, const char *path, int skipped, const stardust_error *error) {
 	return fn((void *)context, path, skipped, error);
-}
-
-static inline uintptr_t stardust_this_thread(void) {
-	return (uintptr_t)pthread_self();
 }
 
 /* Strings that are there for good. */

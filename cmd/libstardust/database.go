@@ -19,7 +19,7 @@ type database struct {
 	db *stardust.DB
 
 	mu        sync.Mutex
-	callbacks map[C.uintptr_t]int
+	callbacks map[uintptr]int
 }
 
 func (*database) kind() kind { return kindDB }
@@ -34,15 +34,15 @@ func openDatabase(handle C.stardust_db) (*database, error) {
 func (d *database) inCallback() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.callbacks[C.stardust_this_thread()] > 0
+	return d.callbacks[thisThread()] > 0
 }
 
 // callback runs fn as a callback on this thread.
 func (d *database) callback(fn func()) {
-	thread := C.stardust_this_thread()
+	thread := thisThread()
 	d.mu.Lock()
 	if d.callbacks == nil {
-		d.callbacks = make(map[C.uintptr_t]int)
+		d.callbacks = make(map[uintptr]int)
 	}
 	d.callbacks[thread]++
 	d.mu.Unlock()

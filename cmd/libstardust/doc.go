@@ -10,6 +10,7 @@
 //   - The handles are a table from the numbers that C holds to Go's objects, of
 //     which there is one for each type of the header.
 //   - A result carries a call's document, error, or both.
+//   - A place is a path in a database or a snapshot.
 //   - A watcher brings callbacks back to the thread that made the call.
 //
 // It is the only package of the module that needs a C compiler; without one it

@@ -23,7 +23,7 @@
  * pointer of the caller's. Text that the library gives stays the library's, and
  * lasts as long as the handle that it was asked of. There is nothing to free().
  *
- * Strings end with a NUL byte. Paths are those of the operating system; all
+ * Strings end with a NUL byte. Paths of the operating system are its bytes; all
  * other text is UTF-8. A NULL where a pointer is required is
  * STARDUST_INVALID_ARGUMENT.
  *
@@ -34,8 +34,20 @@
  * handles that other threads use or end at that moment: a call then does its
  * work or returns STARDUST_CLOSED. What callers must see to is the life of their
  * own buffers, and that text isn't read after another thread ended its handle.
- * The library runs threads of its own from the moment it is loaded: the child of
- * a fork() must not call it before exec(). Do not unload the library.
+ * The library runs threads of its own from the moment it is loaded. Do not unload it.
+ *
+ * Fork. Those threads do not survive fork(): the child must not call the library,
+ * not even to end a handle, before exec(). The parent goes on as before. Its files
+ * are closed on exec, and stardust_db_close frees the database for others even
+ * while such a child lives.
+ *
+ * Signals. The library's threads block the signals that others send, so those
+ * reach the program's threads, and sigwait() and signalfd() work. The exceptions
+ * are SIGCHLD, SIGPROF and SIGURG: take those with a handler. Install every handler
+ * with SA_ONSTACK, since it may run during a call, on a small stack; it must not
+ * call the library. Calls never fail with EINTR. The library has handlers for
+ * SIGSEGV, SIGBUS, SIGFPE, SIGPIPE and SIGURG; one that replaces them must pass on
+ * what is not its own.
  */
 #ifndef STARDUST_H
 #define STARDUST_H
@@ -51,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1001
+#define STARDUST_ABI_VERSION 1002
 
 /* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
@@ -82,6 +94,15 @@ enum {
 	STARDUST_SEEK_START = 0,
 	STARDUST_SEEK_CURRENT = 1,
 	STARDUST_SEEK_END = 2
+};
+
+/* How a call by path goes about it; combined with |. Each call names those it takes. */
+typedef uint32_t stardust_flags;
+enum {
+	STARDUST_EXCLUSIVE = 1, /* refuse a path that exists: STARDUST_CONFLICT name_taken */
+	STARDUST_APPEND = 2,    /* keep a file's content, and write behind it */
+	STARDUST_RECURSIVE = 4, /* also the directories above it, or all beneath it */
+	STARDUST_DIRECTORY = 8  /* the path must be a directory */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -203,9 +224,14 @@ stardust_status stardust_document_release(stardust_document document);
  *   readOnly      true opens for reading; another process may write meanwhile
  *   mustExist     true refuses to make the file when it is missing
  *   lockTimeout   how many milliseconds to wait for another writer
+ *   compression   none or zstd, for new content
+ *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
+ *                 gets all these keys, and any one opens it; with optional true, a
+ *                 plain file opens too, and a new one is plain (docs/encryption.md)
  *
  * STARDUST_CONFLICT in_use: another process writes the file. NOT_FOUND: it must
- * exist. INVALID_ARGUMENT: the options, or not_a_database, newer_format.
+ * exist. INVALID_ARGUMENT: the options, or not_a_database, newer_format,
+ * key_required, wrong_key, not_encrypted.
  * EVALUATION_FAILED: it is damaged. IO: what the operating system refused.
  */
 stardust_result stardust_db_open(const char *path, stardust_document options, stardust_db *db);
@@ -299,6 +325,108 @@ stardust_result stardust_db_import(stardust_db db, const char *from, int64_t int
  */
 stardust_result stardust_db_export(stardust_db db, int64_t entity, const char *to, stardust_document options, const stardust_watch *watch);
 
+/* ---- Files by path: since version 1002 ------------------------------------ */
+
+/*
+ * A path in the tree is names divided by "/", from the root; leading and doubled
+ * slashes don't matter. A name is UTF-8 of at most 4096 bytes, and neither "." nor
+ * "..". Symbolic links are not followed. These calls need the objects plugin, and
+ * each write is one commit.
+ *
+ * A node is a document with entity, parent, revision, name, kind (file or
+ * directory), size and, of a file, digest.
+ *
+ * STARDUST_NOT_FOUND: a part of the path is missing. INVALID_ARGUMENT: a part is no
+ * name, or a flag is not the call's; not_a_directory: a file is where a directory
+ * must be; is_a_directory: the reverse.
+ */
+
+/* Returns the node at a path, with modified if that is known: the time that an
+ * import kept, else that of its revision, as RFC 3339 writes it. */
+stardust_result stardust_db_stat(stardust_db db, const char *path);
+
+/* Returns an array of a directory's nodes in the byte order of their names: those
+ * behind the name after (NULL: from the first), at most limit (0: all). */
+stardust_result stardust_db_list(stardust_db db, const char *path, const char *after, size_t limit);
+
+/* Opens a reader of a file's content, which later writes don't change. */
+stardust_result stardust_db_open_file(stardust_db db, const char *path, stardust_stream *stream);
+
+/*
+ * Opens an upload that stardust_stream_finish commits as the file at a path, with
+ * the directories that are missing; it then returns the node. Until then, and if the
+ * stream is closed without, nothing changes. Flags: STARDUST_EXCLUSIVE, and
+ * STARDUST_APPEND, which reads the old content and makes the finish return
+ * STARDUST_CONFLICT if another writer came between.
+ */
+stardust_result stardust_db_create_file(stardust_db db, const char *path, stardust_flags flags, stardust_stream *stream);
+
+/* Creates, writes and finishes a file in one call, and returns its node. Appends
+ * that meet all succeed, one after the other. */
+stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags);
+
+/* Makes a directory unless it exists, and returns its node. Flags:
+ * STARDUST_RECURSIVE, STARDUST_EXCLUSIVE. STARDUST_CONFLICT other_kind: it is a file. */
+stardust_result stardust_db_make_directory(stardust_db db, const char *path, stardust_flags flags);
+
+/* Gives a node another path, and returns it. As with rename(), a file replaces a
+ * file and a directory an empty one. Flags: STARDUST_EXCLUSIVE. */
+stardust_result stardust_db_move(stardust_db db, const char *from, const char *to, stardust_flags flags);
+
+/* Removes a file; with STARDUST_DIRECTORY an empty directory (else not_empty); with
+ * STARDUST_RECURSIVE either, and all that is in it. History keeps them. */
+stardust_result stardust_db_remove(stardust_db db, const char *path, stardust_flags flags);
+
+/* As the calls of a database, at the snapshot's revision. */
+stardust_result stardust_snapshot_stat(stardust_snapshot snapshot, const char *path);
+stardust_result stardust_snapshot_list(stardust_snapshot snapshot, const char *path, const char *after, size_t limit);
+stardust_result stardust_snapshot_open_file(stardust_snapshot snapshot, const char *path, stardust_stream *stream);
+
+/* ---- History and keys: since version 1002 --------------------------------- */
+
+/*
+ * Returns an array of the versions that a path had, the oldest first, also if it is
+ * gone; none if it never existed. Each is a node with path (where it was, since
+ * renames are followed), since (a revision at which stardust_db_as_of shows it
+ * there), until (the revision that ended it, or 0), removed and, if known, time.
+ */
+stardust_result stardust_db_history(stardust_db db, const char *path);
+
+/*
+ * Drops for good the revisions that no rule keeps, and the content that only they
+ * had. The latest and tagged ones stay (docs/retention.md). options is a document with
+ *
+ *   keepLast, keepHourly, keepDaily, keepWeekly, keepMonthly, keepYearly
+ *               counts, -1 for all; days begin in the local time zone
+ *   keepWithin  a length of time such as "30d"
+ *   unnamed     true also frees payloads that no file ever named
+ *   dryRun      true only reports
+ *
+ * The report counts kept and forgotten revisions, and what went: versions, payloads,
+ * payloadBytes, chunks, chunkBytes. cancel may be 0.
+ *
+ * STARDUST_INVALID_ARGUMENT: there is no rule.
+ */
+stardust_result stardust_db_forget(stardust_db db, stardust_document options, stardust_cancel cancel);
+
+/* Gives free space back to the file system. The report has sizeBefore, sizeAfter,
+ * storedBefore and storedAfter in bytes, and waiting: a reader kept some of it for
+ * the next time. cancel may be 0. */
+stardust_result stardust_db_compact(stardust_db db, stardust_cancel cancel);
+
+/* Returns an array of the keys that open the file, each with number, kind
+ * (passphrase or age) and label; none for a plain file. */
+stardust_result stardust_db_keys(stardust_db db);
+
+/* Add a key and return it. label may be NULL; recipient is an age public key.
+ * STARDUST_INVALID_ARGUMENT not_encrypted: the file is plain. CONFLICT: it has ten. */
+stardust_result stardust_db_add_passphrase(stardust_db db, const char *passphrase, const char *label);
+stardust_result stardust_db_add_recipient(stardust_db db, const char *recipient);
+
+/* Removes a key, unless it is the last. Whoever had it may have kept what decrypts
+ * the file: see docs/encryption.md. */
+stardust_result stardust_db_remove_key(stardust_db db, int32_t number);
+
 /* ---- The past ------------------------------------------------------------- */
 
 /*
@@ -338,8 +466,9 @@ stardust_status stardust_snapshot_release(stardust_snapshot snapshot);
 /* Appends length bytes to an upload. After a failure it can only be closed. */
 stardust_result stardust_stream_write(stardust_stream stream, const void *data, size_t length);
 
-/* Publishes an upload's payload; the document has digest, size and deduplicated.
- * The stream can only be closed afterwards. */
+/* Publishes an upload's payload; the document has digest, size and deduplicated,
+ * or is the node of stardust_db_create_file. The stream can only be closed
+ * afterwards. */
 stardust_result stardust_stream_finish(stardust_stream stream);
 
 /*

@@ -15,9 +15,18 @@ import (
 // stream is an upload or a reader.
 type stream struct {
 	entry
-	*stardust.PluginStream
+	content
 	// position is held while a call moves it: one read in C may take several in Go.
 	position sync.Mutex
+}
+
+// content is a [stardust.PluginStream] or a fileUpload.
+type content interface {
+	io.ReadWriteSeeker
+	io.ReaderAt
+	io.Closer
+	Finish() (*stardust.Document, error)
+	Size() int64
 }
 
 func (*stream) kind() kind { return kindStream }
@@ -49,7 +58,7 @@ func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.s
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &stream{PluginStream: s})
+	return hand(into, &stream{content: s})
 }
 
 //export libstardust_stream_write

@@ -126,18 +126,7 @@ type transferOptions struct {
 
 func newTransferOptions(handle C.stardust_document, export bool) (*transferOptions, error) {
 	options := new(transferOptions)
-	given, err := borrow(handle, true)
-	if err != nil || given == nil {
-		return options, err
-	}
-	root, err := given.Root()
-	if err != nil {
-		return nil, err
-	}
-	if root.Kind() != stardust.ValueObject {
-		return nil, refused(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
-	}
-	for name, value := range root.Members() {
+	return options, readOptions(handle, func(name string, value stardust.Value) error {
 		ok := false
 		switch {
 		case name == "workers":
@@ -148,11 +137,8 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 		case name == "replace" && export:
 			options.replace, ok = value.Bool()
 		default:
-			return nil, refused(stardust.StatusInvalidArgument, "options: "+strconv.Quote(name)+" is not known")
+			return unknownOption(name)
 		}
-		if !ok {
-			return nil, refused(stardust.StatusInvalidArgument, "options: "+name+" can't be "+value.String())
-		}
-	}
-	return options, nil
+		return checkOption(name, value, ok)
+	})
 }

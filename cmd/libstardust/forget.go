@@ -1,0 +1,101 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"math"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/parse"
+)
+
+// forgetReport is a report as documents show it.
+type forgetReport struct {
+	Kept         int64 `json:"kept"`
+	Forgotten    int64 `json:"forgotten"`
+	Versions     int64 `json:"versions"`
+	Payloads     int64 `json:"payloads"`
+	PayloadBytes int64 `json:"payloadBytes"`
+	Chunks       int64 `json:"chunks"`
+	ChunkBytes   int64 `json:"chunkBytes"`
+}
+
+//export stardust_db_forget
+func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	given := &stardust.ForgetOptions{Zone: time.Local}
+	set := func(name string, value stardust.Value) error { return setForgetOption(given, name, value) }
+	if err := readOptions(options, set); err != nil {
+		return fail(err)
+	}
+	r, err := d.db.Forget(ctx, given)
+	if err != nil {
+		return fail(err)
+	}
+	return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes}))
+}
+
+func setForgetOption(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
+	counts := map[string]*int{
+		"keepLast": &o.KeepLast, "keepHourly": &o.KeepHourly, "keepDaily": &o.KeepDaily,
+		"keepWeekly": &o.KeepWeekly, "keepMonthly": &o.KeepMonthly, "keepYearly": &o.KeepYearly,
+	}
+	switches := map[string]*bool{"unnamed": &o.Unnamed, "dryRun": &o.DryRun}
+	ok := false
+	switch {
+	case counts[name] != nil:
+		var n int64
+		n, ok = value.Int64()
+		*counts[name] = int(min(max(n, -1), math.MaxInt32))
+	case switches[name] != nil:
+		*switches[name], ok = value.Bool()
+	case name == "keepWithin":
+		var text string
+		if text, ok = value.Text(); !ok {
+			break
+		}
+		if o.KeepWithin, err = parse.Retention(text); err != nil {
+			return refused(stardust.StatusInvalidArgument, "options: keepWithin: "+err.Error())
+		}
+	default:
+		return unknownOption(name)
+	}
+	return checkOption(name, value, ok)
+}
+
+// compactReport is a report as documents show it.
+type compactReport struct {
+	SizeBefore   int64 `json:"sizeBefore"`
+	SizeAfter    int64 `json:"sizeAfter"`
+	StoredBefore int64 `json:"storedBefore"`
+	StoredAfter  int64 `json:"storedAfter"`
+	Waiting      bool  `json:"waiting"`
+}
+
+//export stardust_db_compact
+func stardust_db_compact(handle C.stardust_db, cancel C.stardust_cancel) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	r, err := d.db.Compact(ctx, nil)
+	if err != nil {
+		return fail(err)
+	}
+	return give(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
+}

@@ -1,0 +1,59 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"unicode/utf8"
+
+	"github.com/stardustdb/stardust"
+)
+
+//export stardust_db_keys
+func stardust_db_keys(handle C.stardust_db) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	keys, err := d.db.Keys()
+	return giveValue(append([]stardust.Key{}, keys...), err) // an array, also when there are none
+}
+
+//export stardust_db_add_passphrase
+func stardust_db_add_passphrase(handle C.stardust_db, passphrase, label *C.stardust_const_char) C.stardust_result {
+	if passphrase == nil {
+		return fail(isNull("passphrase"))
+	}
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	secret := C.GoString(passphrase)
+	if !utf8.ValidString(secret) { // no document could hold it, to open the file with
+		return fail(refused(stardust.StatusInvalidArgument, "passphrase: it is not UTF-8"))
+	}
+	return giveValue(d.db.AddPassphrase(secret, C.GoString(label)))
+}
+
+//export stardust_db_add_recipient
+func stardust_db_add_recipient(handle C.stardust_db, recipient *C.stardust_const_char) C.stardust_result {
+	if recipient == nil {
+		return fail(isNull("recipient"))
+	}
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return giveValue(d.db.AddRecipient(C.GoString(recipient)))
+}
+
+//export stardust_db_remove_key
+func stardust_db_remove_key(handle C.stardust_db, number C.int32_t) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return fail(d.db.RemoveKey(int(number)))
+}
