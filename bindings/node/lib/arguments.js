@@ -1,0 +1,83 @@
+// Checks of what koffi would silently cut off, round or replace. Errors have Node's own codes.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { fileURLToPath } = require("node:url");
+const { types } = require("node:util");
+const { Flag } = require("./library");
+
+/** @param {string} message */
+const wrongType = (message) => Object.assign(new TypeError(message), { code: "ERR_INVALID_ARG_TYPE" });
+/** @param {string} message */
+const wrongValue = (message) => Object.assign(new TypeError(message), { code: "ERR_INVALID_ARG_VALUE" });
+
+/**
+ * @param {unknown} value
+ * @param {string} name
+ */
+function text(value, name) {
+  if (typeof value !== "string") throw wrongType(`${name} must be a string`);
+  if (value.includes("\0") || /\p{Surrogate}/u.test(value)) throw wrongValue(`${name} must have no null bytes or lone surrogates`);
+  return value;
+}
+
+/** @param {api.LocalPath} path */
+function localPath(path) {
+  return text(path instanceof URL ? fileURLToPath(path) : path, "path");
+}
+
+/**
+ * @template {api.Integer} T
+ * @param {T} value
+ * @param {string} name
+ */
+function integer(value, name, least = Number.MIN_SAFE_INTEGER, most = Number.MAX_SAFE_INTEGER) {
+  if (typeof value !== "number" && typeof value !== "bigint") throw wrongType(`${name} must be a number`);
+  if (!Number.isInteger(Number(value)) || value < least || value > most) {
+    throw Object.assign(new RangeError(`${name} must be an integer from ${least} to ${most}, not ${value}`), { code: "ERR_OUT_OF_RANGE" });
+  }
+  return value;
+}
+
+/**
+ * @param {number} value
+ * @param {string} name
+ */
+const int32 = (value, name) => integer(value, name, -(2 ** 31), 2 ** 31 - 1);
+
+/**
+ * @param {unknown} data
+ * @returns {data is api.Data}
+ */
+const isData = (data) => typeof data === "string" || ArrayBuffer.isView(data) || types.isAnyArrayBuffer(data);
+
+/**
+ * @param {unknown} data
+ * @param {BufferEncoding | null} [encoding] of a string
+ */
+function bytesOf(data, encoding) {
+  if (!isData(data)) throw wrongType("data must be a string, a Buffer, a typed array, a DataView or an ArrayBuffer");
+  if (typeof data === "string") return Buffer.from(data, encoding ?? "utf8");
+  return ArrayBuffer.isView(data) ? Buffer.from(data.buffer, data.byteOffset, data.byteLength) : Buffer.from(data);
+}
+
+/** @param {string} flag as fs has it */
+function writeFlags(flag = "w") {
+  if (!/^[wa]x?$/.test(flag)) throw wrongValue(`the flag must be w, wx, a or ax, not ${flag}`);
+  return (flag[0] === "a" ? Flag.APPEND : 0) | (flag[1] ? Flag.EXCLUSIVE : 0);
+}
+
+/**
+ * Takes options, or an encoding in their place.
+ * @template {api.ReadOptions} T
+ * @param {BufferEncoding | T | null | undefined} options
+ * @returns {Partial<T>}
+ */
+function optionsOf(options) {
+  const all = /** @type {Partial<T>} */ (typeof options === "string" ? { encoding: options } : (options ?? {}));
+  if (all.encoding && !Buffer.isEncoding(all.encoding)) throw wrongValue(`${all.encoding} is no encoding`);
+  return all;
+}
+
+module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, text, writeFlags };

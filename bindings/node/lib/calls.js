@@ -1,0 +1,137 @@
+// What goes into a call of the library and what comes out, on this thread or another.
+"use strict";
+
+/** @import { KoffiFunction } from "koffi" */
+/** @import * as api from "../stardust" */
+
+const { promisify } = require("node:util");
+const { StardustError } = require("./errors");
+const { Format, c } = require("./library");
+
+/**
+ * Ends a result and returns its document as a value.
+ * @param {number} result
+ * @returns {any}
+ */
+function done(result) {
+  if (result === 0) return undefined;
+  try {
+    const error = { status: 0, code: "", operation: "", message: "" };
+    const status = c.result_error(result, error);
+    const document = c.result_take_document(result);
+    const value = document === 0 ? undefined : valueOf(document);
+    if (status !== 0) throw new StardustError(error, value);
+    return value;
+  } finally {
+    c.result_release(result);
+  }
+}
+
+/**
+ * Releases a document and returns it as a value.
+ * @param {number} document
+ */
+function valueOf(document) {
+  try {
+    const out = [""];
+    done(c.document_text(document, Format.JSON, out, null));
+    return JSON.parse(out[0]);
+  } finally {
+    c.document_release(document);
+  }
+}
+
+/**
+ * Calls a function that gives a handle or a number through its last argument.
+ * @param {KoffiFunction} call
+ * @param {unknown[]} values
+ */
+function output(call, ...values) {
+  const out = [0];
+  done(call(...values, out));
+  return Number(out[0]);
+}
+
+/**
+ * Returns a new document, or 0 for no request.
+ * @param {api.Request} request
+ */
+function parse(request) {
+  if (request === undefined || request === null) return 0;
+  const data = Buffer.from(typeof request === "string" ? request : JSON.stringify(request));
+  return output(c.document_parse, data, data.length, Format.DUST);
+}
+
+/**
+ * Lends a request as a document.
+ * @template T
+ * @param {api.Request} request
+ * @param {(document: number) => T} use
+ */
+function withRequest(request, use) {
+  const document = parse(request);
+  try {
+    return use(document);
+  } finally {
+    if (document !== 0) c.document_release(document);
+  }
+}
+
+/**
+ * @template T
+ * @param {api.Request} request
+ * @param {(document: number) => Promise<T>} use
+ */
+async function withRequestAsync(request, use) {
+  const document = parse(request);
+  try {
+    return await use(document);
+  } finally {
+    if (document !== 0) c.document_release(document);
+  }
+}
+
+// koffi refuses more than a fixed number of calls at once, so the others wait here in order.
+const MOST_RUNNING = 16;
+let running = 0;
+/** @type {Set<(value?: unknown) => void>} */
+const waiting = new Set();
+
+/**
+ * Calls a function on a thread of Node's pool, and returns what it does.
+ * @param {KoffiFunction} call
+ * @param {unknown[]} values
+ * @returns {Promise<number>}
+ */
+async function onPool(call, ...values) {
+  if (running < MOST_RUNNING) running++;
+  else await new Promise((resolve) => waiting.add(resolve));
+  try {
+    return await promisify(call.async)(...values);
+  } finally {
+    values.length = 0; // only now may the buffers that C points into be collected
+    const [next] = waiting;
+    if (waiting.delete(next)) next();
+    else running--;
+  }
+}
+
+/**
+ * @param {KoffiFunction} call
+ * @param {unknown[]} values
+ */
+async function doneAsync(call, ...values) {
+  return done(await onPool(call, ...values));
+}
+
+/**
+ * @param {KoffiFunction} call
+ * @param {unknown[]} values
+ */
+async function outputAsync(call, ...values) {
+  const out = [0];
+  await doneAsync(call, ...values, out);
+  return Number(out[0]);
+}
+
+module.exports = { done, doneAsync, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };

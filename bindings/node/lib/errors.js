@@ -1,0 +1,58 @@
+// The library's errors.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { c } = require("./library");
+
+const INVALID_ARGUMENT = 1;
+
+/** @implements {api.StardustError} */
+class StardustError extends Error {
+  /**
+   * @param {{status: number, code: string, operation: string, message: string}} error
+   * @param {api.Report} [report]
+   */
+  constructor(error, report) {
+    super(error.message);
+    this.name = "StardustError";
+    /** @type {string} */
+    this.status = c.status_name(error.status);
+    this.code = error.code;
+    this.reason = error.code;
+    this.operation = error.operation;
+    this.report = report;
+  }
+}
+
+/** @param {string} message */
+function invalid(message) {
+  return new StardustError({ status: INVALID_ARGUMENT, code: "", operation: "", message: `invalid_argument: ${message}` });
+}
+
+/**
+ * The codes of fs, by reason and by status.
+ * @type {Record<string, string>}
+ */
+const SYSTEM_CODES = {
+  name_taken: "EEXIST", other_kind: "EEXIST", is_a_directory: "EISDIR", not_a_directory: "ENOTDIR",
+  not_empty: "ENOTEMPTY", no_space: "ENOSPC", read_only: "EROFS",
+  invalid_argument: "EINVAL", not_found: "ENOENT", conflict: "EBUSY", unavailable: "ENOTSUP",
+  closed: "EBADF", out_of_memory: "ENOMEM", canceled: "ECANCELED",
+};
+
+/**
+ * Gives an error of the library the code and path that fs would.
+ * @template T
+ * @param {T} error
+ * @param {string} path
+ * @param {string} [code] replaces the code that the error stands for
+ */
+function aboutPath(error, path, code) {
+  if (error instanceof StardustError) {
+    Object.assign(error, { code: code ?? SYSTEM_CODES[error.reason] ?? SYSTEM_CODES[error.status] ?? "EIO", path });
+  }
+  return error;
+}
+
+module.exports = { StardustError, aboutPath, invalid };

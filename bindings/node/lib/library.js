@@ -1,0 +1,93 @@
+// The functions and structures of stardust.h, by koffi.
+"use strict";
+
+const { existsSync } = require("node:fs");
+const { join } = require("node:path");
+const koffi = require("koffi");
+
+const NAME = "libstardust.so.1";
+const bundled = join(__dirname, "..", "native", `${process.platform}-${process.arch}`, NAME);
+const library = koffi.load(process.env.STARDUST_LIBRARY || (existsSync(bundled) ? bundled : NAME));
+
+const CError = koffi.struct("stardust_error", { status: "int32_t", code: "const char *", operation: "const char *", message: "const char *" });
+const CProgress = koffi.struct("stardust_progress", {
+  directories: "int64_t", files: "int64_t", chunks: "int64_t", totalChunks: "int64_t", bytes: "int64_t", totalBytes: "int64_t",
+});
+const ProgressFn = koffi.proto("int stardust_progress_fn(void *context, const stardust_progress *progress)");
+const ProblemFn = koffi.proto("int stardust_problem_fn(void *context, const char *path, int skipped, const stardust_error *error)");
+koffi.struct("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
+
+const version = library.func("uint32_t stardust_abi_version()")();
+if (version < 1002 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1002 to 1999`);
+}
+
+/**
+ * The functions, without "stardust_" in their names.
+ * @type {Record<string, import("koffi").KoffiFunction>}
+ */
+const c = {};
+for (const declaration of [
+  "uint32_t stardust_abi_version()",
+  "uint64_t stardust_live_handles()",
+  "const char *stardust_status_name(int32_t status)",
+  "int32_t stardust_result_error(uint64_t result, _Out_ stardust_error *error)",
+  "uint64_t stardust_result_take_document(uint64_t result)",
+  "int32_t stardust_result_release(uint64_t result)",
+  "uint64_t stardust_document_parse(const void *data, size_t length, int32_t format, _Out_ uint64_t *document)",
+  "uint64_t stardust_document_text(uint64_t document, int32_t format, _Out_ const char **text, void *length)",
+  "int32_t stardust_document_release(uint64_t document)",
+  "uint64_t stardust_db_open(const char *path, uint64_t options, _Out_ uint64_t *db)",
+  "uint64_t stardust_db_close(uint64_t db)",
+  "uint64_t stardust_db_call(uint64_t db, const char *plugin, const char *operation, uint64_t request, _Out_ uint64_t *document)",
+  "uint64_t stardust_db_plugin_stream_open(uint64_t db, const char *plugin, const char *operation, uint64_t request, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_info(uint64_t db)",
+  "uint64_t stardust_db_hold_writes(uint64_t db, uint64_t cancel, _Out_ uint64_t *hold)",
+  "int32_t stardust_hold_release(uint64_t hold)",
+  "uint64_t stardust_db_backup(uint64_t db, const char *path, const stardust_watch *watch)",
+  "uint64_t stardust_db_check(uint64_t db, const stardust_watch *watch)",
+  "uint64_t stardust_db_import(uint64_t db, const char *from, int64_t into, uint64_t options, const stardust_watch *watch)",
+  "uint64_t stardust_db_export(uint64_t db, int64_t entity, const char *to, uint64_t options, const stardust_watch *watch)",
+  "uint64_t stardust_db_stat(uint64_t db, const char *path)",
+  "uint64_t stardust_db_list(uint64_t db, const char *path, const char *after, size_t limit)",
+  "uint64_t stardust_db_open_file(uint64_t db, const char *path, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_create_file(uint64_t db, const char *path, uint32_t flags, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_write_file(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags)",
+  "uint64_t stardust_db_make_directory(uint64_t db, const char *path, uint32_t flags)",
+  "uint64_t stardust_db_move(uint64_t db, const char *from, const char *to, uint32_t flags)",
+  "uint64_t stardust_db_remove(uint64_t db, const char *path, uint32_t flags)",
+  "uint64_t stardust_db_history(uint64_t db, const char *path)",
+  "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
+  "uint64_t stardust_db_compact(uint64_t db, uint64_t cancel)",
+  "uint64_t stardust_db_keys(uint64_t db)",
+  "uint64_t stardust_db_add_passphrase(uint64_t db, const char *passphrase, const char *label)",
+  "uint64_t stardust_db_add_recipient(uint64_t db, const char *recipient)",
+  "uint64_t stardust_db_remove_key(uint64_t db, int32_t number)",
+  "uint64_t stardust_snapshot_stat(uint64_t snapshot, const char *path)",
+  "uint64_t stardust_snapshot_list(uint64_t snapshot, const char *path, const char *after, size_t limit)",
+  "uint64_t stardust_snapshot_open_file(uint64_t snapshot, const char *path, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_as_of(uint64_t db, int64_t revision, _Out_ uint64_t *snapshot)",
+  "uint64_t stardust_db_snapshot(uint64_t db, _Out_ uint64_t *snapshot)",
+  "uint64_t stardust_snapshot_revision(uint64_t snapshot, _Out_ int64_t *revision)",
+  "uint64_t stardust_snapshot_call(uint64_t snapshot, const char *plugin, const char *operation, uint64_t request, _Out_ uint64_t *document)",
+  "uint64_t stardust_snapshot_export(uint64_t snapshot, int64_t entity, const char *to, uint64_t options, const stardust_watch *watch)",
+  "int32_t stardust_snapshot_release(uint64_t snapshot)",
+  "uint64_t stardust_stream_write(uint64_t stream, const void *data, size_t length)",
+  "uint64_t stardust_stream_finish(uint64_t stream)",
+  "uint64_t stardust_stream_read(uint64_t stream, void *buffer, size_t length, _Out_ size_t *count)",
+  "uint64_t stardust_stream_read_at(uint64_t stream, void *buffer, size_t length, int64_t offset, _Out_ size_t *count)",
+  "uint64_t stardust_stream_seek(uint64_t stream, int64_t offset, int32_t whence, _Out_ int64_t *position)",
+  "uint64_t stardust_stream_size(uint64_t stream, _Out_ int64_t *size)",
+  "int32_t stardust_stream_close(uint64_t stream)",
+  "uint64_t stardust_cancel_new()",
+  "int32_t stardust_cancel_now(uint64_t cancel)",
+  "int32_t stardust_cancel_release(uint64_t cancel)",
+]) {
+  const name = declaration.slice(declaration.indexOf("stardust_") + "stardust_".length, declaration.indexOf("("));
+  c[name] = library.func(declaration);
+}
+
+const Format = { DUST: 0, JSON: 1 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8 };
+
+module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

@@ -1,0 +1,92 @@
+// Files as Node's streams.
+"use strict";
+
+/** @import * as api from "../stardust" */
+/** @typedef {(error?: Error | null) => void} Callback */
+
+const { Readable, Writable } = require("node:stream");
+const { integer } = require("./arguments");
+const { doneAsync, onPool, outputAsync } = require("./calls");
+const { aboutPath } = require("./errors");
+const { c } = require("./library");
+
+// In bytes: enough that the trip to another thread costs little beside the work.
+const HIGH_WATER_MARK = 256 << 10;
+
+/** A stream of the library that one of Node's opens, uses and closes, one step at a time. */
+class File {
+  handle = 0;
+
+  /**
+   * @param {string} path
+   * @param {() => Promise<number>} open
+   */
+  constructor(path, open) {
+    this.path = path;
+    /** What Readable and Writable both take as options. */
+    this.lifecycle = {
+      /** @param {Callback} callback */
+      construct: (callback) => {
+        open().then((handle) => {
+          this.handle = handle;
+          callback();
+        }, callback);
+      },
+      /** @type {(error: Error | null, callback: Callback) => void} */
+      destroy: (error, callback) => {
+        onPool(c.stream_close, this.handle).then(() => callback(error), callback);
+      },
+    };
+  }
+
+  /**
+   * @param {Promise<unknown>} step
+   * @param {Callback} callback
+   */
+  report(step, callback) {
+    step.then(() => callback(), (error) => callback(aboutPath(error, this.path)));
+  }
+}
+
+/**
+ * @param {string} path
+ * @param {() => Promise<number>} open
+ * @param {api.ReadStreamOptions} options
+ */
+function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
+  let position = integer(start, "start", 0);
+  if (end !== Infinity) integer(end, "end", start);
+  const file = new File(path, open);
+  return new Readable({
+    ...file.lifecycle, highWaterMark, signal, encoding: encoding ?? undefined,
+    read(size) {
+      const buffer = Buffer.allocUnsafeSlow(Math.min(Math.max(size, 1), end + 1 - position));
+      outputAsync(c.stream_read_at, file.handle, buffer, buffer.length, position).then((count) => {
+        position += count;
+        // A copy of a short piece lets go of the large buffer.
+        this.push(count === 0 ? null : count < buffer.length ? Buffer.from(buffer.subarray(0, count)) : buffer);
+      }, (error) => this.destroy(aboutPath(error, path)));
+    },
+  });
+}
+
+/**
+ * @param {string} path
+ * @param {() => Promise<number>} open
+ * @param {api.WriteStreamOptions} options
+ */
+function writeStream(path, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
+  const file = new File(path, open);
+  return new Writable({
+    ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
+    writev(pieces, callback) {
+      const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
+      file.report(doneAsync(c.stream_write, file.handle, data, data.length), callback);
+    },
+    final(callback) {
+      file.report(doneAsync(c.stream_finish, file.handle), callback);
+    },
+  });
+}
+
+module.exports = { readStream, writeStream };

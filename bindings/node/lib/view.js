@@ -1,0 +1,199 @@
+// What a database and a snapshot have in common.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { posix } = require("node:path");
+const { integer, localPath, optionsOf, text } = require("./arguments");
+const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
+const { StardustError, aboutPath } = require("./errors");
+const { Owner, Stream } = require("./handles");
+const { c } = require("./library");
+const { readStream } = require("./streams");
+const { abortable, silentWatch, watched } = require("./watch");
+
+const PAGE = 1000; // entries of a listing that one call fetches
+
+class Entry {
+  kind = "";
+
+  isFile() {
+    return this.kind === "file";
+  }
+
+  isDirectory() {
+    return this.kind === "directory";
+  }
+}
+
+/**
+ * Returns a node of the library as an Entry, with its times as dates.
+ * @param {api.Report} node
+ * @returns {any}
+ */
+function entryOf({ modified, time, ...node }) {
+  return Object.assign(new Entry(), node, modified && { mtime: new Date(modified) }, time && { time: new Date(time) });
+}
+
+/** @implements {api.View} */
+class View extends Owner {
+  #prefix;
+  /** @type {Set<Promise<unknown>>} */
+  #pending = new Set();
+
+  /**
+   * @param {number} handle
+   * @param {(handle: number) => unknown} end
+   * @param {"db" | "snapshot"} prefix of its functions in the library
+   */
+  constructor(handle, end, prefix) {
+    super(handle, end);
+    this.#prefix = prefix;
+  }
+
+  /** @param {string} name */
+  #function(name) {
+    return c[`${this.#prefix}_${name}`];
+  }
+
+  /**
+   * Runs a call by path, whose errors are like those of fs.
+   * @protected
+   * @template T
+   * @param {string} path
+   * @param {(handle: number) => Promise<T>} call
+   */
+  async atPath(path, call) {
+    text(path, "path");
+    const closed = this.handle === 0;
+    try {
+      return await this.#track(call(this.live()));
+    } catch (error) {
+      throw aboutPath(error, path, closed ? "EBADF" : undefined);
+    }
+  }
+
+  /**
+   * @template T
+   * @param {Promise<T>} promise
+   */
+  #track(promise) {
+    this.#pending.add(promise);
+    return promise.finally(() => this.#pending.delete(promise));
+  }
+
+  /**
+   * Waits for the short calls that are under way.
+   * @protected
+   */
+  settled() {
+    return Promise.allSettled(this.#pending);
+  }
+
+  /**
+   * @param {string} path
+   * @param {BufferEncoding | api.ReadOptions | null} [options]
+   * @returns {Promise<any>}
+   */
+  readFile(path, options) {
+    return this.atPath(path, async (handle) => {
+      const { encoding, signal } = optionsOf(options);
+      signal?.throwIfAborted();
+      const reader = new Stream(await outputAsync(this.#function("open_file"), handle, path));
+      try {
+        const content = Buffer.allocUnsafeSlow(reader.size());
+        await outputAsync(c.stream_read_at, reader.handle, content, content.length, 0);
+        signal?.throwIfAborted();
+        return encoding ? content.toString(encoding) : content;
+      } finally {
+        reader.close();
+      }
+    });
+  }
+
+  /** @type {api.View["createReadStream"]} */
+  createReadStream(path, options) {
+    const open = () => this.atPath(path, (handle) => outputAsync(this.#function("open_file"), handle, path));
+    return readStream(text(path, "path"), open, optionsOf(options));
+  }
+
+  /** @type {api.View["stat"]} */
+  async stat(path) {
+    return entryOf(await this.atPath(path, (handle) => doneAsync(this.#function("stat"), handle, path)));
+  }
+
+  /** @type {api.View["exists"]} */
+  async exists(path) {
+    try {
+      await this.stat(path);
+      return true;
+    } catch (error) {
+      if (error instanceof StardustError && ["ENOENT", "ENOTDIR"].includes(error.code)) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * @param {string} path
+   * @param {{withFileTypes?: boolean, recursive?: boolean}} options
+   * @returns {Promise<any[]>}
+   */
+  async readdir(path = "/", { withFileTypes, recursive } = {}) {
+    const all = [];
+    if (recursive) {
+      const top = posix.resolve("/", text(path, "path"));
+      for await (const entry of this.walk(path)) all.push(withFileTypes ? entry : posix.relative(top, entry.path));
+    } else {
+      for await (const entry of this.list(path)) all.push(withFileTypes ? entry : entry.name);
+    }
+    return all;
+  }
+
+  /** @type {api.View["list"]} */
+  async *list(path = "/") {
+    for (let after = ""; ;) {
+      /** @type {api.Report[]} */
+      const page = await this.atPath(path, (handle) => doneAsync(this.#function("list"), handle, path, after, PAGE));
+      yield* page.map(entryOf);
+      if (page.length < PAGE) return;
+      after = page[PAGE - 1].name;
+    }
+  }
+
+  /** @type {api.View["walk"]} */
+  async *walk(path = "/") {
+    for (const waiting = [path]; waiting.length > 0;) {
+      const directory = /** @type {string} */ (waiting.pop());
+      for await (const entry of this.list(directory)) {
+        const found = Object.assign(entry, { path: posix.join("/", directory, entry.name) });
+        if (found.isDirectory()) waiting.push(found.path);
+        yield found;
+      }
+    }
+  }
+
+  /** @type {api.View["call"]} */
+  call(operation, request) {
+    return valueOf(withRequest(request, (given) => output(this.#function("call"), this.live(), "objects", text(operation, "operation"), given)));
+  }
+
+  /** @type {api.View["callAsync"]} */
+  async callAsync(operation, request) {
+    const call = withRequestAsync(request, (given) => outputAsync(this.#function("call"), this.live(), "objects", text(operation, "operation"), given));
+    return valueOf(await this.#track(call));
+  }
+
+  /** @type {api.View["export"]} */
+  export(entity, to, options, watch) {
+    return withRequest(options, (given) =>
+      watched(watch, (w) => this.#function("export")(this.live(), integer(entity, "entity"), localPath(to), given, w)));
+  }
+
+  /** @type {api.View["exportAsync"]} */
+  exportAsync(entity, to, options) {
+    return abortable(options, (cancel, given) =>
+      doneAsync(this.#function("export"), this.live(), integer(entity, "entity"), localPath(to), given, silentWatch(cancel)));
+  }
+}
+
+module.exports = { View, entryOf };

@@ -1,0 +1,233 @@
+// Stardust, an object database in one file.
+//
+//   const db = await Database.open("notes.stardust");
+//   await db.writeFile("/lists/todo.txt", "Buy milk");
+//   console.log(await db.readdir("/lists"), await db.history("/lists/todo.txt"));
+//   await db.closeAsync();
+//
+// What returns a promise or one of Node's streams works on another thread. The rest blocks, as
+// the calls of fs that end in Sync do. stardust.h has the rules and reports of each call.
+
+/// <reference types="node" />
+import type { Readable, Writable } from "node:stream";
+
+/** A value as JSON has it, or DUST text. */
+export type Request = string | object | null | undefined;
+/** A string is stored as UTF-8. */
+export type Data = string | ArrayBufferView | ArrayBufferLike;
+export type LocalPath = string | URL;
+export type Integer = number | bigint;
+export type Digest = { "#sha256": string };
+export type Published = { digest: Digest; size: number; deduplicated: boolean };
+export type Report = Record<string, any>;
+export type Key = { number: number; kind: "passphrase" | "age"; label: string };
+
+/** A file or directory. */
+export interface Entry {
+  entity: number;
+  parent: number;
+  revision: number;
+  name: string;
+  kind: "file" | "directory";
+  /** In bytes. */
+  size: number;
+  /** Only a file has one. */
+  digest?: Digest;
+  isFile(): boolean;
+  isDirectory(): boolean;
+}
+
+export interface Stats extends Entry {
+  /** The time that an import kept, else that of the revision, if it is known. */
+  mtime?: Date;
+}
+
+/** An entry as it was from the revision since, up to until; that is 0 while it lasts. */
+export interface Version extends Entry {
+  path: string;
+  since: number;
+  until: number;
+  removed: boolean;
+  time?: Date;
+}
+
+export interface OpenOptions {
+  readOnly?: boolean;
+  mustExist?: boolean;
+  /** In milliseconds. */
+  lockTimeout?: number;
+  /** In bytes. */
+  memoryBudget?: number;
+  compression?: "none" | "zstd";
+  /** A new file gets all these keys, and any one opens it. */
+  encryption?: { passphrase?: string; identities?: string[]; recipients?: string[]; optional?: boolean };
+}
+
+/** A call that is aborted rejects with the signal's reason. */
+export interface Abortable {
+  signal?: AbortSignal;
+}
+
+export interface ForgetOptions extends Abortable {
+  keepLast?: number;
+  keepHourly?: number;
+  keepDaily?: number;
+  keepWeekly?: number;
+  keepMonthly?: number;
+  keepYearly?: number;
+  /** A length of time, such as "30d". */
+  keepWithin?: string;
+  unnamed?: boolean;
+  dryRun?: boolean;
+}
+
+/** As in fs: w replaces, a appends, and x refuses a file that exists. */
+export type WriteFlag = "w" | "wx" | "a" | "ax";
+export type ReadOptions = Abortable & { encoding?: BufferEncoding | null };
+export type WriteOptions = ReadOptions & { flag?: WriteFlag };
+/** start and end are offsets in bytes, both included. */
+export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };
+export type WriteStreamOptions = ReadOptions & { flags?: WriteFlag; highWaterMark?: number };
+
+export type Progress = Record<"directories" | "files" | "chunks" | "totalChunks" | "bytes" | "totalBytes", number>;
+
+/** A callback stops its call by returning false, or by throwing, which is thrown. */
+export interface Watch {
+  progress?: (now: Progress) => unknown;
+  problem?: (path: string, skipped: boolean, error: StardustError) => unknown;
+  cancel?: Cancel;
+}
+
+export class StardustError extends Error {
+  /** Such as "not_found" or "conflict". */
+  status: string;
+  /** Tells errors of one status apart, such as "name_taken"; it may be empty. */
+  reason: string;
+  /** Of a call by path what fs would say, such as "ENOENT"; of other calls the reason. */
+  code: string;
+  operation: string;
+  /** Of a call by path. */
+  path?: string;
+  /** Of a long call that was stopped. */
+  report?: Report;
+}
+
+/** Must be closed, by close or a using declaration. */
+export interface Owner {
+  /** The C library's, and 0 once it is closed. */
+  handle: number;
+  close(): void;
+  [Symbol.dispose](): void;
+}
+
+export interface Cancel extends Owner {}
+export class Cancel {
+  now(): void;
+}
+
+/** An upload or a reader of a payload. */
+export interface Stream extends Owner {}
+export class Stream {
+  private constructor();
+  write(data: Data): void;
+  /** Publishes what was written. */
+  finish(): Published;
+  /** Returns up to length bytes; fewer only at the end. */
+  read(length: number): Buffer;
+  readAt(length: number, offset: Integer): Buffer;
+  /** whence is 0 for the start, 1 for the position and 2 for the end. */
+  seek(offset: Integer, whence?: number): number;
+  size(): number;
+}
+
+/** What a database and a snapshot have in common. Paths begin at the root, with or without a slash. */
+export interface View extends Owner {
+  readFile(path: string, options: BufferEncoding | (ReadOptions & { encoding: BufferEncoding })): Promise<string>;
+  readFile(path: string, options?: ReadOptions | null): Promise<Buffer>;
+  /** Reads the content that the file has when the stream opens it. */
+  createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): Readable;
+  stat(path: string): Promise<Stats>;
+  exists(path: string): Promise<boolean>;
+  readdir(path: string, options: { withFileTypes: true; recursive?: boolean }): Promise<Entry[]>;
+  readdir(path?: string, options?: { withFileTypes?: false; recursive?: boolean }): Promise<string[]>;
+  /** Yields a directory's entries in the order of their names, a page at a time. */
+  list(path?: string): AsyncGenerator<Entry, void>;
+  /** Yields all that is beneath a directory, each directory before its entries. */
+  walk(path?: string): AsyncGenerator<Entry & { path: string }, void>;
+
+  /** Runs an operation of the objects plugin. */
+  call(operation: string, request: Request): any;
+  callAsync(operation: string, request: Request): Promise<any>;
+  /** Copies a file or directory (0 is the root) to a directory of the operating system. */
+  export(entity: Integer, to: LocalPath, options?: Request, watch?: Watch): Report;
+  exportAsync(entity: Integer, to: LocalPath, options?: Abortable & { workers?: number; replace?: boolean }): Promise<Report>;
+}
+
+/** The tree at a revision. */
+export interface Snapshot extends View {}
+export class Snapshot {
+  private constructor();
+  revision(): number;
+}
+
+export interface Database extends View {}
+export class Database {
+  /** Opens a database, and makes it if it is missing. */
+  static open(path: LocalPath, options?: OpenOptions): Promise<Database>;
+  /** Blocks. Options that are given must enable the plugin: { plugins: { objects: {} } }. */
+  constructor(path: LocalPath, options?: Request);
+  /** Closes it after the promises of calls by path have settled. Open streams and long calls fail. */
+  closeAsync(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+
+  /** Stores a file, with missing directories, in one commit. */
+  writeFile(path: string, data: Data | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>, options?: BufferEncoding | WriteOptions): Promise<void>;
+  appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
+  /** Commits the file before "finish". A stream that is destroyed earlier changes nothing. */
+  createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): Writable;
+  mkdir(path: string, options?: { recursive?: boolean }): Promise<void>;
+  rename(from: string, to: string): Promise<void>;
+  /** Removes in one commit. History keeps what is removed. */
+  rm(path: string, options?: { recursive?: boolean; force?: boolean }): Promise<void>;
+  rmdir(path: string): Promise<void>;
+  unlink(path: string): Promise<void>;
+
+  /** Returns the versions that a path had, the oldest first. asOf(version.since) shows one. */
+  history(path: string): Promise<Version[]>;
+  snapshot(): Snapshot;
+  asOf(revision: Integer): Snapshot;
+  /** Drops for good the revisions that no rule keeps. */
+  forget(options: ForgetOptions): Promise<Report>;
+  /** Gives free space back to the file system. */
+  compact(options?: Abortable): Promise<Report>;
+
+  /** Returns the keys that open the file; a plain one has none. */
+  keys(): Promise<Key[]>;
+  addPassphrase(passphrase: string, label?: string): Promise<Key>;
+  addRecipient(recipient: string): Promise<Key>;
+  removeKey(number: number): Promise<void>;
+
+  /** Begins a payload without a name. */
+  upload(): Stream;
+  /** Opens the payload of { digest }. */
+  open(request: Request): Stream;
+  /** Publishes bytes as one payload without a name. */
+  put(data: Data): Published;
+
+  info(): Report;
+  /** Refuses all writes until the hold is closed. */
+  holdWrites(): Owner;
+  backup(path: LocalPath, watch?: Watch): void;
+  backupAsync(path: LocalPath, options?: Abortable): Promise<void>;
+  /** Verifies the whole file. Damage is in the report, and is no error. */
+  check(watch?: Watch): Report;
+  checkAsync(options?: Abortable): Promise<Report>;
+  /** Copies a directory of the operating system into one of the database (0 is the root). */
+  import(from: LocalPath, into?: Integer, options?: Request, watch?: Watch): Report;
+  importAsync(from: LocalPath, into?: Integer, options?: Abortable & { workers?: number }): Promise<Report>;
+}
+
+/** Returns the version of the C library's interface. */
+export function abiVersion(): number;
+/** Returns how many handles of the C library are open, for tests that look for leaks. */
+export function liveHandles(): number;

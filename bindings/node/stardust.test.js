@@ -1,0 +1,148 @@
+// What a Node programmer expects of the package. Run by the tests of cmd/libstardust.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { randomBytes } = require("node:crypto");
+const fs = require("node:fs/promises");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { Readable } = require("node:stream");
+const { buffer } = require("node:stream/consumers");
+const { pipeline } = require("node:stream/promises");
+const { test } = require("node:test");
+const { createGunzip, createGzip } = require("node:zlib");
+const { Database, liveHandles } = require("./stardust");
+
+/**
+ * Runs a test with a new database, and expects it to leave no handle.
+ * @param {string} name
+ * @param {(db: Database, directory: string) => Promise<void>} run
+ */
+function withDatabase(name, run) {
+  test(name, async (t) => {
+    const directory = await fs.mkdtemp(join(tmpdir(), "stardust-"));
+    t.after(() => fs.rm(directory, { recursive: true }));
+    const db = await Database.open(join(directory, "db"));
+    await run(db, directory).finally(() => db.closeAsync());
+    for (let turns = 0; liveHandles() > 0 && turns < 1000; turns++) await new Promise((resolve) => setTimeout(resolve, 5));
+    assert.equal(liveHandles(), 0);
+  });
+}
+
+withDatabase("files and directories by path", async (db) => {
+  await db.writeFile("/a/ü b.txt", "Grüße");
+  await db.appendFile("a/ü b.txt", "21", "hex");
+  await db.writeFile("/a/empty", new Uint8Array());
+  await db.mkdir("/b/c", { recursive: true });
+  await db.rename("/a/empty", "/b/c/empty");
+  assert.equal(await db.readFile("/a/ü b.txt", "utf8"), "Grüße!");
+  assert.deepEqual(await db.readFile("/b/c/empty"), Buffer.alloc(0));
+  const stats = await db.stat("/a/ü b.txt");
+  assert.deepEqual([stats.isFile(), stats.size, stats.mtime instanceof Date], [true, 8, true]);
+  assert.deepEqual((await db.readdir("/b", { recursive: true })), ["c", "c/empty"]);
+  await db.rm("/b", { recursive: true });
+  await db.rm("/b", { force: true });
+  assert.deepEqual([await db.readdir(), await db.exists("/b")], [["a"], false]);
+});
+
+withDatabase("a listing has more than one page", async (db) => {
+  const names = Array.from({ length: 2000 }, (_, i) => String(1000 + i));
+  db.call("create", names.map((name) => ({ name })));
+  assert.deepEqual(await db.readdir("/"), names);
+});
+
+withDatabase("any number of calls run at once, and closing waits for them", async (db, directory) => {
+  const writes = Array.from({ length: 400 }, (_, i) => (i % 10 ? db.writeFile(`/d/${i}`, "x") : db.appendFile("/log", "x")));
+  await Promise.all([db.closeAsync(), ...writes]);
+  await assert.rejects(db.readFile("/log"), { code: "EBADF" });
+  const again = await Database.open(join(directory, "db"), { readOnly: true });
+  assert.deepEqual([(await again.readdir("/d")).length, (await again.stat("/log")).size], [360, 40]);
+  await assert.rejects(again.unlink("/log"), { code: "EROFS" });
+  again.close();
+});
+
+withDatabase("streams", async (db) => {
+  const content = randomBytes(1 << 20);
+  await pipeline(Readable.from([content]), createGzip(), db.createWriteStream("/a.gz"));
+  await db.writeFile("/a", db.createReadStream("/a.gz").pipe(createGunzip()));
+  assert.deepEqual(await db.readFile("/a"), content);
+  assert.deepEqual(await buffer(db.createReadStream("/a", { start: 5, end: 300000 })), content.subarray(5, 300001));
+  assert.equal((await buffer(db.createReadStream("/a", { start: 1 << 21 }))).length, 0);
+  await assert.rejects(buffer(db.createReadStream("/none")), { code: "ENOENT", path: "/none" });
+
+  async function* failing() {
+    yield content;
+    throw new RangeError("mine");
+  }
+  await assert.rejects(pipeline(failing, db.createWriteStream("/half")), RangeError);
+  await assert.rejects(db.writeFile("/half", failing()), RangeError);
+  assert.equal(await db.exists("/half"), false);
+});
+
+withDatabase("errors have the codes of fs, and store nothing", async (db, directory) => {
+  await db.writeFile("/d/f", "text");
+  const reader = db.open({ digest: (await db.stat("/d/f")).digest });
+  const before = db.info().lastRevision;
+  for (const [code, call] of [
+    ["ENOENT", () => db.readFile("/none")],
+    ["EEXIST", () => db.writeFile("/d/f", "", { flag: "wx" })],
+    ["EEXIST", () => db.mkdir("/d")],
+    ["EISDIR", () => db.rm("/d")],
+    ["ENOTDIR", () => db.writeFile("/d/f/g", ["text"])],
+    ["ENOTEMPTY", () => db.rmdir("/d")],
+    ["EINVAL", () => db.writeFile("/d/../g", "")],
+    ["ERR_INVALID_ARG_VALUE", () => db.writeFile("/a\0b", "")],
+    ["ERR_INVALID_ARG_VALUE", () => db.rename("/d/f", "/\ud800")],
+    ["ERR_INVALID_ARG_VALUE", () => db.writeFile("/g", "", { flag: "r" })],
+    ["ERR_INVALID_ARG_VALUE", () => new Database(join(directory, "a\0b"))],
+    ["ERR_INVALID_ARG_TYPE", () => db.writeFile("/g", 7)],
+    ["ERR_INVALID_ARG_TYPE", () => db.writeFile("/g", [7])],
+    ["ERR_INVALID_ARG_TYPE", () => db.stat(undefined)],
+    ["ERR_OUT_OF_RANGE", () => db.createReadStream("/d/f", { start: -1 })],
+    ["ERR_OUT_OF_RANGE", () => db.createReadStream("/d/f", { start: 2, end: 1 })],
+    ["ERR_OUT_OF_RANGE", () => db.asOf(2n ** 64n)],
+    ["ERR_OUT_OF_RANGE", () => reader.seek(NaN)],
+    ["ERR_OUT_OF_RANGE", () => reader.readAt(1, 0.5)],
+  ]) {
+    await assert.rejects(async () => call(), { code }, String(call));
+  }
+  reader.close();
+  assert.throws(() => reader.read(1), /the stream is closed/);
+  assert.equal(db.info().lastRevision, before);
+});
+
+withDatabase("versions are read and forgotten", async (db) => {
+  for (const content of ["one", "two"]) await db.writeFile("/f", content);
+  const [first] = await db.history("/f");
+  const past = db.asOf(first.since);
+  assert.equal(await past.readFile("/f", "utf8"), "one");
+  past.close();
+  await assert.rejects(db.forget({ keepLats: 1 }), /keepLats/);
+  assert.equal((await db.forget({ keepLast: 1 })).forgotten, 1);
+  assert.ok((await db.compact()).sizeAfter > 0);
+  assert.equal((await db.history("/f")).length, 1);
+});
+
+withDatabase("keys", async (_, directory) => {
+  const open = (passphrase) => Database.open(join(directory, "secret"), { encryption: { passphrase } });
+  const db = await open("first");
+  const key = await db.addPassphrase("second", "spare");
+  await db.removeKey(1);
+  assert.deepEqual(await db.keys(), [key]);
+  db.close();
+  await assert.rejects(open("first"), { code: "wrong_key" });
+  (await open("second")).close();
+});
+
+withDatabase("long calls leave the event loop running, and can be aborted", async (db, directory) => {
+  const source = join(directory, "in");
+  await fs.mkdir(source);
+  await fs.writeFile(join(source, "f"), "text");
+  assert.equal((await db.importAsync(source)).created, 1);
+  assert.equal((await db.exportAsync(0, join(directory, "out"))).created, 1);
+  assert.equal((await db.checkAsync()).damaged, 0);
+  await db.backupAsync(join(directory, "copy"));
+  await fs.truncate(join(source, "f"), 2 ** 36); // takes minutes, unless it is stopped
+  await assert.rejects(db.importAsync(source, 0, { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+  assert.equal(await db.readFile("/f", "utf8"), "text");
+});

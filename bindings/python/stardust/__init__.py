@@ -1,0 +1,36 @@
+"""Stardust, an object database in one file.
+
+    import stardust
+    with stardust.Database("notes.stardust") as db:
+        with db.open("/lists/todo.txt", "w") as file:
+            file.write("Buy milk")
+        print(db.listdir("/lists"), db.history("/lists/todo.txt"))
+
+Requests and results are Python values, as the json module has them. Calls that fail raise
+stardust.Error, which is an OSError.
+"""
+
+from ._database import Database, Snapshot
+from ._errors import (
+    CANCELED,
+    CLOSED,
+    CONFLICT,
+    EVALUATION_FAILED,
+    INVALID_ARGUMENT,
+    IO,
+    NOT_FOUND,
+    OK,
+    OUT_OF_MEMORY,
+    UNAVAILABLE,
+    Error,
+)
+from ._library import Progress, abi_version, live_handles
+from ._stream import Stream
+from ._types import Key, Node, Stat, Version
+from ._watch import Cancel
+
+__all__ = [
+    "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
+    "UNAVAILABLE", "Cancel", "Database", "Error", "Key", "Node", "Progress", "Snapshot", "Stat", "Stream", "Version",
+    "abi_version", "live_handles",
+]

@@ -1,0 +1,138 @@
+"""What goes into a call of the library, and what comes out."""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import operator
+import os
+from contextlib import contextmanager
+from ctypes import byref, c_size_t, c_uint64, c_void_p
+from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
+
+from ._errors import OK, Error, error_of, invalid
+from ._library import DUST, JSON, CError, c
+from ._types import Bytes, Path, Request
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+def done(result: int) -> Any:
+    """Ends a result and returns its document as a Python value."""
+    if result == 0:
+        return None
+    try:
+        error = CError()
+        status = c.result_error(result, byref(error))
+        taken = c.result_take_document(result)
+        value = value_of(taken) if taken else None
+        if status != OK:
+            raise error_of(error, value)
+        return value
+    finally:
+        c.result_release(result)
+
+
+def new_handle(function: Callable[..., int], *arguments: object) -> int:
+    """Calls a function that gives a handle through its last argument."""
+    handle = c_uint64()
+    done(function(*arguments, byref(handle)))
+    return handle.value
+
+
+def value_of(handle: int) -> Any:
+    """Releases a document and returns it as a Python value."""
+    try:
+        start, length = c_void_p(), c_size_t()
+        done(c.document_text(handle, JSON, byref(start), byref(length)))
+        return json.loads(ctypes.string_at(start.value or 0, length.value))
+    finally:
+        c.document_release(handle)
+
+
+def parse(request: Request) -> int:
+    """Returns a new document."""
+    source = request if isinstance(request, str) else json.dumps(request, ensure_ascii=False)
+    data = source.encode()
+    return new_handle(c.document_parse, data, len(data), DUST)
+
+
+@contextmanager
+def document(request: Request) -> Iterator[int]:
+    """Lends a request as a document; None is none."""
+    handle = 0 if request is None else parse(request)
+    try:
+        yield handle
+    finally:
+        if handle:
+            c.document_release(handle)
+
+
+def text(value: str | bytes, name: str) -> bytes:
+    """Returns a C string, which a NUL would cut short. The library refuses lone surrogates."""
+    if not isinstance(value, (str, bytes)):
+        raise TypeError(f"{name} must be str, not {type(value).__name__}")
+    data = value.encode("utf-8", "surrogatepass") if isinstance(value, str) else value
+    if b"\0" in data:
+        raise invalid(f"{name}: embedded null byte")
+    return data
+
+
+def local_path(path: Path) -> bytes:
+    return text(os.fsencode(path), "path")
+
+
+@contextmanager
+def tree_path(path: Path) -> Iterator[bytes]:
+    """Lends a path in the database as a C string, and names it in errors."""
+    try:
+        yield text(os.fspath(path), "path")
+    except Error as error:
+        error.filename = error.filename or os.fspath(path)
+        raise
+
+
+def integer(value: int, name: str, bits: int = 64) -> int:
+    """Refuses a number of which ctypes would silently keep the low bits."""
+    value = operator.index(value)
+    if not -(1 << bits - 1) <= value < 1 << bits - 1:
+        raise invalid(f"{name}: {value} does not fit in {bits} bits")
+    return value
+
+
+def as_bytes(data: Bytes) -> bytes:
+    if isinstance(data, (int, str)):  # bytes(3) is three zeros
+        raise TypeError(f"a bytes-like object is required, not {type(data).__name__!r}")
+    return bytes(data)
+
+
+class Owner:
+    """Has a handle, which ends with close(), a with statement or the object."""
+
+    _handle = 0
+
+    def _end(self, handle: int) -> None:
+        raise NotImplementedError
+
+    def _live(self) -> int:
+        if not self._handle:
+            raise invalid(f"the {type(self).__name__.lower()} is closed")
+        return self._handle
+
+    def close(self) -> None:
+        handle, self._handle = self._handle, 0
+        if handle and not c.forked:
+            self._end(handle)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+    def __reduce_ex__(self, _: object) -> NoReturn:
+        raise TypeError(f"cannot pickle or copy a {type(self).__name__}: open it where it is used")

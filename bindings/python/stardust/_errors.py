@@ -1,0 +1,110 @@
+"""The library's errors as exceptions."""
+
+from __future__ import annotations
+
+import errno
+from typing import Any
+
+from ._library import CError
+from ._types import Report
+
+OK, INVALID_ARGUMENT, NOT_FOUND, CONFLICT, EVALUATION_FAILED = 0, 1, 2, 3, 4
+UNAVAILABLE, CLOSED, OUT_OF_MEMORY, IO, CANCELED = 5, 6, 7, 8, 9
+_NAMES = (
+    "ok", "invalid_argument", "not_found", "conflict", "evaluation_failed",
+    "unavailable", "closed", "out_of_memory", "io_error", "canceled",
+)
+
+
+class Error(OSError):
+    """What went wrong: status (a number) and its name, code, operation, errno and a message.
+
+    It is also a FileNotFoundError, FileExistsError, IsADirectoryError, NotADirectoryError,
+    PermissionError or ValueError where a call of the os module would raise that.
+    """
+
+    def __init__(self, error: CError, report: Report | None = None) -> None:
+        message = error.message.decode("utf-8", "replace")
+        super().__init__(message)
+        self.status: int = error.status
+        self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
+        self.code: str = error.code.decode()
+        self.operation: str = error.operation.decode()
+        self.report = report  # of a long call that was stopped
+        self.errno, self.strerror = _kind(error)[1], message
+
+    def __str__(self) -> str:
+        return self.strerror
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        state = {**vars(self), "filename": self.filename}
+        return _restore, (self.status, self.code, self.operation, self.strerror), state
+
+
+class NotFound(Error, FileNotFoundError):
+    pass
+
+
+class Exists(Error, FileExistsError):
+    pass
+
+
+class IsADirectory(Error, IsADirectoryError):
+    pass
+
+
+class NotADirectory(Error, NotADirectoryError):
+    pass
+
+
+class NotPermitted(Error, PermissionError):
+    pass
+
+
+class Invalid(Error, ValueError):
+    pass
+
+
+_BY_CODE: dict[str, tuple[type[Error], int]] = {
+    "name_taken": (Exists, errno.EEXIST),
+    "other_kind": (Exists, errno.EEXIST),
+    "is_a_directory": (IsADirectory, errno.EISDIR),
+    "not_a_directory": (NotADirectory, errno.ENOTDIR),
+    "not_empty": (Error, errno.ENOTEMPTY),
+    "no_space": (Error, errno.ENOSPC),
+    "read_only": (NotPermitted, errno.EROFS),
+    "key_required": (NotPermitted, errno.EACCES),
+    "wrong_key": (NotPermitted, errno.EACCES),
+}
+_BY_STATUS: dict[int, tuple[type[Error], int]] = {
+    INVALID_ARGUMENT: (Invalid, errno.EINVAL),
+    NOT_FOUND: (NotFound, errno.ENOENT),
+    CONFLICT: (Error, errno.EBUSY),
+    UNAVAILABLE: (Error, errno.ENOTSUP),
+    CLOSED: (Invalid, errno.EBADF),
+    OUT_OF_MEMORY: (Error, errno.ENOMEM),
+    CANCELED: (Error, errno.ECANCELED),
+}
+
+
+def _kind(error: CError) -> tuple[type[Error], int]:
+    by_status = _BY_STATUS.get(error.status, (Error, errno.EIO))
+    return _BY_CODE.get(error.code.decode(), by_status)
+
+
+def error_of(error: CError, report: Report | None = None) -> Error:
+    """Returns the most specific exception for an error of the library."""
+    return _kind(error)[0](error, report)
+
+
+def _restore(status: int, code: str, operation: str, message: str) -> Error:
+    return error_of(CError(status, code.encode(), operation.encode(), message.encode()))
+
+
+def invalid(message: str) -> Error:
+    """Returns the error for an argument that cannot be handed to the library."""
+    return _restore(INVALID_ARGUMENT, "", "", "invalid_argument: " + message)
+
+
+def read_only(message: str) -> Error:
+    return _restore(UNAVAILABLE, "read_only", "", "unavailable (read_only): " + message)

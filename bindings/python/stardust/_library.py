@@ -1,0 +1,139 @@
+"""The functions and structures of stardust.h, by ctypes."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
+from typing import Any
+
+DUST, JSON = 0, 1
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY = 1, 2, 4, 8
+_NAME = "libstardust.so.1"
+
+
+class CError(ctypes.Structure):
+    _fields_ = [("status", c_int32), ("code", c_char_p), ("operation", c_char_p), ("message", c_char_p)]
+
+
+class Progress(ctypes.Structure):
+    """How far a call has come; see stardust_progress in stardust.h."""
+
+    _fields_ = [(name, c_int64) for name in ("directories", "files", "chunks", "total_chunks", "bytes", "total_bytes")]
+
+
+ProgressFunction = ctypes.CFUNCTYPE(c_int, c_void_p, POINTER(Progress))
+ProblemFunction = ctypes.CFUNCTYPE(c_int, c_void_p, c_char_p, c_int, POINTER(CError))
+
+
+class CWatch(ctypes.Structure):
+    _fields_ = [("progress", ProgressFunction), ("problem", ProblemFunction), ("context", c_void_p), ("cancel", c_uint64)]
+
+
+def _prototypes() -> dict[str, list[Any]]:
+    """Returns what each function returns, followed by what it takes."""
+    handle = result = c_uint64
+    status, text, flags = c_int32, c_char_p, c_uint32
+    out, watch = POINTER(handle), POINTER(CWatch)
+    return {
+        "abi_version": [c_uint32],
+        "live_handles": [c_uint64],
+        "result_error": [status, result, POINTER(CError)],
+        "result_take_document": [handle, result],
+        "result_release": [status, result],
+        "document_parse": [result, text, c_size_t, c_int32, out],
+        "document_text": [result, handle, c_int32, POINTER(c_void_p), POINTER(c_size_t)],
+        "document_release": [status, handle],
+        "db_open": [result, text, handle, out],
+        "db_close": [result, handle],
+        "db_call": [result, handle, text, text, handle, out],
+        "db_plugin_stream_open": [result, handle, text, text, handle, out],
+        "db_info": [result, handle],
+        "db_hold_writes": [result, handle, handle, out],
+        "hold_release": [status, handle],
+        "db_backup": [result, handle, text, watch],
+        "db_check": [result, handle, watch],
+        "db_import": [result, handle, text, c_int64, handle, watch],
+        "db_export": [result, handle, c_int64, text, handle, watch],
+        "db_stat": [result, handle, text],
+        "db_list": [result, handle, text, text, c_size_t],
+        "db_open_file": [result, handle, text, out],
+        "db_create_file": [result, handle, text, flags, out],
+        "db_write_file": [result, handle, text, c_void_p, c_size_t, flags],
+        "db_make_directory": [result, handle, text, flags],
+        "db_move": [result, handle, text, text, flags],
+        "db_remove": [result, handle, text, flags],
+        "db_history": [result, handle, text],
+        "db_forget": [result, handle, handle, handle],
+        "db_compact": [result, handle, handle],
+        "db_keys": [result, handle],
+        "db_add_passphrase": [result, handle, text, text],
+        "db_add_recipient": [result, handle, text],
+        "db_remove_key": [result, handle, c_int32],
+        "db_as_of": [result, handle, c_int64, out],
+        "db_snapshot": [result, handle, out],
+        "snapshot_revision": [result, handle, POINTER(c_int64)],
+        "snapshot_call": [result, handle, text, text, handle, out],
+        "snapshot_export": [result, handle, c_int64, text, handle, watch],
+        "snapshot_stat": [result, handle, text],
+        "snapshot_list": [result, handle, text, text, c_size_t],
+        "snapshot_open_file": [result, handle, text, out],
+        "snapshot_release": [status, handle],
+        "stream_write": [result, handle, c_void_p, c_size_t],
+        "stream_finish": [result, handle],
+        "stream_read": [result, handle, c_void_p, c_size_t, POINTER(c_size_t)],
+        "stream_read_at": [result, handle, c_void_p, c_size_t, c_int64, POINTER(c_size_t)],
+        "stream_seek": [result, handle, c_int64, c_int32, POINTER(c_int64)],
+        "stream_size": [result, handle, POINTER(c_int64)],
+        "stream_close": [status, handle],
+        "cancel_new": [handle],
+        "cancel_now": [status, handle],
+        "cancel_release": [status, handle],
+    }
+
+
+def _load() -> dict[str, Any]:
+    """Loads the library that STARDUST_LIBRARY names, else the wheel's, else the system's."""
+    bundled = os.path.join(os.path.dirname(os.path.abspath(__file__)), _NAME)
+    library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
+    version = library.stardust_abi_version()
+    if not 1002 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1002 to 1999")
+    functions = {}
+    for name, (returns, *takes) in _prototypes().items():
+        function = functions[name] = getattr(library, "stardust_" + name)
+        function.restype, function.argtypes = returns, takes
+    return functions
+
+
+class _Library:
+    """Loads the library at the first call, so that a program may import this and then fork."""
+
+    forked = False
+
+    def __getattr__(self, name: str) -> Any:
+        if self.forked:
+            raise RuntimeError("stardust was used before fork(), and its threads are gone: start workers by 'spawn'")
+        if name not in _prototypes():
+            raise AttributeError(name)
+        functions = _load()
+        os.register_at_fork(after_in_child=self._forget)
+        vars(self).update(functions)
+        return functions[name]
+
+    def _forget(self) -> None:
+        vars(self).clear()
+        self.forked = True
+
+
+c = _Library()
+
+
+def abi_version() -> int:
+    """Returns the version of the C library's interface."""
+    return int(c.abi_version())
+
+
+def live_handles() -> int:
+    """Returns how many handles of the C library are open, for tests that look for leaks."""
+    return int(c.live_handles())

@@ -1,0 +1,88 @@
+"""The library's streams as raw files of the io module."""
+
+from __future__ import annotations
+
+import ctypes
+import io
+import os
+from ctypes import byref, c_int64, c_size_t
+from typing import Any
+
+from ._calls import Owner, as_bytes, done, integer
+from ._errors import invalid
+from ._library import c
+from ._types import Report
+
+
+class Stream(Owner, io.RawIOBase):
+    """An upload, with write and finish, or a reader. An upload that is closed unfinished stores nothing."""
+
+    def __init__(self, handle: int, upload: bool, source: Owner | None = None) -> None:
+        io.RawIOBase.__init__(self)
+        self._handle, self._upload = handle, upload
+        self._source = source  # which would close when nothing refers to it
+        self.mode = "wb" if upload else "rb"
+
+    def _end(self, handle: int) -> None:
+        c.stream_close(handle)
+
+    def close(self) -> None:
+        Owner.close(self)
+        io.RawIOBase.close(self)
+        self._source = None
+
+    def writable(self) -> bool:
+        return self._upload
+
+    def readable(self) -> bool:
+        return not self._upload
+
+    def seekable(self) -> bool:
+        return not self._upload
+
+    def write(self, data: Any) -> int:
+        whole = as_bytes(data)
+        done(c.stream_write(self._live(), whole, len(whole)))
+        return len(whole)
+
+    def finish(self) -> Report:
+        """Publishes what was written; returns digest, size and deduplicated."""
+        published: Report = done(c.stream_finish(self._live()))
+        return published
+
+    def readinto(self, buffer: Any) -> int:
+        length, count = memoryview(buffer).nbytes, c_size_t()
+        done(c.stream_read(self._live(), (ctypes.c_char * length).from_buffer(buffer), length, byref(count)))
+        return count.value
+
+    def read(self, size: int | None = -1) -> bytes:
+        left = max(self.size() - self.tell(), 1)  # the library refuses an upload only if it is asked for a byte
+        buffer = bytearray(left if size is None or size < 0 else min(size, left))
+        del buffer[self.readinto(buffer):]
+        return bytes(buffer)
+
+    def readall(self) -> bytes:
+        return self.read()
+
+    def read_at(self, length: int, offset: int) -> bytes:
+        """Reads up to length bytes at an offset, without moving the position."""
+        if length < 0:
+            raise invalid(f"length: {length} is negative")
+        length = min(length, self.size())
+        buffer, count = ctypes.create_string_buffer(length), c_size_t()
+        done(c.stream_read_at(self._live(), buffer, length, integer(offset, "offset"), byref(count)))
+        return buffer.raw[: count.value]
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        position = c_int64()
+        done(c.stream_seek(self._live(), integer(offset, "offset"), integer(whence, "whence", 32), byref(position)))
+        return position.value
+
+    def tell(self) -> int:
+        return self.size() if self._upload else self.seek(0, os.SEEK_CUR)
+
+    def size(self) -> int:
+        """Returns the size in bytes: of a reader the whole, of an upload what was written so far."""
+        size = c_int64()
+        done(c.stream_size(self._live(), byref(size)))
+        return size.value

@@ -1,0 +1,53 @@
+"""The shapes of arguments and results. stardust.h says what each member means."""
+
+from __future__ import annotations
+
+import os
+from typing import Any, Dict, Literal, Mapping, Optional, Sequence, TypedDict, Union
+
+Path = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
+Request = Optional[Union[str, Mapping[str, Any], Sequence[Any]]]  # a str is DUST
+Report = Dict[str, Any]
+Bytes = Union[bytes, bytearray, memoryview]
+
+
+class _Node(TypedDict):
+    entity: int
+    parent: int
+    revision: int
+    name: str
+    kind: Literal["file", "directory"]
+    size: int
+
+
+class Node(_Node, total=False):
+    """A file or directory. Only a file has a digest."""
+
+    digest: dict[str, str]
+
+
+class Stat(Node, total=False):
+    """A node with its time, as RFC 3339 writes it, if that is known."""
+
+    modified: str
+
+
+class _Version(Node):
+    path: str
+    since: int
+    until: int
+    removed: bool
+
+
+class Version(_Version, total=False):
+    """A node as it was from the revision since, up to until; that is 0 while it lasts."""
+
+    time: str
+
+
+class Key(TypedDict):
+    """One of the keys that open a database, without its secret."""
+
+    number: int
+    kind: Literal["passphrase", "age"]
+    label: str
