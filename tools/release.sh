@@ -4,6 +4,9 @@
 #   stardust_VERSION_OS_ARCH.tar.gz   the program, static, with its licence,
 #                                     man pages and completions (.zip for Windows)
 #   stardust_VERSION_OS_ARCH.cdx.json its bill of materials
+#   stardust*.deb, stardust*.rpm      the same for Linux, with the systemd unit
+#   stardustdb-*.whl, stardustdb-*.tgz   Python's and Node's packages, for this machine alone
+#   stardust-client-*.tgz             the TypeScript client
 #   SHA256SUMS
 #
 # The version is that of the commit, as Go notes it in the program. The same
@@ -27,6 +30,7 @@ build() { # GOOS GOARCH output
 	GOOS=$1 GOARCH=$2 ${GO:-go} build -trimpath -buildvcs=true -ldflags='-s -w' -o "$3" ./cmd/stardust
 }
 ${GO:-go} build -C tools/sbom -trimpath -buildvcs=false -o "$root/dist/stage/sbom" .
+${GO:-go} build -C tools/nfpm -trimpath -buildvcs=false -o "$root/dist/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 build "$(${GO:-go} env GOHOSTOS)" "$(${GO:-go} env GOHOSTARCH)" dist/stage/host
 version=$(dist/stage/host version | sed -n 's/^stardust //p')
 case $version in
@@ -60,6 +64,17 @@ for target in $targets; do
 	size=$(wc -c <"$folder/$program")
 	echo "$name: $size bytes"
 	[ "$size" -le "$largest" ] || { echo "release: that is more than $largest: see decision 0040" >&2; exit 1; }
+	[ "$os" != linux ] || NFPM=dist/stage/nfpm tools/package.sh system dist "$folder/$program" dist/stage/extra "$version" "$arch"
 done
+
+has() { # program, what is left out without it
+	command -v "$1" >/dev/null || { echo "release: left out for want of $1: $2" >&2; return 1; }
+}
+if has cc "the packages with the C library"; then
+	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage
+	if has python3 "the wheel"; then tools/package.sh python dist dist/stage/libstardust.so.1; fi
+	if has npm "the package for Node"; then tools/package.sh node dist dist/stage/libstardust.so.1; fi
+fi
+if has npm "the TypeScript client"; then tools/package.sh client dist; fi
 rm -rf dist/stage
 (cd dist && sha256sum -- * >SHA256SUMS)

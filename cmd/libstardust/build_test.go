@@ -26,10 +26,19 @@ func install(t *testing.T) *library {
 	need.Ask(t, need.CC, need.Make)
 	stage := t.TempDir()
 	l := &library{stage, filepath.Join(stage, "opt", "stardust"), t.TempDir()}
-	runIn(t, filepath.Join("..", ".."), []string{"MAKEFLAGS=", "CGO_ENABLED=1"},
-		"make", "-j2", "install", "DESTDIR="+stage, "PREFIX=/opt/stardust", "BUILD="+filepath.Join(l.dir, "build"))
+	l.make(t, "-j2", "install", "DESTDIR="+stage)
 	return l
 }
+
+// make runs the Makefile with the prefix and the build directory of the installation.
+func (l *library) make(t *testing.T, arguments ...string) string {
+	t.Helper()
+	return runIn(t, filepath.Join("..", ".."), []string{"MAKEFLAGS=", "CGO_ENABLED=1"},
+		"make", append(arguments, "PREFIX=/opt/stardust", "BUILD="+l.built())...)
+}
+
+// built returns the directory of what was built for the installation.
+func (l *library) built() string { return filepath.Join(l.dir, "build") }
 
 // installed returns the path of an installed file.
 func (l *library) installed(name string) string { return filepath.Join(l.prefix, name) }
@@ -56,7 +65,7 @@ func strict() []string {
 // programs are the arguments that compile what testdata/tests.c runs.
 func programs() []string {
 	arguments := []string{"-std=c11"}
-	for _, file := range []string{"tests", "examples", "badinput", "features", "disk", "threads", "garbage", "faulty"} {
+	for _, file := range []string{"tests", "examples", "badinput", "features", "paths", "signals", "disk", "threads", "garbage", "faulty"} {
 		arguments = append(arguments, filepath.Join("testdata", file+".c"))
 	}
 	return arguments

@@ -2,8 +2,10 @@ package main_test
 
 import (
 	"flag"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,6 +36,10 @@ func (l *library) testGuide(t *testing.T) {
 	flags := strings.Fields(runIn(t, ".", config, "pkg-config", "--cflags", "--libs", "stardust"))
 	runIn(t, dir, nil, "cc", append(append(strict(), "-std=c99", "notes.c", "-o", "notes"), flags...)...)
 	got := runIn(t, dir, []string{"LD_LIBRARY_PATH=" + l.installed("lib")}, "./notes")
+	runIn(t, dir, []string{"LD_LIBRARY_PATH=" + l.installed("lib")}, "./notes") // on the file that it left
+	if !slices.Contains(flags, "-Wl,-rpath,/opt/stardust/lib") && !slices.Contains(flags, "-Wl,-rpath,"+l.installed("lib")) {
+		t.Errorf("with the flags %q, the loader would not find the library", flags)
+	}
 	if got == want {
 		return
 	}
@@ -62,4 +68,42 @@ func (l *library) testProgram(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// The program is taken as it was built, since building it without cgo would miss the cache.
+func (l *library) testWithoutCgo(t *testing.T) {
+	stage := t.TempDir()
+	l.make(t, "install", "--assume-old=program", "GO=CGO_ENABLED=0 go", "DESTDIR="+stage)
+	files := filesIn(t, filepath.Join(stage, "opt", "stardust"))
+	if !slices.Contains(files, "bin/stardust") || slices.Contains(files, "include/stardust.h") {
+		t.Errorf("installed: %q", files)
+	}
+}
+
+func (l *library) testUninstall(t *testing.T) {
+	stage := t.TempDir()
+	run(t, "cp", "-RlP", l.stage+"/.", stage)
+	const other = "opt/stardust/bin/other"
+	if err := os.WriteFile(filepath.Join(stage, other), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	l.make(t, "uninstall", "DESTDIR="+stage)
+	if left := filesIn(t, stage); !slices.Equal(left, []string{other}) {
+		t.Errorf("left: %q", left)
+	}
+}
+
+// filesIn returns the paths of all but directories beneath one.
+func filesIn(t *testing.T, dir string) (files []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
 }

@@ -29,6 +29,11 @@ func TestLibrary(t *testing.T) {
 	beside("HeaderAndExportsAgree", l.testExports)
 	beside("TheHeaderIsPlainC", l.testHeader)
 	beside("TheProgramIsInstalledToo", l.testProgram)
+	beside("WithoutCgoTheProgramIsInstalled", l.testWithoutCgo)
+	beside("UninstallRemovesEveryFile", l.testUninstall)
+	beside("DebAndRPM", l.testSystemPackages)
+	beside("Wheel", l.testWheel)
+	beside("Tarballs", l.testTarballs)
 }
 
 // Exactly the functions in the header are exported. The compiler checks that their

@@ -29,7 +29,7 @@ func (l *library) testSanitized(t *testing.T, compiler string, needed need.Thing
 	t.Run("EveryExampleOfTheSpecPrintsWhatTheSpecSays", func(t *testing.T) {
 		compareExamples(t, run(t, program, t.TempDir(), "examples"))
 	})
-	for _, name := range []string{"badinput", "features", "disk", "threads=300"} {
+	for _, name := range []string{"badinput", "features", "paths", "signals", "disk", "threads=300"} {
 		t.Run(name, func(t *testing.T) { run(t, program, workDir(t), name) })
 	}
 	for _, fault := range faults() {
@@ -56,6 +56,7 @@ func (l *library) testArchive(t *testing.T) {
 	beside("EveryExampleOfTheSpecPrintsWhatTheSpecSays", func(t *testing.T) {
 		compareExamples(t, run(t, program, t.TempDir(), "examples"))
 	})
+	beside("SignalsReachTheProgram", func(t *testing.T) { run(t, program, workDir(t), "signals") })
 	beside("SixtyFourThreadsAndAClose", func(t *testing.T) { run(t, program, workDir(t), "threads=1000") })
 	beside("GoNeverMeetsWhatCHasInItsMemory", func(t *testing.T) {
 		runIn(t, ".", []string{"GOGC=1"}, program, workDir(t), "garbage=100") // the collector is kept busy
@@ -120,7 +121,7 @@ func TestTheLibraryUnderAddressSanitizer(t *testing.T) {
 	run(t, "go", "build", "-asan", "-buildmode=c-shared", "-o", library, ".")
 	program := filepath.Join(t.TempDir(), "tests")
 	run(t, "gcc", append(append(sanitizers(), programs()...), "-D_GNU_SOURCE", "-I", ".", library, "-lpthread", "-o", program)...)
-	for _, name := range []string{"examples", "badinput", "features", "disk", "threads=300"} {
+	for _, name := range []string{"examples", "badinput", "features", "paths", "signals", "disk", "threads=300"} {
 		t.Run(name, func(t *testing.T) { run(t, program, workDir(t), name) })
 	}
 }

@@ -7,7 +7,7 @@ int main(int argc, char **argv) {
 		const char *name;
 		void (*run)(const char *dir, const char *argument);
 	} programs[] = {
-	    {"examples", examples}, {"badinput", badinput}, {"features", features},
+	    {"examples", examples}, {"badinput", badinput}, {"features", features}, {"paths", paths}, {"signals", signals},
 	    {"disk", disk}, {"threads", threads}, {"garbage", garbage}, {"faulty", faulty},
 	};
 	const size_t count = sizeof programs / sizeof *programs;

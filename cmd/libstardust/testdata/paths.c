@@ -1,0 +1,107 @@
+/* Files by path, their history, and keys. */
+#include "common.h"
+
+/* The call must succeed with a document whose DUST text has a part. */
+#define SAYS(part, call) EXPECT(says(part, TAKE(call)))
+static int says(const char *part, stardust_document document) {
+	const char *text;
+	int found;
+	OK(stardust_document_text(document, STARDUST_DUST, &text, NULL));
+	found = strstr(text, part) != NULL;
+	if (!found) fprintf(stderr, "%s\n", text);
+	stardust_document_release(document);
+	return found;
+}
+
+static int has_code(const char *code, stardust_result result) {
+	stardust_error error;
+	int same = stardust_result_error(result, &error) != STARDUST_OK && strcmp(error.code, code) == 0;
+	stardust_result_release(result);
+	return same;
+}
+
+static stardust_result forget(stardust_db db, const char *text) {
+	stardust_document options = dust(text);
+	stardust_result result = stardust_db_forget(db, options, 0);
+	stardust_document_release(options);
+	return result;
+}
+
+static void files(stardust_db db) {
+	stardust_stream stream = 0;
+	char data[16];
+	size_t count;
+
+	OK(stardust_db_create_file(db, "/a/b", 0, &stream));
+	OK(stardust_stream_write(stream, "one", 3));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_stream_read(stream, data, 1, &count));
+	FAILS(STARDUST_NOT_FOUND, stardust_db_stat(db, "/a"));
+	SAYS("name b kind file size 3", stardust_stream_finish(stream));
+	stardust_stream_close(stream);
+
+	/* An append does not undo a write that came between. */
+	OK(stardust_db_create_file(db, "/a/b", STARDUST_APPEND, &stream));
+	OK(stardust_db_write_file(db, "a//b", "two", 3, STARDUST_APPEND));
+	FAILS(STARDUST_CONFLICT, stardust_stream_finish(stream));
+	stardust_stream_close(stream);
+
+	OK(stardust_db_make_directory(db, "/a/c/d", STARDUST_RECURSIVE));
+	OK(stardust_db_move(db, "/a/b", "/a/e", 0));
+	SAYS("name e", stardust_db_list(db, "/a", "c", 1));
+	SAYS("modified", stardust_db_stat(db, "/a/e"));
+	OK(stardust_db_open_file(db, "/a/e", &stream));
+	OK(stardust_stream_read(stream, data, sizeof data, &count));
+	EXPECT(count == 6 && memcmp(data, "onetwo", 6) == 0);
+	stardust_stream_close(stream);
+}
+
+static void refusals(stardust_db db) {
+	static const char *odd[] = {NULL, "/a/../x", "/./x", "/\xff", "/new/", "", "/"};
+	stardust_stream stream = 0;
+	size_t i;
+	for (i = 0; i < sizeof odd / sizeof *odd; i++) {
+		FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_write_file(db, odd[i], "x", 1, 0));
+		FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_create_file(db, odd[i], 0, &stream));
+		FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_move(db, "/a/e", odd[i], 0));
+	}
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_write_file(db, "/x", NULL, 1, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_write_file(db, "/x", "x", 1, STARDUST_DIRECTORY));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_open_file(db, "/a/e", NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_remove(db, "/", STARDUST_RECURSIVE));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_move(db, "/a", "/a/c/a", 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_snapshot_stat(db, "/"));
+	FAILS(STARDUST_INVALID_ARGUMENT, forget(db, "keepLast many"));
+	FAILS(STARDUST_INVALID_ARGUMENT, forget(db, "keepWithin \"6m\""));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_forget(db, 0, 0));
+	FAILS(STARDUST_NOT_FOUND, stardust_db_make_directory(db, "/x/y", 0));
+	EXPECT(has_code("name_taken", stardust_db_write_file(db, "/a/e", "x", 1, STARDUST_EXCLUSIVE)));
+	EXPECT(has_code("name_taken", stardust_db_move(db, "/a/e", "/a/c", STARDUST_EXCLUSIVE)));
+	EXPECT(has_code("is_a_directory", stardust_db_open_file(db, "/a", &stream)));
+	EXPECT(has_code("not_a_directory", stardust_db_stat(db, "/a/e/x")));
+	EXPECT(has_code("not_empty", stardust_db_remove(db, "/a", STARDUST_DIRECTORY)));
+	EXPECT(has_code("not_encrypted", stardust_db_add_passphrase(db, "secret", NULL)));
+	EXPECT(stream == 0);
+	SAYS("lastRevision 8", stardust_db_info(db));
+}
+
+void paths(const char *dir, const char *argument) {
+	uint64_t handles = stardust_live_handles();
+	char path[4096];
+	stardust_db db;
+	(void)argument;
+
+	snprintf(path, sizeof path, "%s/paths.stardust", dir);
+	db = open_objects(path);
+	files(db);
+	refusals(db);
+	OK(stardust_db_remove(db, "/a", STARDUST_RECURSIVE));
+	SAYS("since 8 until 9 removed true", stardust_db_history(db, "/a/e"));
+	SAYS("kept 1 forgotten 4", forget(db, "keepLast 1"));
+	SAYS("[]", stardust_db_history(db, "/a/e"));
+	SAYS("sizeAfter", stardust_db_compact(db, 0));
+	SAYS("[]", stardust_db_keys(db));
+	OK(stardust_db_close(db));
+	FAILS(STARDUST_CLOSED, stardust_db_stat(db, "/"));
+	FAILS(STARDUST_CLOSED, stardust_db_keys(db));
+	EXPECT(stardust_live_handles() == handles);
+}
