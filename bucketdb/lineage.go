@@ -36,8 +36,8 @@ func (c *comparison) relateExpiring(ctx context.Context, r *relation) error {
 	if err != nil {
 		return err
 	}
-	what := fmt.Sprintf("the file is at revision %d, and has forgotten %d times, the bucket at %d and %d times, and each has something the other lacks",
-		c.local.Transaction, c.local.Forgets, r.head.After.Transaction, r.head.After.Forgets)
+	what := fmt.Sprintf("the file is at revision %d, the bucket at %d, and each has committed or forgotten something that the other is not known to have",
+		c.local.Transaction, r.head.After.Transaction)
 	if common.Transaction == c.local.Transaction {
 		s, err := c.headState(ctx)
 		if err != nil {

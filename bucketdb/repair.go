@@ -60,6 +60,9 @@ type repairer struct {
 
 func (r *repairer) run(ctx context.Context, store objectstore.Store, options *CheckOptions) (err error) {
 	_, _ = io.ReadFull(r.options.random, r.writer[:]) // it never fails
+	if err := restoreGenesis(ctx, store); err != nil {
+		return err
+	}
 	for err = errTaken; errors.Is(err, errTaken) || errors.Is(err, errOvertaken); {
 		if r.check, err = runCheck(ctx, store, options); err != nil {
 			return err
@@ -76,6 +79,31 @@ func (r *repairer) run(ctx context.Context, store objectstore.Store, options *Ch
 		}
 	}
 	return err
+}
+
+// restoreGenesis writes the first object again if it is missing. The batches have the identity,
+// unless they are encrypted.
+func restoreGenesis(ctx context.Context, store objectstore.Store) error {
+	if _, err := readGenesis(ctx, store); !errors.Is(err, ErrNoDatabase) {
+		return nil // the check reports it
+	}
+	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
+		if err != nil {
+			return err
+		}
+		if _, ok := batchlog.Number(meta.Path); !ok || meta.Size <= batch.TombstoneSize || meta.Size > batch.MaxSize {
+			continue
+		}
+		data, _, err := objectstore.ReadAll(ctx, store, meta.Path)
+		if err != nil {
+			return nil // the check finds no database
+		}
+		if b, err := batch.Decode(data); err == nil {
+			_, err = store.Put(ctx, genesisPath, objectstore.Bytes(batch.Genesis{Identity: b.Identity}.Encode()), &objectstore.PutOptions{Mode: objectstore.Create})
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *repairer) mend(ctx context.Context) error {

@@ -185,3 +185,13 @@ func TestSalvageTakesWhatIsLeft(t *testing.T) {
 		mustPush(t, db, newStore())
 	}
 }
+
+func TestRepairRestoresTheFirstObject(t *testing.T) {
+	db, sound := nights(t, true)
+	store := copyOf(t, sound)
+	remove(t, store, genesisPath)
+	if report, err := Repair(t.Context(), db, store, nil); err != nil || report.Left.Damaged > 0 {
+		t.Fatalf("%+v, %v", report.Left, err)
+	}
+	mustBeReplica(t, db, mustClone(t, store))
+}

@@ -31,7 +31,7 @@ func salvageClone(ctx context.Context, e *env, from open.Place, file string, asJ
 		if asJSON {
 			err = e.PrintJSON(struct {
 				carried
-				Damaged int64      `json:"damaged"`
+				Damaged int64         `json:"damaged"`
 				Lost    []lostVersion `json:"lost,omitempty"`
 			}{carriedReport(&r.Report), r.Check.Damaged, lostVersions(r.Check)})
 		} else {

@@ -16,19 +16,19 @@ import (
 
 // fsckOutcome is a bucket's report as --json prints it.
 type fsckOutcome struct {
-	Revision     int64      `json:"revision"`
-	Batches      int64      `json:"batches"`
-	Packs        int64      `json:"packs"`
-	Chunks       int64      `json:"chunks"`
-	Payloads     int64      `json:"payloads"`
-	Transactions int64      `json:"transactions"`
-	Bytes        int64      `json:"bytes"`
-	Stored       int64      `json:"stored"`
-	Unnamed      int64      `json:"unnamed"`
-	Bundles      int64      `json:"bundles"`
-	Snapshots    int64      `json:"snapshots"`
-	Damaged      int64      `json:"damaged"`
-	Problems     []string   `json:"problems,omitempty"`
+	Revision     int64         `json:"revision"`
+	Batches      int64         `json:"batches"`
+	Packs        int64         `json:"packs"`
+	Chunks       int64         `json:"chunks"`
+	Payloads     int64         `json:"payloads"`
+	Transactions int64         `json:"transactions"`
+	Bytes        int64         `json:"bytes"`
+	Stored       int64         `json:"stored"`
+	Unnamed      int64         `json:"unnamed"`
+	Bundles      int64         `json:"bundles"`
+	Snapshots    int64         `json:"snapshots"`
+	Damaged      int64         `json:"damaged"`
+	Problems     []string      `json:"problems,omitempty"`
 	Lost         []lostVersion `json:"lost,omitempty"`
 	// Repaired counts the problems that --repair has mended.
 	Repaired int64 `json:"repaired,omitempty"`

@@ -112,13 +112,13 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		return did
 	}
 	text := "Nothing to delete"
-	if r.Packs > 0 {
-		text = tense("Deleted ", "Would delete ") + ui.Plural(r.Packs, "pack", "packs") + " (" + ui.Size(r.Bytes) + ") that nothing names"
-	} else if r.Batches > 0 {
+	switch packs := tense("Deleted ", "Would delete ") + ui.Plural(r.Packs, "pack", "packs") + " (" + ui.Size(r.Bytes) + ")"; {
+	case r.Packs > 0 && r.Repacked > 0:
+		text = packs + ", after repacking what is still needed"
+	case r.Packs > 0:
+		text = packs + " that nothing names"
+	case r.Batches > 0:
 		text = "No pack to delete"
-	}
-	if r.Repacked > 0 {
-		text += " once " + ui.Plural(r.Repacked, "thin or tiny one is", "thin or tiny ones are") + " repacked"
 	}
 	var others []string
 	if r.Named > 0 {
