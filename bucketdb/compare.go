@@ -91,6 +91,9 @@ func (c *comparison) relate(ctx context.Context, r *relation) error {
 		return nil
 	}
 	agrees, err := c.agrees(ctx, head)
+	if agrees && reaches(c.local, head.After) {
+		agrees, err = c.hasTail(ctx, head)
+	}
 	if err != nil || agrees && reaches(c.local, head.After) {
 		return err
 	}
@@ -114,8 +117,7 @@ func (c *comparison) relate(ctx context.Context, r *relation) error {
 // batch that reaches as far. It returns zero when they have diverged.
 func (c *comparison) join(ctx context.Context, k int64, at *batchlog.Batch) (from int64, previous *batchlog.Batch, err error) {
 	if at.After == c.local {
-		agrees, err := c.agrees(ctx, at)
-		if err != nil || !agrees {
+		if has, err := c.has(ctx, at); err != nil || !has {
 			return 0, nil, err
 		}
 		return k + 1, at, nil
@@ -130,8 +132,7 @@ func (c *comparison) join(ctx context.Context, k int64, at *batchlog.Batch) (fro
 		if previous, err = c.bucket.log.MustGet(ctx, from-1); err != nil {
 			return 0, nil, err
 		}
-		agrees, err := c.agrees(ctx, previous)
-		if err != nil || !agrees {
+		if has, err := c.has(ctx, previous); err != nil || !has {
 			return 0, nil, err
 		}
 	}
@@ -205,7 +206,7 @@ func (c *comparison) parted(ctx context.Context, last int64) error {
 	// The first batch that the file does not have.
 	_, at, err := c.bucket.search(ctx, last, func(l *batchlog.Batch) (bool, error) {
 		agrees, err := c.agrees(ctx, l)
-		return !agrees || !reaches(c.local, l.After), err
+		return !agrees || !reaches(c.local, l.After) || l.Number == last, err
 	})
 	if err != nil {
 		return err

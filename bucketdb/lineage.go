@@ -78,26 +78,26 @@ func wasAt(ctx context.Context, db database, local, at replica.Position, fingerp
 // contains reports whether the file has been in the state after a batch.
 func (c *comparison) contains(ctx context.Context, l *batchlog.Batch) (bool, error) {
 	was, err := wasAt(ctx, c.db, c.local, l.After, l.Summary().Fingerprint)
-	if err != nil || was || l != c.head || !reaches(c.local, l.After) || c.local.Forgets == l.After.Forgets {
-		return was, err
+	if err == nil && !was && reaches(c.local, l.After) && c.local.Forgets != l.After.Forgets {
+		was, err = c.remembers(ctx, l)
 	}
-	// There is no bookmark after a push that was killed, or made by an earlier release.
-	if id, err := c.db.ForgetID(ctx, l.After.Forgets); err != nil || id != l.Tip.Forget {
+	if err != nil || !was {
 		return false, err
 	}
-	if had, err := c.hadLast(ctx, l); err != nil || !had {
+	return c.hasTail(ctx, l)
+}
+
+// remembers reports whether the file's journal has the last forget and the last transaction of a
+// batch after which the log has forgotten nothing. There is no bookmark after a push that was
+// killed, or made by an earlier release.
+func (c *comparison) remembers(ctx context.Context, l *batchlog.Batch) (bool, error) {
+	if l.After.Forgets != c.head.After.Forgets {
+		return false, nil
+	}
+	if id, err := c.db.ForgetID(ctx, l.After.Forgets); err != nil || id != c.head.Tip.Forget {
 		return false, err
 	}
-	s, err := c.headState(ctx)
-	if err != nil {
-		return false, err
-	}
-	chunks, err := c.db.Chunks(ctx, 0, l.After.Chunk, math.MaxInt)
-	if err != nil || slices.ContainsFunc(chunks, func(chunk replica.Chunk) bool { return !s.Has(chunk) }) {
-		return false, err
-	}
-	payloads, err := c.db.Payloads(ctx, 0, l.After.Payload, math.MaxInt)
-	return !slices.ContainsFunc(payloads, func(p replica.Payload) bool { return !hasPayload(s.State, &p) }), err
+	return c.hadLast(ctx, l)
 }
 
 func hasPayload(s *batch.State, p *replica.Payload) bool {
@@ -173,30 +173,46 @@ func (c *comparison) lastCommon(ctx context.Context) (common replica.Position, e
 			note(l.After)
 		}
 	}
-	// What is forgotten on both sides only makes this stop too early.
-	_, l, err := c.bucket.search(ctx, c.head.Number, func(l *batchlog.Batch) (bool, error) {
+	// What the file has forgotten makes this stop too early.
+	_, parted, err := c.bucket.search(ctx, c.head.Number, func(l *batchlog.Batch) (bool, error) {
 		had, err := c.hadLast(ctx, l)
 		if had {
 			note(replica.Position{Transaction: l.After.Transaction})
 		}
-		return !had || l.After.Transaction >= c.local.Transaction || l.Number == c.head.Number, err
+		return !had || c.isLevel(l), err
 	})
+	level := parted // the batch that brought the file's last transaction, if any did
+	if err == nil && !c.isLevel(parted) {
+		_, level, err = c.bucket.search(ctx, c.head.Number, func(l *batchlog.Batch) (bool, error) { return c.isLevel(l), nil })
+	}
 	if err != nil {
 		return common, err
 	}
-	if l.After.Transaction <= common.Transaction {
-		note(replica.Position{Payload: l.After.Payload})
+	if had, err := c.hadLast(ctx, level); err != nil {
+		return common, err
+	} else if had {
+		note(replica.Position{Transaction: level.After.Transaction})
+	}
+	if was, err := c.contains(ctx, level); err != nil {
+		return common, err
+	} else if was {
+		note(level.After)
 	}
 	s, err := c.headState(ctx)
 	if err != nil {
 		return common, err
 	}
-	for _, records := range []map[int64][]byte{s.Records, recordsOf(&l.Rows)} {
+	for _, records := range []map[int64][]byte{s.Records, recordsOf(&level.Rows), recordsOf(&parted.Rows)} {
 		if common.Transaction, err = lastShared(ctx, c.db, records, common.Transaction); err != nil {
 			return common, err
 		}
 	}
 	return common, nil
+}
+
+// isLevel reports whether a batch reaches the file's last transaction, or is the head.
+func (c *comparison) isLevel(l *batchlog.Batch) bool {
+	return l.After.Transaction >= c.local.Transaction || l.Number == c.head.Number
 }
 
 func recordsOf(rows *replica.Rows) map[int64][]byte {
@@ -249,15 +265,15 @@ func sameCommit(a, b []byte) bool {
 }
 
 // ownPayload describes a payload after a row that a file has without a name and a state lacks, or
-// returns "".
+// returns "". The state must have had the file's transactions, and so all before what they name.
 func ownPayload(ctx context.Context, db database, s *batch.State, after int64) (string, error) {
 	unnamed, err := db.Unnamed(ctx)
 	if err != nil || len(unnamed) == 0 {
 		return "", err
 	}
 	payloads, err := db.Payloads(ctx, after, math.MaxInt64, math.MaxInt)
-	for i := range payloads {
-		if p := &payloads[i]; unnamed[p.Row] && !hasPayload(s, p) {
+	for i := len(payloads) - 1; i >= 0 && unnamed[payloads[i].Row]; i-- {
+		if p := &payloads[i]; !hasPayload(s, p) {
 			return fmt.Sprintf("only the file has payload %v, which has no name", p.Digest), nil
 		}
 	}

@@ -235,15 +235,15 @@ func (r *repairer) rebase(ctx context.Context) error {
 
 // level pushes the file, and returns its state with the places that are sound and will stay.
 func (r *repairer) level(ctx context.Context) (s *batch.State, err error) {
-	c := comparison{bucket: r.bucket, db: r.db}
-	if c.local, err = r.db.Position(ctx); err != nil {
+	local, err := r.db.Position(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if has, err := c.contains(ctx, r.last); err != nil || !has {
+	if has, err := wasAt(ctx, r.db, local, r.last.After, r.last.Summary().Fingerprint); err != nil || !has {
 		return nil, cmp.Or(err, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log", ErrBehind, r.last.After.Transaction))
 	}
 	known := r.check.state.State
-	r.goal, r.wrote = c.local, func(l *batchlog.Batch) {
+	r.goal, r.wrote = local, func(l *batchlog.Batch) {
 		rows := *l.Batch
 		rows.Rows.Removal = nil // only the places are needed
 		_ = known.Apply(&rows)

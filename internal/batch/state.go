@@ -84,9 +84,7 @@ func (s *State) Has(c replica.Chunk) bool {
 // Apply applies the next batch. If that has a Snapshot, Replace comes next. The error wraps
 // ErrCorrupt, and leaves the state unusable.
 func (s *State) Apply(b *Batch) error {
-	if b.Abandons {
-		maps.DeleteFunc(s.Chunks, func(row int64, _ *Chunk) bool { return row > b.Before.Chunk })
-	}
+	s.Abandon(b)
 	if r := b.Rows.Removal; r != nil {
 		if err := s.remove(r); err != nil {
 			return err
@@ -98,6 +96,14 @@ func (s *State) Apply(b *Batch) error {
 	}
 	s.Position, s.Forget = b.After, b.Tip.Forget
 	return s.ApplyMoves(b)
+}
+
+// Abandon is the part of Apply that drops the chunks of a push that did not finish.
+func (s *State) Abandon(b *Batch) {
+	if b.Abandons {
+		maps.DeleteFunc(s.Chunks, func(row int64, _ *Chunk) bool { return row > b.Before.Chunk })
+		s.Position.Chunk = min(s.Position.Chunk, b.Before.Chunk)
+	}
 }
 
 // ApplyMoves is the part of Apply that leaves the rows as they are.
@@ -219,22 +225,29 @@ func (s *State) named(id int64) func(yield func(digest.Digest) bool) {
 	}
 }
 
-// Truncate drops the transactions after a revision, which must be readable, and the content
-// after what the others name and after a position.
-func (s *State) Truncate(revision int64, least replica.Position) {
-	maps.DeleteFunc(s.Records, func(id int64, _ []byte) bool { return id > revision })
+// LastNamed returns the row of the last payload that a transaction names, or zero.
+func (s *State) LastNamed() (last int64) {
 	named := make(map[digest.Digest]bool)
-	end := replica.Position{Chunk: least.Chunk, Payload: least.Payload, Forgets: s.Position.Forgets}
 	for id := range s.Records {
-		end.Transaction = max(end.Transaction, id)
 		for d := range s.named(id) {
 			named[d] = true
 		}
 	}
 	for row, p := range s.Payloads {
 		if named[p.Digest] {
-			end.Payload = max(end.Payload, row)
+			last = max(last, row)
 		}
+	}
+	return last
+}
+
+// Truncate drops the transactions after a revision, which must be readable, and the content
+// after what the others name and after a position.
+func (s *State) Truncate(revision int64, least replica.Position) {
+	maps.DeleteFunc(s.Records, func(id int64, _ []byte) bool { return id > revision })
+	end := replica.Position{Chunk: least.Chunk, Payload: max(least.Payload, s.LastNamed()), Forgets: s.Position.Forgets}
+	for id := range s.Records {
+		end.Transaction = max(end.Transaction, id)
 	}
 	maps.DeleteFunc(s.Payloads, func(row int64, _ *replica.Payload) bool { return row > end.Payload })
 	for _, p := range s.Payloads {
