@@ -28,26 +28,53 @@ func needsState(l *batchlog.Batch) bool {
 // reload gives a file that is behind the log's state, without going through the batches between.
 // The file keeps the chunks that it has.
 func (p *puller) reload(ctx context.Context, r *relation) (err error) {
-	s, at := r.state, p.options.At
-	switch {
-	case at != 0 && at == p.local.Transaction:
+	if p.options.At != 0 {
+		return p.reloadRevision(ctx, r.head)
+	}
+	s := r.state
+	if s == nil {
+		if s, err = p.bucket.load(ctx, r.head); err != nil {
+			return err
+		}
+	}
+	return p.fetchState(ctx, s, r.head)
+}
+
+// reloadRevision is reload up to the revision of the options, as it was before later forgets.
+func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error {
+	at := p.options.At
+	if at == p.local.Transaction {
 		return nil
-	case at != 0:
-		if s, err = p.bucket.loadUpTo(ctx, r.head, at); err == nil {
+	}
+	from := func(base batch.Base) error {
+		s, err := p.bucket.loadUpTo(ctx, base, head, at)
+		if err == nil {
 			err = checkKept(s.Gaps, at)
 		}
-		if err == nil {
-			s.Truncate(at, p.local)
-			err = s.about(r.head, s.Check())
+		if err != nil {
+			return err
 		}
-	case s == nil:
-		s, err = p.bucket.load(ctx, r.head)
+		s.Truncate(at, p.local)
+		if err := s.about(head, s.Check()); err != nil {
+			return err
+		}
+		return p.fetchState(ctx, s, head)
 	}
+	trusted, err := p.bucket.trustedBase(ctx, head)
 	if err != nil {
 		return err
 	}
-	p.last, p.group = r.head, group{}
-	err = p.takeState(ctx, s.State, func(chunks []replica.Chunk, to draft) error {
+	// GC deletes packs before it writes the tombstone that makes its base trusted, if it ever does.
+	if err = from(trusted); errors.Is(err, ErrDamaged) && trusted != head.Base {
+		err = from(head.Base)
+	}
+	return err
+}
+
+// fetchState gives the file a state, whose places are those after the head.
+func (p *puller) fetchState(ctx context.Context, s *logState, head *batchlog.Batch) error {
+	p.last, p.group = head, group{}
+	err := p.takeState(ctx, s.State, func(chunks []replica.Chunk, to draft) error {
 		if p.partial {
 			to.LeaveAll(locator(s.State))
 			return nil

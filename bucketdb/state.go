@@ -128,20 +128,18 @@ func (b *bucket) load(ctx context.Context, head *batchlog.Batch) (*logState, err
 	return s, s.about(head, s.Check())
 }
 
-// loadUpTo returns the rows of the first batch that has a revision, before what was forgotten
-// later, in the places that they have after the head.
-func (b *bucket) loadUpTo(ctx context.Context, head *batchlog.Batch, revision int64) (*logState, error) {
-	base, err := b.trustedBase(ctx, head)
-	if err != nil {
-		return nil, err
-	}
+// loadUpTo returns the rows of the first batch from a base on that has a revision, before what was
+// forgotten later, in the places that they have after the head.
+func (b *bucket) loadUpTo(ctx context.Context, base batch.Base, head *batchlog.Batch, revision int64) (*logState, error) {
 	s, err := b.stateAt(ctx, base)
 	if err != nil {
 		return nil, err
 	}
 	err = s.each(ctx, head, func(l *batchlog.Batch) error {
 		if s.Position.Transaction >= revision {
-			return s.about(l, s.ApplyMoves(l.Batch))
+			s.Abandon(l.Batch) // their numbers are used again
+			// What was forgotten since is not moved, and stays in a retired pack until that is deleted.
+			return s.about(l, s.ApplyMoves(&batch.Batch{Packs: l.Packs, Moves: l.Moves}))
 		}
 		return s.apply(ctx, l)
 	})

@@ -1,0 +1,52 @@
+package bucketdb
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/storetest"
+)
+
+// TestAKilledGCLeavesARevisionWholeOrForgotten kills a GC at each of its writes to the log: between
+// two batches of moves, and before the tombstone that makes its base trusted.
+func TestAKilledGCLeavesARevisionWholeOrForgotten(t *testing.T) {
+	for writes, whole := range []bool{true, true, false, false} {
+		db, store := newDB(t), newStore()
+		var old stardust.Record
+		for i, name := range []string{"a", "b"} {
+			put(t, db, "kept "+name, noise.Bytes(uint64(i), 40_000))
+			old = put(t, db, name, noise.Bytes(uint64(10+i), 40_000))
+			mustPush(t, db, store)
+		}
+		put(t, db, "a", nil)
+		put(t, db, "b", nil)
+		forget(t, db, 1)
+		mustPush(t, db, store)
+		left := writes
+		dying := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (f storetest.Fault) {
+			if op == objectstore.OpPut && strings.HasPrefix(string(path), batchlog.Prefix) {
+				left--
+			}
+			if left < 0 {
+				f.Before = errKilled
+			}
+			return f
+		}})
+		if _, err := GC(t.Context(), dying, &GCOptions{Grace: -1, Workers: 1, packSize: 1}); !errors.Is(err, errKilled) {
+			t.Fatalf("the GC was not killed: %v", err)
+		}
+		path := filepath.Join(need.FastDir(t), "old")
+		_, err := Clone(t.Context(), store, path, &PullOptions{At: old.Revision})
+		if whole && (err != nil || !bytes.Equal(content(t, openDB(t, path), "a"), noise.Bytes(10, 40_000))) || !whole && !errors.Is(err, stardust.StatusNotFound) {
+			t.Errorf("after %d writes: %v", writes, err)
+		}
+	}
+}
