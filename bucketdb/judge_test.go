@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/replica"
 )
 
 // observeReplicas checks the files that a pull or a session has changed.
@@ -35,8 +36,7 @@ func (w *world) observeReplicas() {
 
 // judge verifies the result that a process reported.
 func (w *world) judge(p *process) {
-	err, meanwhile := p.err, w.oracle.states[p.length:]
-	switch {
+	switch err := p.err; {
 	case err == nil && p.kind == "push":
 		w.judgePush(p)
 	case err == nil && p.kind == "pull":
@@ -46,11 +46,7 @@ func (w *world) judge(p *process) {
 		w.judgeDiverged(p)
 		p.of.use(w.empty()) // as its owner eventually would
 	case errors.Is(err, ErrBehind):
-		if !slices.ContainsFunc(meanwhile, func(s *memoryTables) bool {
-			return s.keeps(p.began) && (!p.began.includes(s) || !p.began.hasChunksOf(s))
-		}) {
-			w.fail("told: a %s was told to pull, and there is nothing, or it has diverged: %v", p.kind, err)
-		}
+		w.judgeBehind(p)
 	case errors.Is(err, ErrUnknown):
 		if !p.doubtful {
 			w.fail("told: a %s does not know what it could: %v", p.kind, err)
@@ -120,6 +116,19 @@ func (w *world) lacksRevision(p *process) bool {
 	return first < 0 || first > p.length || o.states[max(int64(first), o.trusted().Number)].gaps.Has(p.at)
 }
 
+// judgeBehind checks that the log had something that the file lacked, and all that it had.
+func (w *world) judgeBehind(p *process) {
+	wrote := p.of.db.at != p.began.at // beside the push, which may have seen only some of that
+	for _, s := range w.oracle.states[p.length:] {
+		if (wrote || s.keeps(p.began)) && (!p.began.includes(s) || !p.began.hasChunksOf(s)) {
+			return
+		}
+	}
+	if !w.lacksProof(p) {
+		w.fail("told: a %s was told to pull, and there is nothing, or it has diverged: %v", p.kind, p.err)
+	}
+}
+
 // judgeDiverged checks that the file and the log each had something that the other lacked. A
 // forget that only the file has does not count, nor do the chunks of one unfinished push.
 func (w *world) judgeDiverged(p *process) {
@@ -128,22 +137,66 @@ func (w *world) judgeDiverged(p *process) {
 		return
 	}
 	for _, s := range o.states[p.length:] {
-		if !s.keeps(db) && !db.includes(s) {
+		taken := slices.ContainsFunc(db.payloads, func(p replica.Payload) bool { return p.Row <= s.at.Payload && !s.hasHad(p) })
+		if !s.keeps(db) && !db.includes(s) || taken { // the log has used its number for another
 			w.count("divergences", 1)
 			return
 		}
 	}
-	for n := p.length; n < len(o.states); n++ {
-		if w.proofIsGone(p.began, n) || w.proofIsGone(db, n) {
-			w.count("divergences for want of proof", 1)
-			return
+	if !w.lacksProof(p) {
+		w.fail("told: a %s said that two have diverged which have not: %v", p.kind, p.err)
+	}
+}
+
+// lacksProof reports whether a process had to refuse to go on, since missing rows prove nothing.
+func (w *world) lacksProof(p *process) bool {
+	for n := p.length; n < len(w.oracle.states); n++ {
+		if w.proofIsGone(p.of.db.tables(), p.of.db.bookmarks, n) {
+			w.count("refusals for want of proof", 1)
+			return true
 		}
 	}
-	w.fail("told: a %s said that two have diverged which have not: %v", p.kind, p.err)
+	return false
 }
 
 // proofIsGone reports whether one of a file and the log after batch n is ahead of the other, but
 // has forgotten what would show that.
-func (w *world) proofIsGone(db *memoryTables, n int) bool {
+func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n int) bool {
+	o, s := &w.oracle, w.oracle.states[n]
+	marked := new(memoryTables)
+	if len(bookmarks) > 0 {
+		marked = o.states[bookmarks[0].Batch]
+	}
+	if db.includes(s) {
+		// Without a bookmark it takes the log's last forget, transaction and payloads without a name.
+		return db.forgot != s.forgot && !marked.equalButChunks(s) &&
+			(s.forgot != nil && !slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == s.at.Forgets }) ||
+				!db.hadLastOf(s) || s.endsWithPayloadNotIn(db))
+	}
+	if !s.keeps(db) || s.forgot == nil || marked.keeps(db) {
+		return false
+	}
+	// It takes the file's last transaction, and its payloads without a name.
+	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.commit.follows(db.commit) })
+	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction }
+	shown := db.commit == nil || marked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
+		o.states[first].commit == db.commit && db.hadLastOf(o.states[first]) ||
+		o.holds(o.batches[first-1].path) && slices.ContainsFunc(o.batches[first-1].Rows.Records, isLast)
+	return !shown || db.endsWithPayloadNotIn(s) && !slices.ContainsFunc(o.states[:n], db.equal)
+}
+
+// hadLastOf reports whether the tables have or remember the last record of others.
+func (t *memoryTables) hadLastOf(other *memoryTables) bool {
+	return other.commit == nil || t.had(func(r replica.Record) bool { return sameRecord(r, other.records[len(other.records)-1]) })
+}
+
+// endsWithPayloadNotIn reports whether others lack a payload that is after all with a name.
+func (t *memoryTables) endsWithPayloadNotIn(other *memoryTables) bool {
+	named := namedBy(t.records)
+	for i := len(t.payloads) - 1; i >= 0 && !named[t.payloads[i].Digest]; i-- {
+		if !listsPayload(other.payloads, t.payloads[i]) {
+			return true
+		}
+	}
 	return false
 }

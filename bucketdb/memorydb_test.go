@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -207,10 +208,15 @@ func (d *memoryDB) view(_ context.Context, fn func(database) error) error { retu
 // Sealed implements database.
 func (d *memoryDB) Sealed() bool { return d.sealed }
 
+var errPlainImage = errors.New("the tables of an encrypted file would lie on the disk in plain")
+
 // WriteImage implements database: an image is the records, one after the other.
 func (d *memoryDB) WriteImage(_ context.Context, path string) (replica.Position, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.sealed {
+		return d.at, errPlainImage
+	}
 	data, err := json.Marshal(d.records)
 	if err != nil {
 		return d.at, err
@@ -219,6 +225,9 @@ func (d *memoryDB) WriteImage(_ context.Context, path string) (replica.Position,
 }
 
 func (d *memoryDB) OpenImage(path string) (transactions, error) {
+	if d.sealed {
+		return nil, errPlainImage
+	}
 	image := new(memoryImage)
 	data, err := os.ReadFile(path)
 	if err == nil {

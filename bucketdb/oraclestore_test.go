@@ -30,6 +30,7 @@ func (w *world) observe() {
 		if w.oracle.objects[path] = data; err != nil {
 			delete(w.oracle.objects, path)
 		}
+		w.isEncrypted(path, data)
 		n, inLog := batchlog.Number(path)
 		switch {
 		case inLog && n > w.oracle.last().Number:
@@ -42,6 +43,16 @@ func (w *world) observe() {
 	}
 	w.touched = nil
 	w.neededIsThere()
+}
+
+// isEncrypted checks that the store of an encrypted world does not show an object's bytes.
+func (w *world) isEncrypted(path objectstore.Path, data []byte) {
+	if w.key == nil || len(data) == 0 {
+		return
+	}
+	if stored, _, err := objectstore.ReadAll(context.Background(), w.raw, path); err != nil || bytes.Contains(stored, data) {
+		w.fail("encrypted: %s is not: %v", path, err)
+	}
 }
 
 // age finds the batches that the running GCs may take for old.

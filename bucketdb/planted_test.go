@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,28 +20,57 @@ type bug struct {
 	file, right, wrong string
 }
 
+const (
+	ofPushes, ofLive = "TestSimulation", "TestSimulationOfLiveDatabases"
+	appending        = "internal/batchlog/append.go"
+)
+
 func bugs() []bug {
-	const pushes, live = "TestSimulation", "TestSimulationOfLiveDatabases"
-	const appending = "internal/batchlog/append.go"
 	return []bug{
-		{"a lost race counts as won", pushes, appending, "bytes.Equal(there, sent)", "bytes.Equal(there, there)"},
+		{"a lost race counts as won", ofPushes, appending, "bytes.Equal(there, sent)", "bytes.Equal(there, there)"},
 		{
-			"batches replace what is there", pushes, appending,
+			"batches replace what is there", ofPushes, appending,
 			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
-		{"a batch that may still arrive counts as failed", pushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
-		{"rows name chunks that are not written yet", pushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
-		{"a push forgets the horizon", pushes, "bucket.go", "next.Identity, next.Previous = b.identity, last.Sum", "next.Identity, next.Previous, next.Horizon = b.identity, last.Sum, 0"},
-		{"a lost pack counts as written", pushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},
-		{"names of packs ignore the horizon", pushes, "packer.go", "uint64(horizon)+1", "0"},
-		{"GC writes no horizon", pushes, "gc.go", "for len(c.garbage) > 0 {", "for false {"},
-		{"GC deletes what was named meanwhile", pushes, "gc.go", "delete(c.garbage, p.Name)", ""},
-		{"GC deletes nothing", pushes, "gc.go", "err = c.remove(ctx);", ""},
-		{"an unknown outcome is reported as not written", live, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
-		{"a write that only the bucket has is reported as not written", live, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
-		{"a write is refused on stale state", live, "upstream.go", "return outcome(l.latest(ctx))", "return nil"},
-		{"a file that fell behind counts as current", live, "upstream.go", "if before != l.end() {", "if false {"},
-		{"a sync ends after one batch", live, "upstream.go", "came && err == nil; {", "came && err == nil; came = false {"},
+		{"a batch that may still arrive counts as failed", ofPushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
+		{"rows name chunks that are not written yet", ofPushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
+		{"a push forgets the horizon", ofPushes, "bucket.go", "next.Identity, next.Previous = b.identity, last.Sum", "next.Identity, next.Previous, next.Horizon = b.identity, last.Sum, 0"},
+		{"a lost pack counts as written", ofPushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},
+		{"names of packs ignore the horizon", ofPushes, "packer.go", "uint64(horizon)+1", "0"},
+		{"GC writes no horizon", ofPushes, "gc.go", "for len(c.garbage) > 0 {", "for false {"},
+		{"GC deletes what was named meanwhile", ofPushes, "gc.go", "delete(c.garbage, p.Name)", ""},
+		{"GC deletes nothing", ofPushes, "gc.go", "err = c.remove(ctx);", ""},
+		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
+		{"a write that only the bucket has is reported as not written", ofLive, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
+		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.latest(ctx))", "return nil"},
+		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.end() {", "if false {"},
+		{"a sync ends after one batch", ofLive, "upstream.go", "came && err == nil; {", "came && err == nil; came = false {"},
+	}
+}
+
+func bugsOfExpiry() []bug {
+	const expire = "err := c.expire(ctx);"
+	return []bug{
+		{
+			"batches are deleted", ofPushes, "internal/batchlog/tombstone.go",
+			"_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)", "err := l.store.Delete(ctx, Path(t.Number))",
+		},
+		{"any tombstone counts as that of the batch sent", ofPushes, appending, "expired.Sum == batch.Sum(sent)", "expired.Number == n"},
+		{"tombstones come before the base", ofPushes, "gc.go", expire, "err := errors.Join(c.sweep(ctx), c.expire(ctx));"},
+		{"a base is committed without its snapshot", ofPushes, "gc_expiry.go", "e.object); err != nil {", "e.object); err != nil && false {"},
+		{"snapshots after the base are deleted", ofPushes, "gc_sweep.go", "if n <= base.Number &&", "if base.Number > 0 &&"},
+		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.same(n, there, data)", "return l.same(n, there, nil)"},
+		{"packs are deleted before they are retired", ofPushes, "gc.go", expire, "err := errors.Join(c.remove(ctx), c.expire(ctx));"},
+		{"a writer trusts that the log has its chunks", ofPushes, "compare_tail.go", "case mark.State ==", "case true, mark.State =="},
+		{"a replica trusts that it has the log's chunks", ofPushes, "reload.go", "ownChunks[c.Row] = s.Has(c);", "ownChunks[c.Row] = s.Chunks[c.Row] != nil;"},
+		{"any snapshot of a number counts as the one that the log names", ofPushes, "layout.go", "snapshotPath(n), sum[:16])", "snapshotPath(n), make([]byte, 16))"},
+		{"content in the base's own batch is not moved", ofPushes, "gc_repack.go", "inLog && n <= e.base.Number:", "inLog && n < e.base.Number:"},
+		{"a forget beside a push goes unnoticed", ofPushes, "push.go", "err == nil && now.Forgets != at.Forgets", "err == nil && now.Forgets < at.Forgets"},
+		{"forgotten rows count as common", ofPushes, "lineage.go", "\treturn c.hadLast(ctx, l)\n", "\treturn true, nil\n"},
+		{"what a tombstone stands for counts as common", ofPushes, "lineage.go", "if l.After.Transaction == 0 {", "if l.After.Transaction == 0 || l.Expired != nil {"},
+		{"snapshots are not encrypted", ofPushes, "encryptedstore.go", "return strings.HasPrefix(", "return strings.HasPrefix(string(path), snapshotPrefix) || strings.HasPrefix("},
+		{"GC has no grace period", ofPushes, "gc_expiry.go", "now.Sub(t) >= c.options.Grace", "!now.Before(t)"},
+		{"purged content stays in packs that are not thin", ofPushes, "gc_repack.go", "case e.erases && p.waste > 0:", "case false:"},
 	}
 }
 
@@ -50,7 +80,7 @@ func bugs() []bug {
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	violation := regexp.MustCompile(`seed \d+: .{1,120}`)
-	for _, b := range bugs() {
+	for _, b := range slices.Concat(bugs(), bugsOfExpiry()) {
 		t.Run(b.name, func(t *testing.T) {
 			overlay := b.plant(t)
 			if os.Getenv("STARDUST_LONG") == "" {

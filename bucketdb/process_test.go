@@ -188,7 +188,7 @@ func (w *world) problem(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// A push that goes on for a snapshot may lose a race.
-	if errors.Is(err, ErrDamaged) || isFalseAlarm(err) && !strings.HasPrefix(err.Error(), "everything was pushed") {
+	if errors.Is(err, ErrDamaged) || errors.Is(err, errPlainImage) || isFalseAlarm(err) && !strings.HasPrefix(err.Error(), "everything was pushed") {
 		w.violation = "told: " + err.Error()
 	}
 }

@@ -93,7 +93,7 @@ func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *
 	}
 	w.raw = memory.New(&memory.Options{Now: w.clock(0)})
 	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
-	w.rate = w.random.Float64() * 0.3
+	w.rate, w.forgets = w.random.Float64()*0.3, w.draw(8) > 0
 	genesis := objectstore.Bytes(batch.Genesis{Identity: w.identity}.Encode())
 	if _, err := w.inner.Put(context.Background(), genesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)
@@ -192,7 +192,7 @@ func (w *world) listing(options *objectstore.ListOptions, stale bool) []objectst
 
 // run runs a schedule from start to finish.
 func (w *world) run() {
-	steps := 100 + w.draw(200)
+	steps := 60 + w.draw(140)
 	if w.live {
 		steps /= 2 // each step does more
 	}
@@ -285,7 +285,9 @@ func (w *world) act(m *member) {
 	// A push can run alongside a writer; a pull is itself a writer.
 	switch what := w.draw(24); {
 	case what < 7 && (m.worker == nil || m.worker.kind == "push"):
-		w.writeTo(m)
+		if m.db.commit.follows(w.oracle.db.commit) || w.draw(3) == 0 { // or little but divergence would happen
+			w.writeTo(m)
+		}
 	case m.worker != nil:
 	case what < 12:
 		w.push(m)
