@@ -56,6 +56,7 @@ type bench struct {
 	rows    []row
 
 	soakTime time.Duration
+	nights   int
 }
 
 func run() error {
@@ -71,13 +72,20 @@ func run() error {
 	page := flag.String("page", "", "write the results into this Markdown file, between its markers")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
+	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
 	flag.Parse()
 	if min(b.rounds, b.objects, b.files) < 1 {
 		return errors.New("-rounds, -objects and -files must be at least 1")
 	}
+	if b.nights < 2 {
+		return errors.New("-nights must be at least 2")
+	}
 	all := cases()
-	if strings.HasPrefix(*only, "soak") {
+	switch {
+	case strings.HasPrefix(*only, "soak"):
 		all = soakCases()
+	case strings.HasPrefix(*only, "nights"):
+		all = nightsCases()
 	}
 	chosen := slices.DeleteFunc(all, func(c benchCase) bool { return !strings.Contains(c.name, *only) })
 	if len(chosen) == 0 {

@@ -27,8 +27,9 @@ const (
 
 // versitygw is an S3 server in a process of its own, over a directory.
 type versitygw struct {
-	endpoint string
-	process  *exec.Cmd
+	endpoint  string
+	bucketDir string // has a file for each object
+	process   *exec.Cmd
 }
 
 // startVersitygw starts a server with an empty bucket; nil when versitygw is not
@@ -56,7 +57,7 @@ func (b *bench) startVersitygw() (*versitygw, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	server := &versitygw{"http://" + address, cmd}
+	server := &versitygw{"http://" + address, filepath.Join(dir, benchBucket), cmd}
 	err = waitForListener(b.ctx, address)
 	if err == nil {
 		_, err = server.client().CreateBucket(b.ctx, &awss3.CreateBucketInput{Bucket: aws.String(benchBucket)})
