@@ -39,7 +39,7 @@ func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowe
 	case flags&^allowed != 0:
 		return place{}, refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 	}
-	return place{d.db, d.db.Objects(), C.GoString(path)}, nil
+	return place{d.db, d.db.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -50,7 +50,18 @@ func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place,
 	case path == nil:
 		return place{}, isNull("path")
 	}
-	return place{s.of.db, s.view.Objects(), C.GoString(path)}, nil
+	return place{s.of.db, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+}
+
+// withoutDots drops each "." of a path, which programs write for the root or in front of a name.
+func withoutDots(path string) string {
+	names := strings.Split(path, "/")
+	for i, name := range names {
+		if name == "." {
+			names[i] = ""
+		}
+	}
+	return strings.Join(names, "/")
 }
 
 func (p place) tree() stardust.Tree { return p.objects.Tree() }

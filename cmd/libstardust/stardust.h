@@ -43,11 +43,10 @@
  *
  * Signals. The library's threads block the signals that others send, so those
  * reach the program's threads, and sigwait() and signalfd() work. The exceptions
- * are SIGCHLD, SIGPROF and SIGURG: take those with a handler. Install every handler
- * with SA_ONSTACK, since it may run during a call, on a small stack; it must not
- * call the library. Calls never fail with EINTR. The library has handlers for
- * SIGSEGV, SIGBUS, SIGFPE, SIGPIPE and SIGURG; one that replaces them must pass on
- * what is not its own.
+ * are SIGCHLD, SIGPROF, SIGURG and SIGRTMIN: take those with a handler. Install
+ * every handler with SA_ONSTACK, since it may run during a call, on a small stack; it
+ * must not call the library. The library has handlers for SIGSEGV, SIGBUS, SIGFPE,
+ * SIGPIPE and SIGURG; one that replaces them must pass on what is not its own.
  */
 #ifndef STARDUST_H
 #define STARDUST_H
@@ -329,7 +328,7 @@ stardust_result stardust_db_export(stardust_db db, int64_t entity, const char *t
 
 /*
  * A path in the tree is names divided by "/", from the root; leading and doubled
- * slashes don't matter. A name is UTF-8 of at most 4096 bytes, and neither "." nor
+ * slashes and "." don't matter. A name is UTF-8 of at most 4096 bytes, and not
  * "..". Symbolic links are not followed. These calls need the objects plugin, and
  * each write is one commit.
  *

@@ -41,7 +41,7 @@ static void files(stardust_db db) {
 
 	/* An append does not undo a write that came between. */
 	OK(stardust_db_create_file(db, "/a/b", STARDUST_APPEND, &stream));
-	OK(stardust_db_write_file(db, "a//b", "two", 3, STARDUST_APPEND));
+	OK(stardust_db_write_file(db, "./a//b", "two", 3, STARDUST_APPEND));
 	FAILS(STARDUST_CONFLICT, stardust_stream_finish(stream));
 	stardust_stream_close(stream);
 
@@ -56,7 +56,7 @@ static void files(stardust_db db) {
 }
 
 static void refusals(stardust_db db) {
-	static const char *odd[] = {NULL, "/a/../x", "/./x", "/\xff", "/new/", "", "/"};
+	static const char *odd[] = {NULL, "/a/../x", "/\xff", "/new/", "/new/.", "", "/"};
 	stardust_stream stream = 0;
 	size_t i;
 	for (i = 0; i < sizeof odd / sizeof *odd; i++) {
