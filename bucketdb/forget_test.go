@@ -514,33 +514,3 @@ func TestAPushBesideAWriterThatForgets(t *testing.T) {
 		mustBeReplica(t, db, mustClone(t, store))
 	}
 }
-
-func TestAKilledPushMakesNobodyDiverged(t *testing.T) {
-	db, store := newDB(t), newStore()
-	put(t, db, "a", []byte("first"))
-	mustPush(t, db, store)
-	other, follower := mustClone(t, store), mustClone(t, store)
-	fill(t, db)
-	ctx, kill := context.WithCancel(t.Context())
-	options := small()
-	options.Progress = func(p Progress) {
-		if p.Batches > 0 {
-			kill()
-		}
-	}
-	if _, err := Push(ctx, db, store, options); !errors.Is(err, context.Canceled) {
-		t.Fatalf("the push was not killed: %v", err)
-	}
-	mustPull(t, follower, store)
-	put(t, other, "b", []byte("another's"))
-	if report := mustPull(t, other, store); !report.Unpushed {
-		t.Errorf("pull: %+v", report)
-	}
-	mustPush(t, other, store)
-	mustPull(t, follower, store)
-	mustBeReplica(t, other, follower)
-	if report := collectAll(t, store); report.Packs == 0 {
-		t.Errorf("the abandoned chunks stay: %+v", report)
-	}
-	mustBeReplica(t, other, mustClone(t, store))
-}

@@ -208,7 +208,7 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 			e.Printf("revision %-8d %s  %s\n", r.ID, revisionTimestamp(s, r.ID, r.Time), fate)
 		}
 	}
-	if report.Forgotten == 0 && report.Payloads == 0 && report.Paths == nil {
+	if report.Forgotten == 0 && report.Payloads+report.Chunks == 0 && report.Paths == nil {
 		e.Printf("Nothing to forget: %s kept.\n", ui.Plural(report.Kept, "revision is", "revisions are"))
 		return nil
 	}

@@ -117,7 +117,7 @@ func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetti
 			f.Spared = append(f.Spared, id)
 		}
 	}
-	return f, v.findPayloads(f, candidates)
+	return f, v.findPayloads(f, candidates, except.Unnamed)
 }
 
 // findGaps joins the existing gaps with the transactions that are not kept.
@@ -218,12 +218,17 @@ func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) 
 }
 
 // findPayloads lists the payloads to remove, and those of their chunks that no other
-// payload has.
-func (v *View) findPayloads(f *Forgetting, going map[int64]bool) error {
-	if len(going) == 0 {
+// payload has. With loose, the chunks of unfinished uploads and pushes, which none has, go too.
+func (v *View) findPayloads(f *Forgetting, going map[int64]bool, loose bool) error {
+	if len(going) == 0 && !loose {
 		return nil
 	}
 	chunks := make(map[int64]bool)
+	if loose {
+		if err := v.Chunks(0, func(c *Chunk) bool { chunks[c.ID] = true; return true }); err != nil {
+			return err
+		}
+	}
 	var staying []Payload
 	err := v.Payloads(0, func(p *Payload) bool {
 		if going[p.ID] {

@@ -13,7 +13,7 @@ import (
 // a version extends to the next kept one, and a transaction's record has the facts that
 // lead from one to the other.
 func (t *Tx) Forget(f *Forgetting) error {
-	if f.gaps == nil && !f.also.rewrites() && len(f.Payloads) == 0 {
+	if f.gaps == nil && !f.also.rewrites() && len(f.Payloads)+len(f.Chunks) == 0 {
 		return nil
 	}
 	entry, err := t.beginForget()

@@ -135,7 +135,7 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 		}
 	}
 	tx.OnCommit(func() {
-		if e.Heap.Retire(gone); len(payloads) > 0 {
+		if e.Heap.Retire(gone); len(payloads)+len(gone) > 0 {
 			e.compacted.Store(false)
 		}
 	})

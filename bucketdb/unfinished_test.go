@@ -1,0 +1,61 @@
+package bucketdb
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// killPush ends a push after its first batch.
+func killPush(t *testing.T, db *stardust.DB, store objectstore.Store) {
+	t.Helper()
+	ctx, kill := context.WithCancel(t.Context())
+	options := small()
+	options.Progress = func(p Progress) {
+		if p.Batches > 0 {
+			kill()
+		}
+	}
+	if _, err := Push(ctx, db, store, options); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the push was not killed: %v", err)
+	}
+}
+
+func TestAKilledPushMakesNobodyDiverged(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "a", []byte("first"))
+	mustPush(t, db, store)
+	other, follower := mustClone(t, store), mustClone(t, store)
+	fill(t, db)
+	killPush(t, db, store)
+	mustPull(t, follower, store)
+	put(t, other, "b", []byte("another's"))
+	if report := mustPull(t, other, store); !report.Unpushed {
+		t.Errorf("pull: %+v", report)
+	}
+	mustPush(t, other, store)
+	mustPull(t, follower, store)
+	mustBeReplica(t, other, follower)
+	if report := collectAll(t, store); report.Packs == 0 {
+		t.Errorf("the abandoned chunks stay: %+v", report)
+	}
+	mustBeReplica(t, other, mustClone(t, store))
+}
+
+func TestUnnamedFreesTheChunksOfAPushThatOthersWroteAfter(t *testing.T) {
+	db, store := newDB(t), newStore()
+	fill(t, db)
+	killPush(t, db, store)
+	live := openLive(t, store, nil)
+	put(t, live.DB, "b", []byte("another's"))
+	if report, err := live.Forget(t.Context(), &stardust.ForgetOptions{Unnamed: true}); err != nil || report.Chunks == 0 || report.LeftChunks != 1 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	if report := collectAll(t, store); report.Packs == 0 {
+		t.Errorf("gc: %+v", report)
+	}
+	mustBeReplica(t, live.DB, mustClone(t, store))
+}
