@@ -39,6 +39,21 @@ func uploadUnnamed(t *testing.T, db *stardust.DB, text string) {
 	}
 }
 
+// pushTwoChunks kills a push after its first batch.
+func pushTwoChunks(t *testing.T, db *stardust.DB, store objectstore.Store) {
+	t.Helper()
+	ctx, kill := context.WithCancel(t.Context())
+	defer kill()
+	_, err := Push(ctx, db, store, &PushOptions{batchChunks: 2, Progress: func(p Progress) {
+		if p.Batches > 0 {
+			kill()
+		}
+	}})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("the push was not killed: %v", err)
+	}
+}
+
 func TestAnUnfinishedPushThatEndsAlikeIsStillAnothers(t *testing.T) {
 	for _, forgets := range []bool{false, true} {
 		store, one, other := twins(t, forgets)
@@ -47,15 +62,7 @@ func TestAnUnfinishedPushThatEndsAlikeIsStillAnothers(t *testing.T) {
 			put(t, db, "b", []byte("the same"))
 			put(t, db, "c", []byte("the rest"))
 		}
-		ctx, kill := context.WithCancel(t.Context())
-		_, err := Push(ctx, one, store, &PushOptions{batchChunks: 2, Progress: func(p Progress) {
-			if p.Batches > 0 {
-				kill()
-			}
-		}})
-		if kill(); !errors.Is(err, context.Canceled) {
-			t.Fatalf("the push was not killed: %v", err)
-		}
+		pushTwoChunks(t, one, store)
 		mustPush(t, other, store)
 		mustBeReplica(t, other, mustClone(t, store))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -39,7 +40,9 @@ func (w *world) newChange(now time.Time) change {
 	c.overwrite, c.removes = w.draw(2)*w.draw(100), w.draw(4)/3*w.draw(100)
 	for range 1 + w.draw(2) {
 		data := fmt.Appendf(nil, "content %d", w.draw(8)) // it may be there, or have been
-		if w.draw(3) > 0 {
+		if kind := w.draw(12); kind == 0 {
+			data = noise.Bytes(w.random.Uint64(), 1500) // beside which a forgotten chunk is little waste
+		} else if kind < 8 {
 			data = bytes.Repeat(fmt.Appendf(nil, "%s %x", c.label, w.random.Uint64()), 1+w.draw(2)*w.draw(9))
 		}
 		c.chunks, w.oracle.db.data[digest.Of(data)] = append(c.chunks, data), data

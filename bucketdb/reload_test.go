@@ -50,3 +50,25 @@ func TestAKilledGCLeavesARevisionWholeOrForgotten(t *testing.T) {
 		}
 	}
 }
+
+func TestARevisionIsClonedFromABaseWithAbandonedChunks(t *testing.T) {
+	store, one, other := twins(t, true)
+	at, _ := rowsOf(t, one)
+	for _, name := range []string{"a", "b", "c"} {
+		put(t, one, name, []byte(name))
+	}
+	pushTwoChunks(t, one, store)
+	collectAll(t, store)
+	for i := range mostTiny + 1 {
+		put(t, other, "a", noise.Bytes(uint64(i), 100))
+		if _, err := Push(t.Context(), other, store, small()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if report, err := GC(t.Context(), store, nil); err != nil || report.Repacked == 0 {
+		t.Fatalf("the chunks that have the abandoned numbers did not move: %+v, %v", report, err)
+	}
+	if _, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "old"), &PullOptions{At: at.Transaction}); err != nil {
+		t.Error(err)
+	}
+}

@@ -398,13 +398,16 @@ func (w *world) stalls(c *call) bool {
 // fate decides the outcome of a call.
 func (w *world) fate(c *call) fate {
 	rate := c.p.rate
+	op, path, _ := strings.Cut(c.what, " ")
+	if rate > 0 && (op == "put" || op == "delete") && path != string(genesisPath) {
+		rate = w.rate // these are few, and matter most
+	}
 	if c.p.kind == "live" && c.p.of.session == nil {
 		rate /= 10 // any fault ends an Open
 	}
 	if w.quiet || w.random.Float64() >= rate {
 		return goesWell
 	}
-	op, _, _ := strings.Cut(c.what, " ")
 	switch op {
 	case "put":
 		return []fate{isLost, loseAnswer, isLate, isLate, isRepeated, arrivesTwice}[w.draw(6)]
