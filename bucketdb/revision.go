@@ -34,13 +34,33 @@ func goalAt(ctx context.Context, db database, at int64, target replica.Position)
 	goal := target
 	for {
 		records, err := db.Records(ctx, goal.Transaction, at, batchBytes)
-		if err != nil || len(records) == 0 {
+		if err != nil {
 			return goal, err
+		}
+		if len(records) == 0 {
+			return withChunks(ctx, db, target.Payload, goal)
 		}
 		end, err := db.Extent(ctx, records)
 		if err != nil {
 			return goal, err
 		}
 		goal = farther(goal, end)
+	}
+}
+
+// withChunks extends a goal to the chunks of all its payloads after a row. One without a name may
+// have later chunks than the named ones after it.
+func withChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
+	for {
+		payloads, err := db.Payloads(ctx, after, goal.Payload, batchBytes/16)
+		if err != nil || len(payloads) == 0 {
+			return goal, err
+		}
+		for i := range payloads {
+			after = payloads[i].Row
+			for _, e := range payloads[i].Entries {
+				goal.Chunk = max(goal.Chunk, e.Chunk)
+			}
+		}
 	}
 }

@@ -137,3 +137,14 @@ func TestTagsTravel(t *testing.T) {
 		t.Errorf("%d, %v", revision, err)
 	}
 }
+
+func TestARevisionHasTheChunksOfEarlierPayloadsWithoutAName(t *testing.T) {
+	db, store := newDB(t), newStore()
+	uploadUnnamed(t, db, "the only chunk")
+	empty := put(t, db, "empty", nil)
+	put(t, db, "later", []byte("not pushed"))
+	if _, err := Push(t.Context(), db, store, &PushOptions{At: empty.Revision}); err != nil {
+		t.Fatal(err)
+	}
+	mustBeWhole(t, mustClone(t, store))
+}
