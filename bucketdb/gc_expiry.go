@@ -124,6 +124,13 @@ func (c *collection) hold(e *expiry, l *batchlog.Batch) {
 	for _, name := range l.Retired {
 		e.held[name] = true
 	}
+	if l.Abandons {
+		for row, chunk := range e.state.Chunks {
+			if row > l.Before.Chunk {
+				e.held[chunk.Pack] = true
+			}
+		}
+	}
 	if l.Removes() {
 		c.plan.Spared++
 	}

@@ -105,7 +105,22 @@ func choosePacks(e *expiry, packSize int64) (chosen []*packUse) {
 		chosen = append(chosen, tiny...)
 	}
 	slices.SortFunc(chosen, func(a, b *packUse) int { return cmp.Compare(a.chunks[0].Row, b.chunks[0].Row) })
-	return chosen
+	return append(emptyPacks(e), chosen...)
+}
+
+// emptyPacks returns the packs that batches after the base have filled with chunks that the base
+// no longer has, as a GC does that spares a forget.
+func emptyPacks(e *expiry) (empty []*packUse) {
+	used := make(map[batch.Name]bool)
+	for _, c := range e.state.Chunks {
+		used[c.Pack] = true
+	}
+	for _, name := range slices.SortedFunc(maps.Keys(e.state.Packs), batch.Name.Compare) {
+		if !used[name] && !name.InLog() && !e.held[name] {
+			empty = append(empty, &packUse{PackRef: batch.PackRef{Name: name, Size: e.state.Packs[name]}})
+		}
+	}
+	return empty
 }
 
 // packUses returns the packs in which chunks of a state lie, by name.
@@ -175,7 +190,11 @@ func (c *collection) readSources(ctx context.Context, sources []*packUse) (map[b
 	group.SetLimit(c.options.Workers)
 	for _, p := range sources {
 		group.Go(func() error {
-			data, err := c.bucket.readPack(ctx, p.PackRef)
+			var data []byte
+			var err error
+			if len(p.chunks) > 0 {
+				data, err = c.bucket.readPack(ctx, p.PackRef)
+			}
 			for _, chunk := range p.chunks {
 				if err == nil {
 					err = c.bucket.verify(data, chunk, compressor)
