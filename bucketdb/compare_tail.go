@@ -3,9 +3,9 @@ package bucketdb
 import (
 	"context"
 	"math"
-	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -51,11 +51,7 @@ func (c *comparison) fitsState(ctx context.Context, at replica.Position) (bool, 
 		return false, err
 	}
 	forgot := at.Forgets != s.Position.Forgets // so the log may lack some
-	chunks, err := c.db.Chunks(ctx, 0, at.Chunk, math.MaxInt)
-	if err != nil || slices.ContainsFunc(chunks, func(own replica.Chunk) bool {
-		other := s.Chunks[own.Row]
-		return !s.Has(own) && (!forgot || other != nil && other.Chunk != own)
-	}) {
+	if fit, err := c.chunksFit(ctx, s.State, at, forgot); err != nil || !fit {
 		return false, err
 	}
 	payloads, err := c.db.Payloads(ctx, 0, at.Payload, math.MaxInt)
@@ -73,6 +69,37 @@ func (c *comparison) fitsState(ctx context.Context, at replica.Position) (bool, 
 	named := s.LastNamed()
 	for row := range s.Payloads {
 		if named < row && row <= at.Payload && !own[row] {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// chunksFit is the part of fitsState that compares chunks.
+func (c *comparison) chunksFit(ctx context.Context, s *batch.State, at replica.Position, forgot bool) (bool, error) {
+	chunks, err := c.db.Chunks(ctx, 0, at.Chunk, math.MaxInt)
+	if err != nil {
+		return false, err
+	}
+	had := make(map[int64]bool, len(chunks))
+	for _, own := range chunks {
+		other := s.Chunks[own.Row]
+		if had[own.Row] = true; !s.Has(own) && (!forgot || other != nil && other.Chunk != own) {
+			return false, nil
+		}
+	}
+	// One that the file never had would stay in the log, unless a snapshot takes the place of all.
+	if c.local.Forgets != at.Forgets {
+		removal, err := c.db.RemovalSince(ctx, at)
+		if err != nil || removal == nil {
+			return err == nil, err
+		}
+		for _, row := range removal.Chunks {
+			had[row] = true
+		}
+	}
+	for row, other := range s.Chunks {
+		if row <= at.Chunk && !other.Forgotten && !had[row] {
 			return false, nil
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -93,4 +95,55 @@ func TestAForgetDropsNoPayloadThatTheFileNeverHad(t *testing.T) {
 		t.Errorf("push: %v", err)
 	}
 	mustBeReplica(t, one, mustClone(t, store))
+}
+
+// TestAForgetLeavesNoChunkOfAnUnfinishedPush pushes a file that has skipped the number of a chunk in
+// the log. The rows are in memory, where that is easy to arrange.
+func TestAForgetLeavesNoChunkOfAnUnfinishedPush(t *testing.T) {
+	store, shared := newStore(), newOracle().db
+	shared.journalLimit = 10
+	file := func(changes ...change) *memoryDB {
+		db := shared.clone()
+		db.gate = func(context.Context, string) error { return nil }
+		for i, c := range changes {
+			for _, data := range c.chunks {
+				db.data[digest.Of(data)] = data
+			}
+			c.time = time.Unix(0, int64(1+i))
+			db.write(&c)
+		}
+		return db
+	}
+	push := func(db *memoryDB) {
+		if err := (&pusher{db: db, options: new(PushOptions).normalize(), report: new(Report)}).run(t.Context(), store); err != nil {
+			t.Fatal(err)
+		}
+	}
+	unfinished := file(change{chunks: [][]byte{[]byte("another's")}, unnamed: true})
+	unfinished.payloads, unfinished.at.Payload = nil, 0
+	push(unfinished)
+	db := file(change{chunks: [][]byte{[]byte("old")}, skips: true}, change{chunks: [][]byte{[]byte("new")}, overwrite: 1}, change{forget: new(memoryForget)})
+	push(db)
+	clone := file()
+	if err := (&puller{db: clone, options: new(PullOptions).normalize(), report: new(Report)}).run(t.Context(), store); err != nil || !clone.equal(db.tables()) {
+		t.Errorf("the clone has the chunks %v, the file %v: %v", clone.chunks, db.chunks, err)
+	}
+}
+
+func TestABookmarkAtAnUnfinishedPushProvesWhatCameBefore(t *testing.T) {
+	store, one, other := twins(t, false)
+	uploadUnnamed(t, one, "what the other forgets")
+	mustPush(t, one, store)
+	for _, name := range []string{"a", "b", "c", "d", "e"} {
+		put(t, one, name, []byte(name))
+	}
+	pushTwoChunks(t, one, store)
+	mustPull(t, other, store)
+	pushTwoChunks(t, one, store)
+	put(t, other, "own", []byte("own"))
+	if _, err := other.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Unnamed: true}); err != nil {
+		t.Fatal(err)
+	}
+	mustPush(t, other, store)
+	mustBeReplica(t, other, mustClone(t, store))
 }

@@ -128,7 +128,10 @@ func (c *comparison) findEnd(ctx context.Context, r *relation) (bool, error) {
 	}
 	found, err := c.contains(ctx, previous)
 	if found {
-		r.from, r.previous, r.reload = from, previous, from <= r.head.Base.Number
+		// A file without a bookmark there may have stopped in a reload, which leaves out the chunks
+		// that the log forgot later. The state has been read for it already.
+		unsure := c.state != nil && c.local.Forgets != r.head.After.Forgets
+		r.from, r.previous, r.reload = from, previous, from <= r.head.Base.Number || unsure
 	}
 	return found, err
 }
@@ -151,7 +154,12 @@ func (c *comparison) findUnfinished(ctx context.Context, r *relation) (bool, err
 		if err != nil || l.After.Chunk >= r.head.After.Chunk {
 			return false, err
 		}
-		if found, err := c.contains(ctx, l); err != nil || !found {
+		marked, err := c.bookmarked(ctx)
+		found := marked != nil && marked.Number >= l.Number
+		if err == nil && !found {
+			found, err = c.contains(ctx, l)
+		}
+		if err != nil || !found {
 			return false, err
 		}
 		end = l.After
@@ -160,18 +168,27 @@ func (c *comparison) findUnfinished(ctx context.Context, r *relation) (bool, err
 	return true, nil
 }
 
+// bookmarked returns the batch of the file's bookmark, or nil if the log has no such batch.
+func (c *comparison) bookmarked(ctx context.Context) (*batchlog.Batch, error) {
+	b := bookmarkOf(c.db, c.bucket.place())
+	if b.Batch <= 0 || b.Batch > c.head.Number {
+		return nil, nil
+	}
+	l, err := c.bucket.log.MustGet(ctx, b.Batch)
+	if err != nil || l.Summary().Fingerprint != b.State || !reaches(c.local, withoutChunks(l.After)) {
+		return nil, err
+	}
+	return l, nil
+}
+
 // lastCommon returns the last transaction that both are known to have had, and a payload up to
 // which they are known to have been the same.
 func (c *comparison) lastCommon(ctx context.Context) (common replica.Position, err error) {
 	note := func(at replica.Position) { common = farther(common, at) }
-	if b := bookmarkOf(c.db, c.bucket.place()); b.Batch > 0 && b.Batch <= c.head.Number {
-		l, err := c.bucket.log.MustGet(ctx, b.Batch)
-		if err != nil {
-			return common, err
-		}
-		if l.Summary().Fingerprint == b.State && reaches(c.local, l.After) {
-			note(l.After)
-		}
+	if marked, err := c.bookmarked(ctx); err != nil {
+		return common, err
+	} else if marked != nil {
+		note(marked.After)
 	}
 	// What the file has forgotten makes this stop too early.
 	_, parted, err := c.bucket.search(ctx, c.head.Number, func(l *batchlog.Batch) (bool, error) {

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -71,4 +72,31 @@ func TestARevisionIsClonedFromABaseWithAbandonedChunks(t *testing.T) {
 	if _, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "old"), &PullOptions{At: at.Transaction}); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestAReloadThatStoppedWhereABatchEndsGoesOn leaves a file with the second chunk of the first
+// batch, but not the first, which the log has forgotten since.
+func TestAReloadThatStoppedWhereABatchEndsGoesOn(t *testing.T) {
+	db, store, clone := newDB(t), newStore(), newDB(t)
+	for _, name := range []string{"a", "b", "c", "d"} {
+		put(t, db, name, []byte(name))
+	}
+	if _, err := Push(t.Context(), db, store, &PushOptions{batchChunks: 2}); err != nil {
+		t.Fatal(err)
+	}
+	put(t, db, "a", []byte("another"))
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	ctx, kill := context.WithCancel(t.Context())
+	defer kill()
+	_, err := Pull(ctx, clone, store, &PullOptions{stepBytes: 1, Progress: func(p Progress) {
+		if p.Chunks > 1 {
+			kill()
+		}
+	}})
+	if at, _ := rowsOf(t, clone); !errors.Is(err, context.Canceled) || at.Chunk != 2 {
+		t.Fatalf("the pull stopped at %+v: %v", at, err)
+	}
+	mustPull(t, clone, store)
+	mustBeReplica(t, db, clone)
 }
