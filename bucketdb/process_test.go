@@ -30,6 +30,7 @@ type process struct {
 
 	began   *memoryTables // the replica's
 	length  int           // of the log, when it began
+	time    time.Time     // then
 	rate    float64       // of faults
 	stalled int           // the step until which its calls wait
 	at      int64         // the revision to stop at, or zero
@@ -55,7 +56,7 @@ func (m *member) use(db *memoryDB) { m.db, m.seen = db, db.tables() }
 func (w *world) start(kind string, m *member, run func(context.Context, objectstore.Store, *process) error) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.last++
-	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.batches)}
+	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.batches), time: w.now}
 	if !w.quiet { // at the full rate, few that take many calls come to an end
 		p.rate = w.rate * []float64{0, 0.1, 0.3, 1}[w.draw(4)]
 	}
