@@ -118,14 +118,14 @@ func (w *world) judgePull(p *process) {
 }
 
 // lacksRevision reports whether the revision that a process was to stop at is not to be had. In
-// the log, it is there from the first batch that has it until a GC may free it.
+// the log, it is there from the first batch that has it until a base stands for a forget of it.
 func (w *world) lacksRevision(p *process) bool {
 	if p.kind == "push" {
 		return p.of.db.gaps.Has(p.at)
 	}
 	o := &w.oracle
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.at.Transaction >= p.at })
-	return first < 0 || first > p.length || o.states[max(int64(first), o.trusted().Number)].gaps.Has(p.at)
+	return first < 0 || first > p.length || o.states[max(int64(first), o.last().Base.Number)].gaps.Has(p.at)
 }
 
 // judgeBehind checks that the log had something that the file lacked, and all that it had.
