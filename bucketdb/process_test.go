@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -163,6 +162,9 @@ func (w *world) collect(o GCOptions) *process {
 	return started
 }
 
+// mostCalls is more than any process needs that runs without faults.
+const mostCalls = 5000
+
 // collectAsPlanned runs a dry run and a GC, with nothing in between.
 func (w *world) collectAsPlanned() {
 	var reports []GCReport
@@ -170,8 +172,8 @@ func (w *world) collectAsPlanned() {
 	for _, o.DryRun = range []bool{true, false} {
 		p := w.collect(o)
 		p.rate = 0
-		if w.hurry(p, math.MaxInt); !p.done {
-			w.fail("stuck: a GC waits for nothing")
+		if w.hurry(p, mostCalls); !p.done {
+			w.fail("stuck: a GC does not come to an end")
 		}
 		reports = append(reports, *p.report)
 	}
