@@ -53,7 +53,7 @@ type CheckReport struct {
 
 // Check reads the log of the database in a store, finds every pack that it names, and
 // continues past any problems. The error says what ended the check itself. It needs
-// read and list permissions, and a few hundred bytes of memory for each version of a file.
+// read and list permissions, and about 1.5 kB of memory for each version of a file.
 // Data pushed meanwhile may be missed.
 //
 // The report is never nil.

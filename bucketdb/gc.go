@@ -95,7 +95,7 @@ type GCReport struct {
 //
 // It may run alongside pushes, pulls and other GCs, on any machine with any clock, and be
 // interrupted: the log says what is about to go before anything does. It holds the database's rows
-// in memory, a few hundred bytes for each version of a file, and about 200 MiB of packs. It needs
+// in memory, about 1.5 kB for each version of a file, and about 550 MB more to repack. It needs
 // permission to read, list, create and delete, and to overwrite under log/.
 //
 // It returns ErrNoDatabase; ErrDamaged if the log is damaged, since the referenced
