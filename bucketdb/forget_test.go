@@ -158,6 +158,7 @@ func churn(t testing.TB, db *stardust.DB, random *rand.Rand) {
 func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 	need.NoRace(t)
 	need.AlsoEncrypted(t)
+	need.Long(t)
 	for seed := range uint64(seedsOfFiles()) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
