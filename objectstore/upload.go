@@ -39,12 +39,33 @@ type upload struct {
 
 	mu    sync.Mutex
 	parts map[int]Part
+	turns map[int]chan struct{} // each holds a token while its part is sent
 	done  bool
+}
+
+func (u *upload) turn(number int) chan struct{} {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.turns == nil {
+		u.turns = make(map[int]chan struct{})
+	}
+	if u.turns[number] == nil {
+		u.turns[number] = make(chan struct{}, 1)
+	}
+	return u.turns[number]
 }
 
 func (u *upload) PutPart(ctx context.Context, number int, body Body) error {
 	if err := CheckPartNumber(number); err != nil {
 		return u.fail(OpUploadPart, err)
+	}
+	// Of two at once, the store could keep one while the other's ETag is noted.
+	turn := u.turn(number)
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return u.fail(OpUploadPart, ctx.Err())
 	}
 	part, err := u.store.UploadPart(ctx, u.path, u.id, number, body)
 	if err != nil {
