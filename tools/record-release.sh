@@ -77,6 +77,36 @@ if has push; then
 	ls bucket/bundles/* bucket/snapshots/* >/dev/null
 fi
 
+if grep -qxF 'flag forget --save' "$work/record/program.txt"; then
+	# expire makes a file that has forgotten and purged, and a bucket of format 3 that follows it.
+	# The bucket has a base and tombstones, and after them a forget that no gc has seen.
+	expire() {
+		db=$1 bucket=file://$PWD/$2
+		shift 2
+		mkdir ../nightly
+		for night in 1 2 3 4; do
+			echo "night $night" >../nightly/report
+			echo 'a secret' >../nightly/secret
+			stardust import "$db" ../nightly nightly "$@"
+			stardust push "$db" "$bucket" "$@"
+		done
+		stardust forget "$db" --path /nightly/secret "$@"
+		stardust push "$db" "$bucket" "$@"
+		stardust gc "$bucket" --keep 0s "$@"
+		stardust forget "$db" --keep-last 2 --save "$@"
+		stardust push "$db" "$bucket" "$@"
+		rm -r ../nightly
+	}
+	tag_all() { for revision in revisions/*; do stardust tag "$@" "r${revision#*/}" --at "${revision#*/}"; done; }
+	cp files.db forgotten.db
+	tag_all forgotten.db
+	expire forgotten.db expired-bucket
+	stardust clone files.db encrypted-forgotten.db --encrypt --new-passphrase-file passphrase
+	tag_all encrypted-forgotten.db --passphrase-file passphrase
+	expire encrypted-forgotten.db encrypted-expired-bucket --passphrase-file passphrase
+	ls expired-bucket/snapshots/* encrypted-expired-bucket/snapshots/* >/dev/null
+fi
+
 tar --format=posix --pax-option=exthdr.name=%f,delete=atime,delete=ctime --sort=name --owner=0 --group=0 --numeric-owner \
 	-c -- * | gzip -9n >../record/stored.tar.gz
 mkdir -p "$(dirname -- "$record")"

@@ -36,6 +36,13 @@ func TestWhatEveryReleaseStoredIsReadAndWritten(t *testing.T) {
 		run("bucket", func(p program) { p.checkBucket("bucket") })
 		run("encrypted bucket", func(p program) { p.checkBucket("encrypted-bucket", key) })
 		run("lazy clone", program.checkLazyClone)
+		if !slices.Contains(readLines(t, filepath.Join("testdata", release, "program.txt")), "flag forget --save") {
+			return // its buckets could not forget
+		}
+		run("file that has forgotten", func(p program) { p.checkForgotten("forgotten.db", "expired-bucket") })
+		run("encrypted file that has forgotten", func(p program) {
+			p.checkForgotten("encrypted-forgotten.db", "encrypted-expired-bucket", key)
+		})
 	})
 }
 
@@ -125,6 +132,23 @@ func (p program) checkBucket(bucket string, flags ...string) {
 	p.run(append(flags, "clone", url, second)...)
 	p.checkOutput("pushed later", append(flags, "cat", second, "pushed.txt")...)
 	p.checkRevisions(second, flags...)
+}
+
+// checkForgotten has a file that has forgotten go on with its bucket of format 3: it pulls
+// what a clone pushed, forgets by its stored policy, and pushes that.
+func (p program) checkForgotten(db, bucket string, flags ...string) {
+	url, clone := "file:"+bucket, bucket+"-third.db"
+	p.checkBucket(bucket, flags...)
+	p.run(append(flags, "pull", db, url)...)
+	p.checkOutput("pushed later", append(flags, "cat", db, "pushed.txt")...)
+	p.checkDatabase(db, flags...)
+	p.run(append(flags, "forget", db)...)
+	p.run(append(flags, "push", db, url)...)
+	p.run(append(flags, "gc", url, "--keep=0s")...)
+	p.run(append(flags, "clone", url, clone)...)
+	p.checkOutput("night 4", append(flags, "cat", clone, "nightly/report")...)
+	p.checkOutput("written later", append(flags, "cat", clone, "docs/note.txt")...)
+	p.run(append(flags, "check", clone)...)
 }
 
 // checkLazyClone fetches a lazy clone's content from its bucket, and writes through it.
