@@ -8,7 +8,7 @@
 //   - An [Upload] is a multipart upload in progress.
 //   - An [Error] says which operation on which path failed and why.
 //
-// Drivers live in subpackages (memory, file, s3), one each; storeurl opens them
+// Drivers live in subpackages (memory, file, s3), one each; registry opens them
 // by URL. Decorators wrap any Store, are Stores themselves and compose: prefix,
 // retry, limit, throttle, metrics, logging. Package storetest tests what every
 // Store must do.

@@ -20,6 +20,9 @@ type rule struct {
 	why    string
 }
 
+// clouds are the SDKs of clouds, and what only they need.
+var clouds = []string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2", "cloud.google.com/"}
+
 var rules = []rule{
 	{"", []string{module + "/objectstore", module + "/mirror", module + "/slatedb", module + "/gateway", "net/http", "github.com/aws/"}, "the database knows no store, no SDK and no HTTP"},
 	{"internal/catalog", []string{module + "/internal/heap", module + "/internal/container", "net/http"}, "the catalog knows SQLite only"},
@@ -52,6 +55,9 @@ var rules = []rule{
 	{"internal/seal", []string{module + "/", "net/http"}, "encryption depends on nothing of ours"},
 	{"internal/chunk", []string{module + "/", "net/http"}, "chunking depends on nothing of ours"},
 	{"objectstore", []string{module + "/mirror", module + "/slatedb", module + "/gateway", module + "/internal/catalog", module + "/internal/container"}, "stores lie beneath the mirror, and beside the database"},
+	{"objectstore/registry", clouds, "a program depends only on the drivers that it registers"},
+	{"objectstore/memory", clouds, "a store in memory needs no cloud"},
+	{"objectstore/file", clouds, "a store in a directory needs no cloud"},
 	{"mirror", []string{module + "/slatedb", module + "/gateway", "github.com/aws/"}, "the mirror knows neither SlateDB nor clouds"},
 	{"mirror/internal/local", []string{module + "/slatedb", module + "/gateway", "github.com/aws/", "net/http"}, "the directory of local copies knows no remote"},
 	{"gateway/s3/internal/auth", []string{module + "/objectstore", module + "/internal/"}, "signatures and bodies are checked without a store"},

@@ -11,7 +11,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener returns the storeurl.Opener of URLs such as file:///directory or
+// Opener returns the registry.Opener of URLs such as file:///directory or
 // file:relative/directory. Their parameters create and sync take precedence over the
 // options, which may be nil.
 func Opener(options *Options) opener.Opener {

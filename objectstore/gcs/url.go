@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener returns the storeurl.Opener of URLs such as gs://bucket/prefix. Their
+// Opener returns the registry.Opener of URLs such as gs://bucket/prefix. Their
 // parameters endpoint and anonymous take precedence over the options, which may be nil.
 func Opener(options *Options) opener.Opener {
 	if options == nil {

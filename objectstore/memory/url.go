@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
 
-// Opener returns the storeurl.Opener of URLs such as memory: or memory:///prefix, each a
+// Opener returns the registry.Opener of URLs such as memory: or memory:///prefix, each a
 // new store.
 func Opener(options *Options) opener.Opener {
 	return func(_ context.Context, u *url.URL, _ *opener.Params) (objectstore.Store, io.Closer, string, error) {

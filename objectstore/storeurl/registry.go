@@ -2,19 +2,14 @@ package storeurl
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"net/url"
+	"maps"
 	"slices"
-	"strings"
 
-	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
-	"github.com/stardustdb/stardust/objectstore/internal/opener"
 	"github.com/stardustdb/stardust/objectstore/memory"
-	"github.com/stardustdb/stardust/objectstore/prefix"
+	"github.com/stardustdb/stardust/objectstore/registry"
 	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
@@ -39,24 +34,14 @@ type Options struct {
 	Memory memory.Options
 }
 
-// An Opener opens the stores of one scheme. It takes the parameters that it
-// knows from params; if others are left, the URL is refused and the store
-// closed. An Opener that makes things, such as a directory, calls params.Err
-// first. The closer may be nil. prefix is the part of the URL that names
-// objects.
-//
-//	func(ctx context.Context, u *url.URL, params *Params) (store objectstore.Store, closer io.Closer, prefix string, err error)
-type Opener = opener.Opener
+// Opener is [registry.Opener].
+type Opener = registry.Opener
 
-// Params are the parameters of a URL. An [Opener] asks for those that it knows:
-//
-//	String(name string, value *string) // sets *value when the URL has the parameter
-//	Bool(name string, value *bool)     // likewise; one without a value is true
-//	Err() error                        // ErrInvalidOption for invalid values, and names that nobody asked for
-type Params = opener.Params
+// Params is [registry.Params].
+type Params = registry.Params
 
-// Registry is the schemes that can be opened. The zero value knows none. It must
-// not be added to while it is used.
+// Registry is a [registry.Registry] whose default schemes take their options from each call of
+// Open. The zero value knows no scheme. It must not be added to while it is used.
 type Registry struct {
 	schemes map[string]func(*Options) Opener
 }
@@ -71,90 +56,19 @@ func (r *Registry) Register(scheme string, open Opener) {
 
 // Schemes returns the names of all schemes, sorted.
 func (r *Registry) Schemes() []string {
-	names := make([]string, 0, len(r.schemes))
-	for name := range r.schemes {
-		names = append(names, name)
-	}
+	names := slices.AppendSeq([]string{}, maps.Keys(r.schemes))
 	slices.Sort(names)
 	return names
 }
 
-// Open opens the store of a URL. A path that begins with "/", "./" or "../" is
-// taken for a file URL. The caller closes the closer when it is done with the
-// store. A URL that cannot be opened is ErrInvalidOption; the error says what
-// is wrong with it and what would be valid.
+// Open is [registry.Registry.Open].
 func (r *Registry) Open(ctx context.Context, rawURL string, options *Options) (objectstore.Store, io.Closer, error) {
 	if options == nil {
 		options = &Options{}
 	}
-	store, closer, err := r.open(ctx, rawURL, *options)
-	if err != nil {
-		return nil, nil, &objectstore.Error{Op: objectstore.OpOpen, Store: redact.URL(rawURL), Err: err}
+	var stores registry.Registry
+	for scheme, opener := range r.schemes {
+		stores.Register(scheme, opener(options))
 	}
-	return store, closer, nil
+	return stores.Open(ctx, rawURL, &registry.Options{Retry: options.Retry})
 }
-
-func (r *Registry) open(ctx context.Context, rawURL string, options Options) (objectstore.Store, io.Closer, error) {
-	u, err := parse(rawURL)
-	if err != nil {
-		return nil, nil, err
-	}
-	var open Opener
-	if scheme, known := r.schemes[u.Scheme]; known {
-		open = scheme(&options)
-	}
-	switch {
-	case open == nil:
-		return nil, nil, fmt.Errorf("%w: scheme %q; supported: %s", objectstore.ErrInvalidOption, u.Scheme, strings.Join(r.Schemes(), ", "))
-	case u.User != nil:
-		return nil, nil, fmt.Errorf("%w: credentials do not belong in a URL: pass them in the environment", objectstore.ErrInvalidOption)
-	case u.Fragment != "":
-		return nil, nil, fmt.Errorf("%w: %q after a #: write %%23 for a # in a name", objectstore.ErrInvalidOption, u.Fragment)
-	}
-	params, err := opener.ParseParams(u.RawQuery)
-	if err != nil {
-		return nil, nil, err
-	}
-	store, closer, below, err := open(ctx, u, params)
-	if closer == nil {
-		closer = nothing{}
-	}
-	if err == nil {
-		err = params.Err()
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, closer.Close())
-	}
-	if options.Retry != nil {
-		store = retry.New(store, options.Retry)
-	}
-	if below = strings.Trim(below, "/"); below != "" {
-		path, err := objectstore.ParsePath(below)
-		if err != nil {
-			return nil, nil, errors.Join(err, closer.Close())
-		}
-		store = prefix.New(store, path)
-	}
-	return store, closer, nil
-}
-
-// parse makes a URL of what people write.
-func parse(rawURL string) (*url.URL, error) {
-	for _, start := range []string{"/", "./", "../"} {
-		if strings.HasPrefix(rawURL, start) || rawURL == "." || rawURL == ".." {
-			return &url.URL{Scheme: "file", Path: rawURL, OmitHost: true}, nil
-		}
-	}
-	u, err := redact.ParseURL(rawURL)
-	if err != nil {
-		return nil, fmt.Errorf("%w: not a URL: %w", objectstore.ErrInvalidOption, err)
-	}
-	if u.Scheme == "" {
-		return nil, fmt.Errorf("%w: it must begin with a scheme (such as file: or s3:)", objectstore.ErrInvalidOption)
-	}
-	return u, nil
-}
-
-type nothing struct{}
-
-func (nothing) Close() error { return nil }

@@ -22,8 +22,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/storeurl"
 )
 
-// registry returns a registry with all drivers.
-func registry() *storeurl.Registry {
+// everyDriver returns a registry with all drivers.
+func everyDriver() *storeurl.Registry {
 	r := &storeurl.Registry{}
 	r.Register("s3", s3.Opener(nil))
 	r.Register("gs", gcs.Opener(nil))
@@ -70,7 +70,7 @@ func TestURLsOpenTheirStores(t *testing.T) {
 		"FILE:" + dir + "/scheme-any-case":       "file://" + dir + "/scheme-any-case",
 		"file://" + dir + "?create=0&sync=0":     "file://" + dir,
 	} {
-		store, closer, err := registry().Open(t.Context(), raw, nil)
+		store, closer, err := everyDriver().Open(t.Context(), raw, nil)
 		if err != nil {
 			t.Errorf("%s: %v", raw, err)
 			continue
@@ -113,7 +113,7 @@ func TestBadURLsSayWhatIsWrong(t *testing.T) {
 		"memory://name":                       {"memory:///prefix"},
 		"memory:?x=1":                         {`"x"`, "supported: none"},
 	} {
-		store, _, err := registry().Open(t.Context(), raw, nil)
+		store, _, err := everyDriver().Open(t.Context(), raw, nil)
 		if err == nil {
 			t.Errorf("%s opens %s", raw, store)
 			continue
@@ -178,7 +178,7 @@ func FuzzOpenURL(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	registry := registry()
+	registry := everyDriver()
 	// Without files: a fuzzer must not make directories.
 	registry.Register("file", func(context.Context, *url.URL, *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
 		return nil, nil, "", errors.New("not here")

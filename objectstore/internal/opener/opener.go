@@ -1,5 +1,5 @@
-// Package opener defines storeurl's Opener and Params. They lie here so that drivers can
-// name them while storeurl imports drivers.
+// Package opener defines registry's Opener and Params. They lie here so that drivers can
+// name them without depending on the decorators that a registry adds.
 package opener
 
 import (
@@ -10,5 +10,5 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// An Opener opens the stores of one scheme; see storeurl.Opener.
+// An Opener opens the stores of one scheme; see registry.Opener.
 type Opener func(ctx context.Context, u *url.URL, params *Params) (store objectstore.Store, closer io.Closer, prefix string, err error)
