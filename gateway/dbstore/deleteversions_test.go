@@ -175,6 +175,9 @@ func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
 	if err != nil || len(got.Rules) != 2 || *got.Rules[1].Filter.Prefix != "log" || *got.Rules[1].ID == "" {
 		t.Fatalf("%+v, %v", got, err)
 	}
+	if minimum := got.TransitionDefaultMinimumObjectSize; minimum != types.TransitionDefaultMinimumObjectSizeAllStorageClasses128k {
+		t.Errorf("Terraform would wait for another smallest size to transition than %q", minimum)
+	}
 	for i := range 4 {
 		put(t, c, "file", fmt.Sprint(i))
 	}

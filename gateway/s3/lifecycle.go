@@ -46,6 +46,7 @@ func (x settings) getLifecycle() error {
 		return cmp.Or(err, error(s3err.NoSuchLifecycle.New()))
 	}
 	c.XMLName = document.Name("LifecycleConfiguration")
+	x.tellTransitionMinimum()
 	return x.writeDocument(http.StatusOK, c)
 }
 
@@ -76,9 +77,16 @@ func (x settings) putLifecycle() error {
 		err = x.options.SaveLifecycle(x.r.Context(), x.bucketName, text)
 	}
 	if err == nil {
+		x.tellTransitionMinimum()
 		x.writeEmpty()
 	}
 	return err
+}
+
+// tellTransitionMinimum answers with S3's default for the smallest object that changes its
+// storage class. None does here, but Terraform waits until it reads the default back.
+func (x settings) tellTransitionMinimum() {
+	x.w.Header().Set("X-Amz-Transition-Default-Minimum-Object-Size", "all_storage_classes_128K")
 }
 
 // deleteLifecycle serves DeleteBucketLifecycle.
