@@ -28,6 +28,9 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 	if user, volume := read("Containerfile", "USER "), read("Containerfile", "VOLUME "); read("Containerfile", "COPY --chown=") != user+" data "+volume {
 		t.Errorf("the image does not create %s for the user %s", volume, user)
 	}
+	if run := read("Containerfile", "#   podman run "); !strings.Contains(run, ":/secrets:U ") {
+		t.Errorf("the server cannot keep share links in its accounts file: podman run %s", run)
+	}
 	var image []string
 	if err := json.Unmarshal([]byte(read("Containerfile", "CMD ")), &image); err != nil {
 		t.Fatal(err)

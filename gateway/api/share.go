@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"net/http"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -132,7 +134,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 	case errors.Is(err, accounts.ErrLink):
 		return nil, newProblem(stardust.StatusUnavailable, codeForbidden, "this user or token may no longer read it", http.StatusForbidden)
 	case err != nil:
-		return nil, err
+		return nil, notKept(err)
 	}
 	return &NewShare{newShare(g, link), site.Prefix + LinkPath + text + "/"}, nil
 }
@@ -168,5 +170,16 @@ func (h *Handler) revoke(r *http.Request) error {
 	if errors.Is(err, accounts.ErrLink) {
 		return newProblem(stardust.StatusNotFound, "", "id: there is no such link; GET "+sharesPath+" lists them", http.StatusNotFound)
 	}
-	return err
+	return notKept(err)
+}
+
+// notKept names the cause of an error, which may be nil, if the accounts file cannot be replaced.
+func notKept(err error) error {
+	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
+		return err
+	}
+	return &stardust.Error{
+		Status: stardust.StatusUnavailable, Code: stardust.CodeReadOnly, Err: err,
+		Message: "links are kept in the accounts file, and the server may not write to its directory",
+	}
 }
