@@ -24,9 +24,7 @@ appears only when complete.`,
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], nil, func(s *open.Session) error {
 				if !s.DB.Encrypted() {
-					if err := e.CheckPlainCopy(args[1], ""); err != nil {
-						return err
-					}
+					e.WarnOfPlainCopy(args[1])
 				}
 				b := e.NewBar("backup", 0)
 				var last stardust.BackupProgress

@@ -51,7 +51,8 @@ extended attributes). Metadata that cannot be applied is reported.`,
 				path = cleanPath(args[1])
 			}
 			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) (err error) {
-				if options.Exclude, err = exclude.under(args[len(args)-1], path, hasBelow(s, path)); err != nil {
+				exclude.protect = options.Delete || options.DeleteExcluded
+				if options.Exclude, err = exclude.under(&e.Terminal, args[len(args)-1], path, hasBelow(s, path)); err != nil {
 					return err
 				}
 				options.Preserve = stardust.Preserve(keep)

@@ -142,7 +142,7 @@ func (im *importing) runAll(ctx context.Context, e *env, file string, sources []
 		return open.Failure(file, errIsDirectory)
 	}
 	for _, source := range sources {
-		if err := source.open(&im.patterns); err != nil {
+		if err := source.open(&e.Terminal, &im.patterns); err != nil {
 			return err
 		}
 		defer source.root.Close()

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -65,9 +63,7 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 	}
 	// Only now is it known whether the damaged file was encrypted.
 	if e.Keys.Given() && e.OpensWithoutKey(to) {
-		if err := e.CheckPlainCopy(to, "add --encrypt"); err != nil {
-			return cmp.Or(os.Remove(to), err)
-		}
+		e.WarnOfPlainCopy(to)
 	}
 	return reportSalvage(e, report, to, asJSON)
 }

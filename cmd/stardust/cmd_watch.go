@@ -113,7 +113,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if w.exclude, err = w.patterns.under(w.from, w.into, nil); err != nil {
+	if w.exclude, err = w.patterns.under(&e.Terminal, w.from, w.into, nil); err != nil {
 		return err
 	}
 	rules := new(ignore.Rules)

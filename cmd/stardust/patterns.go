@@ -22,12 +22,15 @@ const longestPatternFile = 64 << 20
 type patterns struct {
 	list     []pattern
 	excludes bool // a flag that excludes has been seen
+	// protect says that they keep local files from being deleted, so that none may be misread.
+	protect bool
 }
 
 // pattern is a line of a gitignore file, as it was given.
 type pattern struct {
-	text  string
-	where string // its file and line; empty for a flag
+	text   string
+	where  string // its file and line; empty for a flag
+	warned bool
 }
 
 func (p *patterns) addFlags(cmd *cobra.Command) {
@@ -80,7 +83,7 @@ func (p *patterns) read(name string, from io.Reader) error {
 	}
 	lines, err := ignore.Lines(data)
 	for i, line := range lines {
-		p.list = append(p.list, pattern{line, fmt.Sprintf("%s, line %d", name, i+1)})
+		p.list = append(p.list, pattern{text: line, where: fmt.Sprintf("%s, line %d", name, i+1)})
 	}
 	p.excludes = true
 	return err
@@ -89,7 +92,7 @@ func (p *patterns) read(name string, from io.Reader) error {
 // under returns the patterns for a transfer between a local directory and a path of the
 // database, with those that are written as paths made relative. stored, if not nil, tells
 // whether the database has a path below that one.
-func (p *patterns) under(dir, path string, stored func(string) bool) ([]string, error) {
+func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
 	working, err := os.Getwd()
 	if err != nil && len(p.list) > 0 && !filepath.IsAbs(dir) {
 		return nil, err
@@ -97,17 +100,34 @@ func (p *patterns) under(dir, path string, stored func(string) bool) ([]string, 
 	home, _ := os.UserHomeDir() // without one, ~ is a name like others
 	top := ignore.Top{Dir: dir, Path: path, Working: working, Home: home, Stored: stored}
 	var all []string
-	for _, one := range p.list {
+	for i := range p.list {
+		one := &p.list[i]
 		lines, err := top.Patterns(one.text, one.where == "")
-		if err != nil && one.where != "" {
-			err = ui.About(one.where, err)
-		}
-		if err != nil {
+		switch {
+		case err == nil:
+			all = append(all, lines...)
+		case one.where == "":
 			return nil, err
+		case p.protect && !errors.Is(err, ignore.ErrOutside):
+			return nil, ui.About(one.where, err)
+		default:
+			all = append(all, one.asInGit(t, err)...)
 		}
-		all = append(all, lines...)
 	}
 	return all, nil
+}
+
+// asInGit warns of a doubtful line of a file, once, and returns what git makes of it. Such a
+// file is often shared with git, and one line of it must not end a nightly backup.
+func (p *pattern) asInGit(t *ui.Terminal, doubt error) []string {
+	if !p.warned {
+		p.warned = true
+		t.Warn("warning: %s: %v; it is taken as git takes it", p.where, doubt)
+	}
+	if new(ignore.Rules).Add(p.text) != nil {
+		return nil // for git, a malformed pattern matches nothing
+	}
+	return []string{p.text}
 }
 
 // patternFlag is one of several flags that add to the same patterns, so that

@@ -62,14 +62,14 @@ func (s *importSource) covers(other *importSource) bool {
 }
 
 // open opens the directory. The caller closes root if there is no error.
-func (s *importSource) open(p *patterns) (err error) {
+func (s *importSource) open(t *ui.Terminal, p *patterns) (err error) {
 	if s.absolute, err = filepath.Abs(s.dir); err != nil {
 		return err
 	}
 	if s.root, err = openLocalDirectory(s.dir); err != nil {
 		return err
 	}
-	if s.exclude, err = p.under(s.dir, s.into, nil); err != nil {
+	if s.exclude, err = p.under(t, s.dir, s.into, nil); err != nil {
 		_ = s.root.Close() // nothing was written through it
 	}
 	return err

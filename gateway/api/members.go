@@ -29,8 +29,8 @@ func decodeText(data []byte) ([]byte, error) {
 }
 
 // checkMembers refuses a text unless it is one JSON object with the members of a schema,
-// each at most once and spelled exactly. encoding/json alone takes "Path" for "path", the
-// last of two, and null for nothing.
+// each at most once. Their case does not matter, since Go's untagged structs send "Path" for
+// "path". encoding/json alone takes the last of two, and null for nothing.
 func (h *Handler) checkMembers(text []byte, schema *huma.Schema) error {
 	document, err := stardust.Parse(text, stardust.JSON)
 	if err != nil {
@@ -42,17 +42,24 @@ func (h *Handler) checkMembers(text []byte, schema *huma.Schema) error {
 		return err
 	}
 	schema = h.Document().Components.Schemas.SchemaFromRef(schema.Ref)
+	known := slices.Sorted(maps.Keys(schema.Properties))
 	refuse := func(format string, name string) error {
-		known := strings.Join(slices.Sorted(maps.Keys(schema.Properties)), ", ")
-		return newProblem(stardust.StatusInvalidArgument, "", fmt.Sprintf(format+"; the members are %s", name, known), http.StatusUnprocessableEntity)
+		message := fmt.Sprintf(format+"; the members are %s", name, strings.Join(known, ", "))
+		return newProblem(stardust.StatusInvalidArgument, "", message, http.StatusUnprocessableEntity)
 	}
-	for name := range object.Members() {
-		if schema.Properties[name] == nil {
+	given := make(map[string]stardust.Value)
+	for name, value := range object.Members() {
+		i := slices.IndexFunc(known, func(member string) bool { return strings.EqualFold(member, name) })
+		if i < 0 {
 			return refuse("%.80q: unknown member", name)
 		}
+		if _, repeated := given[known[i]]; repeated {
+			return refuse("%q: is given more than once", known[i])
+		}
+		given[known[i]] = value
 	}
 	for _, name := range schema.Required {
-		if value, ok := object.Member(name); !ok || value.Kind() == stardust.ValueNull {
+		if value, ok := given[name]; !ok || value.Kind() == stardust.ValueNull {
 			return refuse("%q: is missing", name)
 		}
 	}

@@ -157,7 +157,8 @@ func TestEveryRouteIsDocumentedAndTakesOnlyItsMembers(t *testing.T) {
 			}
 			for _, body := range []string{
 				`{"unknown":1,` + members + `}`,
-				`{` + strings.Replace(members, first, strings.ToUpper(first), 1) + `}`,
+				`{` + members + `,` + strings.Replace(members, first, strings.ToUpper(first), 1) + `}`,
+				`{` + strings.ToUpper(first) + `:null}`,
 				`{` + members + `,` + members + `}`,
 				`{` + members + `}{}`,
 				`{` + members + `} x`,
@@ -243,5 +244,17 @@ func TestARefusedRequestLogsNoLink(t *testing.T) {
 	w.must(w.stop())
 	if log := w.log.String(); strings.Contains(log, secret) {
 		t.Errorf("the log: %s", log)
+	}
+}
+
+// Go's structs without tags send such members.
+func TestTheCaseOfAMemberDoesNotMatter(t *testing.T) {
+	w := run(t, false, server.Options{}, server.ServerOptions{})
+	ann := []string{"user", "ann", "Content-Type", "application/json"}
+	w.want(200, "POST", "/v1/move", `{"From":"public/readme.txt","TO":"moved","Replace":false}`, ann...)
+	w.want(200, "GET", "/v1/files/moved", "", ann...)
+	w.want(422, "POST", "/v1/undo", `{"Revision":0}`, ann...)
+	if made := w.shareAs(`{"Path":"private"}`, ann...); made.Target != "/private" {
+		t.Errorf("the link shows %s", made.Target)
 	}
 }

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
 // Lines returns the lines of a file of patterns, in any encoding that [parse.Text] knows and
-// with any line ends. It refuses a pattern that is not text, since that would match nothing.
+// with any line ends. It refuses a file with a NUL byte in a pattern, which is no text.
 func Lines(data []byte) ([]string, error) {
 	decoded, err := parse.Text(data)
 	if err != nil {
@@ -26,8 +25,8 @@ func Lines(data []byte) ([]string, error) {
 	lines := strings.Split(text, "\n")
 	for i := range lines {
 		line := strings.TrimLeft(lines[i], parse.Mark) // of files that were joined
-		if !strings.HasPrefix(line, "#") && (!utf8.ValidString(line) || strings.ContainsRune(line, 0)) {
-			return nil, fmt.Errorf("line %d is not text in UTF-8 or UTF-16; save the file as UTF-8, or write ? for a byte of a name that is not", i+1)
+		if !strings.HasPrefix(line, "#") && strings.ContainsRune(line, 0) {
+			return nil, fmt.Errorf("line %d is not text in UTF-8 or UTF-16; save the file as UTF-8", i+1)
 		}
 		lines[i] = line
 	}

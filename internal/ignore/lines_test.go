@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 )
 
 func TestLinesOfEveryEncoding(t *testing.T) {
@@ -18,8 +17,8 @@ func TestLinesOfEveryEncoding(t *testing.T) {
 	if got, err := Lines([]byte("# f\xfcr macOS\nIcon[\r]")); len(got) != 2 || got[1] != "Icon[\r]" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
-	if _, err := Lines([]byte("a\nB\xfccher/\n")); err == nil || !strings.Contains(err.Error(), "line 2") {
-		t.Errorf("a pattern in Windows-1252: %v", err)
+	if _, err := Lines([]byte("a\n\x7fELF\x00\x01\n")); err == nil || !strings.Contains(err.Error(), "line 2") {
+		t.Errorf("a program: %v", err)
 	}
 }
 
@@ -30,7 +29,7 @@ func FuzzLines(f *testing.F) {
 		lines, _ := Lines(data)
 		var rules Rules
 		for _, line := range lines {
-			if strings.Contains(line, "\n") || !utf8.ValidString(line) && line[0] != '#' {
+			if strings.Contains(line, "\n") || strings.Contains(line, "\x00") && line[0] != '#' {
 				t.Errorf("%q has the line %q", data, line)
 			}
 			_ = rules.Add(line) // it may be refused

@@ -1,6 +1,7 @@
 package ignore
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -8,9 +9,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/parse"
 )
+
+// ErrOutside says that a pattern leads out of the top directory, so that nothing in it can be meant.
+var ErrOutside = errors.New("matches nothing")
 
 // Top is the directory at which patterns are anchored, in the ways that people name it.
 type Top struct {
@@ -36,6 +41,9 @@ func (t *Top) Patterns(line string, typed bool) ([]string, error) {
 	body, negated := strings.CutPrefix(text, "!")
 	if body == "" || text[0] == '#' {
 		return []string{line}, nil
+	}
+	if !typed && !utf8.ValidString(body) {
+		return nil, fmt.Errorf("pattern %q: is not UTF-8; save the file as UTF-8, or write ? for a byte of a name that is not", text)
 	}
 	if strings.Contains(body, `\`) && regexp.MustCompile(`(^|[^\\])(\\\\)*\\[\pL\d]`).MatchString(body) {
 		return nil, fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
@@ -79,7 +87,7 @@ func (t *Top) locate(pattern string, typed bool) (string, error) {
 			return below, nil
 		}
 	case !inside && (clean == ".." || strings.HasPrefix(clean, "../")):
-		return "", fmt.Errorf("is outside %s, so it matches nothing", t.Dir)
+		return "", fmt.Errorf("is outside %s, so it %w", t.Dir, ErrOutside)
 	}
 	if clean == pattern || asWritten == "" || asWritten == "." {
 		return "", nil

@@ -2,7 +2,6 @@ package open
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -58,14 +57,19 @@ func (o *Opener) OpensWithoutKey(file string) bool {
 
 // CheckPlainCopy is called before a plain database is copied to a new one. With the variable
 // set, the job takes its data for encrypted, so that is refused; a key in a flag gets a
-// warning, even with --quiet. The advice may be empty.
+// warning. The advice may be empty.
 func (o *Opener) CheckPlainCopy(name, advice string) error {
 	if o.Keys.Variable != "" {
 		return plainError(name, PassphraseVariable, cmp.Or(advice, "stardust clone --encrypt makes an encrypted copy")+"; for a plain one, unset the variable")
 	}
-	if o.Keys.Given() {
-		const text = "%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push"
-		fmt.Fprintln(o.Err, ui.Printable(fmt.Sprintf(text, ui.Quote(name), o.Keys.source())))
-	}
+	o.WarnOfPlainCopy(name)
 	return nil
+}
+
+// WarnOfPlainCopy says that the copy of a plain database is plain, if a key was given. Copies
+// that protect against loss are never refused for that: no copy would be the greater harm.
+func (o *Opener) WarnOfPlainCopy(name string) {
+	if o.Keys.Given() {
+		o.Warn("%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push", ui.Quote(name), o.Keys.source())
+	}
 }

@@ -72,8 +72,13 @@ func (t *Terminal) PrintJSON(v any) error {
 // Notice tells the person at the keyboard something besides the result.
 func (t *Terminal) Notice(format string, args ...any) {
 	if !t.Quiet {
-		fmt.Fprintln(t.Err, Printable(redact.Text(fmt.Sprintf(format, args...))))
+		t.Warn(format, args...)
 	}
+}
+
+// Warn is Notice of something that --quiet must not hide.
+func (t *Terminal) Warn(format string, args ...any) {
+	fmt.Fprintln(t.Err, Printable(redact.Text(fmt.Sprintf(format, args...))))
 }
 
 // Problem reports a nonfatal problem with a bucket.
