@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"strconv"
 
@@ -17,8 +16,8 @@ import (
 	memstore "github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// bucketLog clones a bucket that is 50 ms away and has a long log, with the snapshots that
-// its writer made and without them. With one caller, each commit is a batch of its own.
+// bucketLog clones a bucket that is 50 ms away and has a long log. With one caller, each commit
+// is a batch of its own.
 func (b *bench) bucketLog(callers int) error {
 	inner := memstore.New(nil)
 	if err := b.writeLog(inner, callers); err != nil {
@@ -28,47 +27,21 @@ func (b *bench) bucketLog(callers int) error {
 	if err != nil {
 		return err
 	}
-	snapshots, err := pathsIn(b.ctx, inner, "snapshots/")
-	if err != nil {
-		return err
-	}
-	if len(snapshots) == 0 {
-		b.add(row{what: "clone of a long log", absent: "not measured", details: fmt.Sprintf("%d commits make no snapshot: raise -objects", b.objects)})
-		return nil
-	}
-	bare := memstore.New(nil) // the same without snapshots
-	if err := copyDatabase(b.ctx, inner, "", bare, ""); err != nil {
-		return err
-	}
-	for _, snapshot := range snapshots {
-		if err := bare.Delete(b.ctx, snapshot); err != nil {
-			return err
-		}
-	}
 	store, file := newFar(inner), filepath.Join(b.dir, "clone")
-	cloning := func(from objectstore.Store) step {
-		return step{
-			work:  func() error { _, err := bucketdb.Clone(b.ctx, from, file, nil); return err },
-			after: func() error { return dropFile(file) },
-		}
-	}
-	took, err := turns(b.ctx, b.rounds, cloning(store), cloning(newFar(bare)))
+	took, err := turns(b.ctx, b.rounds, step{
+		work:  func() error { _, err := bucketdb.Clone(b.ctx, store, file, nil); return err },
+		after: func() error { return dropFile(file) },
+	})
 	if err != nil {
 		return err
 	}
-	with, without := took[0].wall, took[1].wall
 	single := store.batches.Load() / int64(b.rounds)
 	writes, reads := store.taken()
 	b.add(row{
-		what: "clone of a long log, time of replaying all of it", ratio: median(ratios(with, without)), bar: 1, atMost: true,
-		details: fmt.Sprintf("%d commits in %d batches; %.1f and %.1f s; %d requests", b.objects, len(batches), median(with), median(without), (writes+reads)/b.rounds),
+		what: "batches that a clone of a long log reads one by one", ratio: float64(single), bar: 1024, atMost: true,
+		details: fmt.Sprintf("%d commits in %d batches; %.1f s; %d requests", b.objects, len(batches), median(took[0].wall), (writes+reads)/b.rounds),
 	})
-	last, err := strconv.Atoi(path.Base(snapshots[len(snapshots)-1].String()))
-	b.add(row{
-		what: "batches that such a clone reads one by one", ratio: float64(single), bar: 1024, atMost: true,
-		details: fmt.Sprintf("%d follow the snapshot; bundles have the rest", len(batches)-last),
-	})
-	return err
+	return nil
 }
 
 // writeLog has the callers of a live database make directories, one a commit.

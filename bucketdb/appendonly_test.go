@@ -43,10 +43,7 @@ func TestAppendOnlyCredentialsSufficeForWriters(t *testing.T) {
 	if _, err := writer.live.look(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := writer.live.snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, prefix := range []string{packPrefix, batchlog.BundlePrefix, snapshotPrefix} {
+	for _, prefix := range []string{packPrefix, batchlog.BundlePrefix} {
 		if len(pathsUnder(t, store, prefix)) == 0 {
 			t.Errorf("nothing was written under %s", prefix)
 		}

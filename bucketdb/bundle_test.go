@@ -21,17 +21,11 @@ import (
 // fewBatches returns small bundle sizes for tests.
 func fewBatches() []int64 { return []int64{4, 16} }
 
-// longLog pushes a database in the given number of batches, with bundles of 4 and 16 and no
-// snapshots.
+// longLog pushes a database in the given number of batches, with bundles of 4 and 16.
 func longLog(t *testing.T, batches int) (*stardust.DB, objectstore.Store) {
 	t.Helper()
 	store, db := newStore(), newDB(t)
 	pushEach(t, db, store, batches, &PushOptions{Workers: 1, sizes: fewBatches()})
-	for _, path := range pathsUnder(t, store, snapshotPrefix) {
-		if err := store.Delete(t.Context(), path); err != nil {
-			t.Fatal(err)
-		}
-	}
 	return db, store
 }
 
@@ -204,5 +198,40 @@ func TestAFastWriterLeavesNoBundleUnwritten(t *testing.T) {
 	}
 	if got := len(pathsUnder(t, store, batchlog.BundlePrefix)); got != want {
 		t.Errorf("%d bundles, want %d", got, want)
+	}
+}
+
+// TestWritersThatNeverPollShortenTheLog checks commands: each opens, writes a little and closes.
+func TestWritersThatNeverPollShortenTheLog(t *testing.T) {
+	store, path := newStore(), filepath.Join(need.FastDir(t), "live")
+	for i := range 8 {
+		db := openLiveAt(t, store, path, &LiveOptions{sizes: fewBatches(), Every: time.Hour})
+		for j := range 3 {
+			name := fmt.Sprint(i, "-", j)
+			put(t, db.DB, name, []byte(name))
+		}
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	batches := len(pathsUnder(t, store, batchlog.Prefix))
+	if got, want := len(pathsUnder(t, store, batchlog.BundlePrefix)), batches/4+batches/16; got != want {
+		t.Errorf("%d batches have %d bundles, want %d", batches, got, want)
+	}
+	mustEqual(t, openLiveAt(t, store, path, nil).DB, mustClone(t, store))
+}
+
+// TestImageSnapshotsAreIgnoredAndCollected stores what no reader could use under the name of one.
+func TestImageSnapshotsAreIgnoredAndCollected(t *testing.T) {
+	db, store := longLog(t, 5)
+	if _, err := store.Put(t.Context(), snapshotPath(3), objectstore.Bytes([]byte("SDs\x01")), nil); err != nil {
+		t.Fatal(err)
+	}
+	mustEqual(t, db, mustClone(t, store))
+	if report, err := Check(t.Context(), store, &CheckOptions{Read: true}); err != nil || report.Snapshots != 1 || report.Damaged != 0 {
+		t.Errorf("check: %+v, %v", report, err)
+	}
+	if report := collectAll(t, store); report.Snapshots != 1 {
+		t.Errorf("gc: %+v", report)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
-	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -192,40 +191,10 @@ func (c *check) bundles(ctx context.Context) error {
 	return nil
 }
 
-// snapshots counts the snapshots, and compares the transactions in them with the log.
+// snapshots counts the snapshots.
 func (c *check) snapshots(ctx context.Context) error {
 	all, err := c.bucket.listSnapshots(ctx)
-	if err != nil {
-		return err
-	}
 	c.report.Snapshots = int64(len(all))
-	for _, meta := range all {
-		n, _ := snapshotNumber(meta.Path)
-		if _, known := c.copies[n]; !c.options.Read || !known || meta.Path != snapshotPath(n) {
-			continue // nothing to compare it with, or it was read with the log
-		}
-		if err := c.found(c.snapshot(ctx, n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *check) snapshot(ctx context.Context, n int64) error {
-	s, err := c.bucket.getSnapshot(ctx, n)
-	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrNewer) {
-		return nil // deleted by a concurrent GC, or written by a later version
-	}
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	if err := s.fill(); err != nil {
-		return err
-	}
-	if _, err = s.verify(ctx, fileRows{}, n, c.copies[n].batch); errors.Is(err, catalog.ErrNewer) {
-		return nil
-	}
 	return err
 }
 

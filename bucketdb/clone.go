@@ -47,9 +47,6 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 			}
 			return err
 		}
-		if p.whole {
-			return nil // what came after the snapshot is checked as a pull is
-		}
 		var problems []error
 		err := p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
 		if len(problems) > 0 {

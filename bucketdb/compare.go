@@ -328,3 +328,12 @@ func told(r replica.Record) string {
 	}
 	return text
 }
+
+// content describes the first difference between the chunks and payloads of a
+// batch and those of the file, or returns "".
+func (c *comparison) content(ctx context.Context, l *batchlog.Batch) (string, error) {
+	if what, err := c.payloads(ctx, l); what != "" || err != nil {
+		return what, err
+	}
+	return c.chunks(ctx, l)
+}

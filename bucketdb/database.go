@@ -32,13 +32,6 @@ type database interface {
 	// view calls fn with the rows as they are at one moment.
 	view(ctx context.Context, fn func(database) error) error
 
-	// Sealed is as in [replica.DB]. A sealed database has no images.
-	Sealed() bool
-	// WriteImage, LoadImage and OpenImage operate on an image of the transactions.
-	WriteImage(ctx context.Context, path string) (replica.Position, error)
-	LoadImage(ctx context.Context, path string, to replica.Position) error
-	OpenImage(path string) (transactions, error)
-
 	// read calls use with a chunk's verified bytes, which are valid within the call.
 	read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error
 	draft() draft
@@ -63,9 +56,6 @@ func (f fileRows) draft() draft { return f.NewDraft() }
 func (f fileRows) view(ctx context.Context, fn func(database) error) error {
 	return f.View(ctx, func(rows *replica.DB) error { return fn(fileRows{rows}) })
 }
-
-// OpenImage implements database.
-func (f fileRows) OpenImage(path string) (transactions, error) { return replica.OpenImage(path) }
 
 func (f fileRows) read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
 	buffer, err := f.Buffer(ctx, c.Size)

@@ -44,8 +44,8 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	mustEqual(t, one.DB, two.DB)
 }
 
-// TestContentInTheLogIsReadFromBundles covers every kind of clone, with and without a
-// snapshot, and filling a partial file.
+// TestContentInTheLogIsReadFromBundles covers every kind of clone, and
+// filling a partial file.
 func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	inner := newStore()
 	db := pushedWith(t, inner, mostInBatch)

@@ -14,10 +14,6 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// keptSnapshots is how many of format 1 stay: the newest, and others in case it is damaged
-// or an earlier revision is asked for.
-const keptSnapshots = 3
-
 // planCopies chooses the snapshots and bundles to delete. Those after the base stay: one may be
 // about to become the next.
 func (c *collection) planCopies(ctx context.Context, snapshots []objectstore.ObjectMeta) error {
@@ -25,13 +21,9 @@ func (c *collection) planCopies(ctx context.Context, snapshots []objectstore.Obj
 	if c.expiry != nil {
 		base = c.expiry.base
 	}
-	newer := 0
 	for _, meta := range slices.Backward(snapshots) {
 		n, _ := snapshotNumber(meta.Path)
-		if meta.Path == snapshotPath(n) {
-			newer++
-		}
-		if n <= base.Number && meta.Path != statePath(base.Number, base.Snapshot) || meta.Path == snapshotPath(n) && newer > keptSnapshots {
+		if n <= base.Number && meta.Path != statePath(base.Number, base.Snapshot) || meta.Path == snapshotPath(n) {
 			c.copies = append(c.copies, meta)
 			c.plan.Snapshots++
 			c.plan.LogBytes += meta.Size

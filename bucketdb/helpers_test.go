@@ -189,3 +189,17 @@ func (b *bucket) setStore(store objectstore.Store) {
 	log.BundleSizes = b.log.BundleSizes
 	b.store, b.log = store, log
 }
+
+// pushedWith creates a database whose log has 58 batches, which embed packs up to the given size.
+func pushedWith(t *testing.T, store objectstore.Store, inBatch int) *stardust.DB {
+	t.Helper()
+	db := newDB(t)
+	fill(t, db)
+	for i := range 58 {
+		put(t, db, fmt.Sprintf("g%d", i%20), fmt.Appendf(nil, "version %d", i))
+		if _, err := Push(t.Context(), db, store, &PushOptions{Workers: 1, inBatch: inBatch, sizes: fewBatches()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return db
+}

@@ -48,3 +48,8 @@ func packPath(name batch.Name) objectstore.Path {
 	}
 	return objectstore.Path(packPrefix + ulid.ULID(name).String())
 }
+
+// snapshotPath returns the name of an image snapshot. Nothing reads or writes these; GC removes them.
+func snapshotPath(n int64) objectstore.Path {
+	return objectstore.Path(fmt.Sprintf("%s%020d", snapshotPrefix, n))
+}

@@ -18,7 +18,6 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -171,7 +170,7 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 func (db *DB) Sync(ctx context.Context) error { return db.live.file.Follow(ctx) }
 
 // Close closes the database like [stardust.DB.Close]. Every write that returned is in
-// the bucket. If a bundle or snapshot is due after these writes, Close first writes it, for
+// the bucket. If a bundle is due after these writes, Close first writes it, for
 // at most Timeout; a failure of that goes to Problem.
 func (db *DB) Close() error {
 	db.stop()
@@ -213,8 +212,6 @@ type live struct {
 	freed   atomic.Bool                    // others' forgets have freed space in the file
 	reclaim func(context.Context) error    // gives that back; may be nil
 	bundled int64                          // bundles are handled up to here; used by poll, then by finish
-	at      replica.Position               // likewise for snapshots and keepSnapshots
-	looked  chan struct{}                  // holds a token after each poll
 
 	// These say when to write; the queue's goroutine uses them.
 	turns turns
@@ -223,7 +220,7 @@ type live struct {
 }
 
 func newLive(file committing, o *LiveOptions) *live {
-	return &live{file: file, options: o, push: o.push(), pull: o.pull(), looked: make(chan struct{}, 1)}
+	return &live{file: file, options: o, push: o.push(), pull: o.pull()}
 }
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
@@ -254,7 +251,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		} else if err != nil {
 			return err
 		}
-		l.bundled, l.at = l.number(), l.end()
+		l.bundled = l.number()
 		l.bucket.again, l.witness.watched = again, l.witness.latest.Load()
 		if err := l.fetch(ctx); err != nil {
 			return err
@@ -286,10 +283,7 @@ func again(ctx context.Context, attempt int) bool {
 
 // run does the background work until ctx ends.
 func (l *live) run(ctx context.Context) {
-	var snapshots sync.WaitGroup
-	snapshots.Go(func() { l.keepSnapshots(ctx) })
 	l.poll(ctx)
-	snapshots.Wait()
 	l.finish(context.WithoutCancel(ctx))
 }
 
@@ -303,10 +297,6 @@ func (l *live) poll(ctx context.Context) {
 			l.bucket.tell(fmt.Errorf("look for what others wrote: %w", err))
 		}
 		wait = nextPoll(wait, l.options.Every, came)
-		select {
-		case l.looked <- struct{}{}:
-		default: // a snapshot is being written
-		}
 	}
 }
 

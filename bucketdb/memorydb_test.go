@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 
@@ -25,7 +22,6 @@ type memoryDB struct {
 	past         *ancestry                // likewise; may be nil
 	origin       replica.Origin
 	cloned       bool
-	sealed       bool
 	bookmarks    []replica.Bookmark
 	journalLimit int // in entries
 	// gate blocks a running process before and after each commit.
@@ -50,7 +46,7 @@ func (d *memoryDB) clone() *memoryDB {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &memoryDB{
-		memoryTables: d.memoryTables, data: d.data, past: d.past, origin: d.origin, cloned: d.cloned, sealed: d.sealed,
+		memoryTables: d.memoryTables, data: d.data, past: d.past, origin: d.origin, cloned: d.cloned,
 		bookmarks: d.bookmarks, journalLimit: d.journalLimit,
 	}
 }
@@ -204,51 +200,6 @@ func (d *memoryDB) SetBookmark(b replica.Bookmark) error {
 }
 
 func (d *memoryDB) view(_ context.Context, fn func(database) error) error { return fn(d.clone()) }
-
-// Sealed implements database.
-func (d *memoryDB) Sealed() bool { return d.sealed }
-
-var errPlainImage = errors.New("the tables of an encrypted file would lie on the disk in plain")
-
-// WriteImage implements database: an image is the records, one after the other.
-func (d *memoryDB) WriteImage(_ context.Context, path string) (replica.Position, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.sealed {
-		return d.at, errPlainImage
-	}
-	data, err := json.Marshal(d.records)
-	if err != nil {
-		return d.at, err
-	}
-	return d.at, os.WriteFile(path, data, 0o600)
-}
-
-func (d *memoryDB) OpenImage(path string) (transactions, error) {
-	if d.sealed {
-		return nil, errPlainImage
-	}
-	image := new(memoryImage)
-	data, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(data, &image.records)
-	}
-	return image, err
-}
-
-func (d *memoryDB) LoadImage(ctx context.Context, path string, to replica.Position) error {
-	image, err := d.OpenImage(path)
-	if err != nil {
-		return err
-	}
-	draft := d.draft()
-	return draft.Apply(ctx, replica.Position{Chunk: to.Chunk, Payload: to.Payload}, to, &replica.Rows{Records: image.(*memoryImage).records})
-}
-
-// memoryImage is an image that was opened.
-type memoryImage struct{ memoryDB }
-
-func (*memoryImage) Close() error { return nil }
 
 func (d *memoryDB) read(_ context.Context, c replica.Chunk, use func([]byte) error) error {
 	if !slices.Contains(d.tables().chunks, c) {

@@ -81,7 +81,7 @@ func (w *world) tombstone(b loggedBatch, data []byte) {
 	w.count("tombstones", 1)
 }
 
-// copyIsRight compares a bundle, or a snapshot of format 1, with the log.
+// copyIsRight compares a bundle with the log.
 func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 	o := &w.oracle
 	if s, ok := batchlog.SpanOf(path); ok {
@@ -90,19 +90,6 @@ func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 			w.fail("bundle: %s is not what the log has: %v", path, err)
 		}
 		w.count("bundles", 1)
-	}
-	if n, ok := snapshotNumber(path); ok && path == snapshotPath(n) {
-		s, err := newBucket(w.inner, w.identity).getSnapshot(context.Background(), n)
-		if err == nil {
-			if err = s.fill(); err == nil {
-				_, err = s.verify(context.Background(), o.db, n, batch.Sum(o.batches[n-1].data))
-			}
-			err = errors.Join(err, s.Close())
-		}
-		if err != nil {
-			w.fail("snapshot: %v", err)
-		}
-		w.count("snapshots of format 1", 1)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -127,11 +126,7 @@ func (w *world) pull(m *member) *process {
 	}
 	started := w.start("pull", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
 		p := &puller{db: m.db, options: o.normalize(), report: new(Report), cloning: !m.db.cloned}
-		err := p.run(ctx, store)
-		if p.whole {
-			w.count("clones that began with a snapshot", 1)
-		}
-		return err
+		return p.run(ctx, store)
 	})
 	started.at = o.At
 	return started
@@ -190,8 +185,7 @@ func (w *world) problem(err error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// A push that goes on for a snapshot may lose a race.
-	if errors.Is(err, ErrDamaged) || errors.Is(err, errPlainImage) || isFalseAlarm(err) && !strings.HasPrefix(err.Error(), "everything was pushed") {
+	if isFalseAlarm(err) {
 		w.violation = "told: " + err.Error()
 	}
 }

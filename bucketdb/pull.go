@@ -47,7 +47,6 @@ type puller struct {
 	options PullOptions
 	report  *Report
 	cloning bool // the file is new, and an interrupted clone must recognize it
-	whole   bool // it began with a snapshot, whose tables were checked
 	kept    Keep // what the file keeps
 	keep    Keep // what it is to keep; never zero while it runs
 	partial bool // the file lacks content, or may from now on
@@ -81,6 +80,11 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	if err := p.settleKeep(ctx); err != nil {
 		return err
 	}
+	if p.cloning { // the log ends soon after its snapshots
+		if _, err := p.bucket.listSnapshots(ctx); err != nil {
+			return err
+		}
+	}
 	if err := p.bucket.besideGC(ctx, func() error { return p.attempt(ctx) }); err != nil {
 		return err
 	}
@@ -92,11 +96,8 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 
 // attempt applies what the file lacks, unless a GC comes in between.
 func (p *puller) attempt(ctx context.Context) error {
-	p.whole, p.group = false, group{}
-	if err := p.begin(ctx); err != nil {
-		return err
-	}
-	r, err := p.relate(ctx)
+	p.group = group{}
+	r, err := p.bucket.compare(ctx, p.db)
 	if err != nil {
 		return err
 	}

@@ -60,9 +60,8 @@ type pusher struct {
 	writer  batch.Nonce
 	report  *Report
 
-	goal  replica.Position // the file's, when the push began
-	began replica.Position // the log's
-	last  *batchlog.Batch  // the head of the log
+	goal replica.Position // the file's, when the push began
+	last *batchlog.Batch  // the head of the log
 	// wrote, if not nil, is called with each batch that was written.
 	wrote func(*batchlog.Batch)
 
@@ -86,9 +85,6 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) (err error) {
 	if err == nil {
 		err = p.bundles(ctx)
 	}
-	if err == nil {
-		err = p.snapshot(ctx)
-	}
 	return err
 }
 
@@ -100,27 +96,6 @@ func (p *pusher) level(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// snapshot writes a snapshot, which shortens the log for a clone, when it is
-// due. Its failure does not fail the push.
-func (p *pusher) snapshot(ctx context.Context) error {
-	if p.report.Batches == 0 || p.options.At != 0 || p.last.Expiring || !p.bucket.passes(p.began, p.last.After) {
-		return nil
-	}
-	err := p.bucket.snapshot(ctx, p.db, func(ctx context.Context, at replica.Position) (*batchlog.Batch, error) {
-		if p.last.After != at { // the file has gone on meanwhile: the log follows it
-			p.goal = at
-			if err := p.attempt(ctx); err != nil || p.last.After != at {
-				return nil, err
-			}
-		}
-		return p.last, nil
-	})
-	if err != nil {
-		p.bucket.tell(fmt.Errorf("everything was pushed, but a snapshot, which only saves time, was not written: %w", err))
-	}
-	return ctx.Err()
 }
 
 // bundles writes bundles, which shorten the log for readers, once its length has passed
@@ -201,7 +176,6 @@ func (p *pusher) aim(ctx context.Context, r *relation) error {
 	if p.goal = r.local; p.options.At != 0 {
 		p.goal, err = goalOf(ctx, p.db, p.options.At, r.end())
 	}
-	p.began = r.end()
 	p.report.TotalChunks = max(p.report.TotalChunks, p.report.Chunks+p.goal.Chunk-r.end().Chunk)
 	return err
 }

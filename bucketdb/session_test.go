@@ -80,7 +80,6 @@ func (w *world) open(m *member) {
 		w.mu.Unlock()
 		polling, stop := context.WithCancel(ctx)
 		polls.Go(func() { s.live.poll(polling) })
-		polls.Go(func() { s.live.keepSnapshots(polling) })
 		select {
 		case <-s.closed:
 		case <-ctx.Done():

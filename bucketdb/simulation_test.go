@@ -121,7 +121,7 @@ func (w *world) decrypted(store objectstore.Store) objectstore.Store {
 
 // empty returns a new file.
 func (w *world) empty() *memoryDB {
-	return &memoryDB{data: w.oracle.db.data, past: w.oracle.db.past, sealed: w.key != nil, journalLimit: []int{1, 2, 100, 100}[w.draw(4)]}
+	return &memoryDB{data: w.oracle.db.data, past: w.oracle.db.past, journalLimit: []int{1, 2, 100, 100}[w.draw(4)]}
 }
 
 // count adds to one of the totals that show what the schedules have reached.

@@ -222,3 +222,20 @@ func (b *bucket) follows(last, l *batchlog.Batch) error {
 	}
 	return nil
 }
+
+// listSnapshots returns the snapshots of both kinds, ascending. Other names belong to a later
+// version.
+func (b *bucket) listSnapshots(ctx context.Context) (all []objectstore.ObjectMeta, err error) {
+	for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: snapshotPrefix}) {
+		if err != nil {
+			return nil, err
+		}
+		if n, ok := snapshotNumber(meta.Path); ok {
+			all = append(all, meta)
+			if meta.Path != snapshotPath(n) {
+				b.near(n - 1) // its own batch may not have been written
+			}
+		}
+	}
+	return all, nil
+}

@@ -2,9 +2,7 @@ package catalog
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -142,13 +140,11 @@ func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 }
 
 func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
-	from, to, image := openTest(t), openTest(t), filepath.Join(t.TempDir(), "image")
-	write(t, from, older)
-	apply(t, from, 2, append(node(1, 0, "f"), Raw(1, commonName, []byte("1")))...)
-	_, err := from.WriteImage(t.Context(), image)
-	if err := errors.Join(err, to.LoadImage(t.Context(), image, func(*Tx) error { return nil })); err != nil {
-		t.Fatal(err)
-	}
+	to := openTest(t)
+	write(t, to, older)
+	apply(t, to, 2, append(node(1, 0, "f"), Raw(1, commonName, []byte("1")))...)
+	// A clone from an image snapshot shortened the names, and left the rest in the long form.
+	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNames, setDenseVersion) })
 	apply(t, to, 3, Raw(1, commonName, []byte("2")))
 	read(t, to, Live, func(v *View) error {
 		got, err := v.Attribute(1, commonName)

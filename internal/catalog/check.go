@@ -23,13 +23,6 @@ func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	return c.counts, err
 }
 
-// CheckTree is Check restricted to the rows of the tree, its history and the log, for
-// rows that SQLite itself has just copied into empty tables.
-func (v *View) CheckTree(ctx context.Context, problem func(error)) error {
-	c := checker{view: v, problem: problem}
-	return c.run(ctx, c.nodes, c.tree, c.versions, c.attributes, c.log)
-}
-
 // CheckNoChunkIsMissing compares the table of chunks with what leads to it. A disk that lost
 // a write leaves an older page with a right checksum, and the records of the rows that it lacks
 // would pass for free space. The error wraps ErrCorrupt.

@@ -131,3 +131,12 @@ func (c *conn) close() error {
 	}
 	return translate(c.sq.Close())
 }
+
+func (c *conn) execAll(statements ...string) error {
+	for _, s := range statements {
+		if err := c.sq.Exec(s); err != nil {
+			return c.translate(err)
+		}
+	}
+	return nil
+}

@@ -185,23 +185,6 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, before catalog.Position, judged b
 	return after != before, nil
 }
 
-// LoadImage copies the rows of an image into tables that have no transactions yet; see
-// [catalog.Catalog.LoadImage].
-func (q *Queue) LoadImage(ctx context.Context, path string, check func(*catalog.Tx) error) error {
-	return q.alone(ctx, func() error {
-		return q.catalog.LoadImage(ctx, path, func(tx *catalog.Tx) error {
-			if err := check(tx); err != nil {
-				return err
-			}
-			last, err := tx.LastRevision()
-			if err == nil {
-				q.next = last + 1 // nothing else has written a transaction, so it stays right if this fails
-			}
-			return err
-		})
-	})
-}
-
 // Attached reports whether commits go to an upstream.
 func (q *Queue) Attached(ctx context.Context) (attached bool, err error) {
 	_, err = q.commit(&request{ctx: ctx, always: true, alone: func() error { attached = q.upstream != nil; return nil }})

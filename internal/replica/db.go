@@ -25,8 +25,6 @@ type Parts struct {
 	Path   string
 	// Placed fails when the open file is no longer the one at its path.
 	Placed func() error
-	// Sealed says that the file is encrypted.
-	Sealed bool
 	// Pushes is the file's list of the places that it was pushed to.
 	Pushes PushList
 	// ReadOnly is the error of a write when Queue is nil.

@@ -15,7 +15,7 @@ var ErrUnknown = errors.New("it is not known whether the batch was written; push
 // ErrFallback is wrapped by the error of an object that only saves time, such as a bundle.
 var ErrFallback = errors.New("the log is read instead")
 
-// CanFallBack reports whether the log can be read in place of a bundle or snapshot that
+// CanFallBack reports whether the log can be read in place of a bundle that
 // failed with err.
 func CanFallBack(err error) bool {
 	return errors.Is(err, ErrFallback) || errors.Is(err, batch.ErrNewer)
