@@ -21,6 +21,7 @@ type Timer struct {
 	timer    *time.Timer
 	deadline time.Time
 	credited time.Time // until when the deadline has stood still
+	paused   bool
 	err      error
 }
 
@@ -55,12 +56,20 @@ func Moved(ctx context.Context, since time.Time) {
 	}
 }
 
-// Reset starts the limit anew, after a step that will not be repeated.
+// Reset starts the limit anew, after a step that will not be repeated. It ends a pause.
 func (t *Timer) Reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.credited = now()
 	t.deadline = t.credited.Add(t.limit)
+	t.paused = false
+}
+
+// Pause keeps the limit from passing until the next Reset, while the work waits for its own side.
+func (t *Timer) Pause() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.paused = true
 }
 
 // Stop ends the context.
@@ -87,6 +96,9 @@ func (t *Timer) Value(key any) any {
 func (t *Timer) look() {
 	t.mu.Lock()
 	left := t.deadline.Sub(now())
+	if t.paused {
+		left = t.limit
+	}
 	if left > 0 && t.err == nil {
 		t.timer.Reset(left)
 	}

@@ -30,6 +30,11 @@ func TestOnlyTimeInWhichNothingMovesCounts(t *testing.T) {
 				time.Sleep(10 * time.Second) //nolint:forbidigo // synctest's clock
 			}
 		}, 75 * time.Second},
+		"a pause": {func(ctx *Timer) {
+			ctx.Pause()
+			time.Sleep(10*time.Minute + time.Second) //nolint:forbidigo // synctest's clock
+			ctx.Reset()
+		}, 11*time.Minute + time.Second},
 		"a step": {func(ctx *Timer) { time.Sleep(50 * time.Second); ctx.Reset() }, 110 * time.Second}, //nolint:forbidigo // synctest's clock
 	} {
 		synctest.Test(t, func(t *testing.T) {
