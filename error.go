@@ -71,7 +71,7 @@ const (
 	CodeNotDatabase = "not_a_database"
 	// CodeKeyRequired: the file is encrypted, and no key was given; see
 	// Options.Encryption.
-	CodeKeyRequired = "key_required"
+	CodeKeyRequired = status.CodeKeyRequired
 	// CodeWrongKey: the file is encrypted, and none of the given keys opens it.
 	CodeWrongKey = "wrong_key"
 	// CodeNotEncrypted: the file should be encrypted and is not.
@@ -87,10 +87,10 @@ const (
 	CodeNoSpace = "no_space"
 	// CodeForgotten: the revision was forgotten, or the content that only such
 	// revisions had (see DB.Forget).
-	CodeForgotten = "forgotten"
+	CodeForgotten = status.CodeForgotten
 	// CodeNotLocal: the file is a partial replica, and the requested content is only in
 	// its bucket; see package bucketdb.
-	CodeNotLocal = "not_local"
+	CodeNotLocal = status.CodeNotLocal
 	// CodeUnpublished: a digest names no published payload.
 	CodeUnpublished = "not_published"
 )

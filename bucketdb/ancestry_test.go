@@ -115,7 +115,7 @@ func (t *memoryTables) keeps(other *memoryTables) bool {
 // includes reports whether the tables have all that happened to others, but for chunks that no
 // payload lists.
 func (t *memoryTables) includes(other *memoryTables) bool {
-	return t.keeps(other) && t.forgot.follows(other.forgot) && reaches(t.at, withoutChunks(other.at))
+	return t.keeps(other) && t.forgot.follows(other.forgot) && t.at.Reaches(other.at.WithoutChunks())
 }
 
 // hasChunksOf reports whether the tables have all chunks of others.

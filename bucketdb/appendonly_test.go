@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
 )
@@ -43,7 +44,7 @@ func TestAppendOnlyCredentialsSufficeForWriters(t *testing.T) {
 	if _, err := writer.live.look(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, prefix := range []string{packPrefix, batchlog.BundlePrefix} {
+	for _, prefix := range []string{bucket.PackPrefix, batchlog.BundlePrefix} {
 		if len(pathsUnder(t, store, prefix)) == 0 {
 			t.Errorf("nothing was written under %s", prefix)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
@@ -35,12 +36,12 @@ func newBadBucket(t *testing.T) *badBucket {
 	fill(t, db)
 	mustPush(t, db, store)
 	b := &badBucket{t: t, plain: store, store: store, ahead: db, behind: mustClone(t, store)}
-	before := pathsUnder(t, store, packPrefix)
+	before := pathsUnder(t, store, bucket.PackPrefix)
 	for i := range 3 {
 		put(t, db, fmt.Sprintf("later %d", i), noise.Bytes(uint64(10+i), 10<<10))
 		mustPush(t, db, store)
 	}
-	for _, p := range pathsUnder(t, store, packPrefix) {
+	for _, p := range pathsUnder(t, store, bucket.PackPrefix) {
 		if !slices.Contains(before, p) {
 			b.packs = append(b.packs, p)
 		}
@@ -146,17 +147,17 @@ func TestBadInputIsNamed(t *testing.T) {
 			}
 			return "stardust.json"
 		}, ErrNoDatabase, "", []string{"pull", "clone", "gc"}},
-		"stardust.json deleted": {func(b *badBucket) string { b.remove(genesisPath); return "stardust.json" }, nil, "", all},
+		"stardust.json deleted": {func(b *badBucket) string { b.remove(bucket.GenesisPath); return "stardust.json" }, nil, "", all},
 		"stardust.json cut": {func(b *badBucket) string {
-			b.write(genesisPath, b.read(genesisPath)[:20])
+			b.write(bucket.GenesisPath, b.read(bucket.GenesisPath)[:20])
 			return "stardust.json"
 		}, ErrDamaged, "from a copy", all},
 		"stardust.json of a newer version": {func(b *badBucket) string {
-			b.write(genesisPath, []byte(`{"format":3,"identity":"00"}`+"\n"))
+			b.write(bucket.GenesisPath, []byte(`{"format":3,"identity":"00"}`+"\n"))
 			return "stardust.json"
 		}, ErrNewer, "upgrade to read it", all},
 		"stardust.json of another database": {func(b *badBucket) string {
-			b.write(genesisPath, batch.Genesis{Identity: batch.Identity{1}}.Encode())
+			b.write(bucket.GenesisPath, batch.Genesis{Identity: batch.Identity{1}}.Encode())
 			return "belongs to the database"
 		}, ErrDamaged, "", []string{"push", "clone", "fsck", "gc"}},
 		"a foreign log": {func(b *badBucket) string {
@@ -182,7 +183,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		}, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck", "gc"}},
 		"an edited digest": {func(b *badBucket) string {
 			b.edit(b.head(), func(l *batch.Batch) { l.Rows.Chunks[0].Digest[0]++ })
-			return packPrefix
+			return bucket.PackPrefix
 		}, ErrDamaged, "from a copy", []string{"pull", "clone", "fsck"}},
 		"an edited tip": {func(b *badBucket) string {
 			b.edit(b.head(), func(l *batch.Batch) { l.Tip.Chunk = digest.Of([]byte("x")) })
@@ -220,7 +221,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		"no right to list":           {func(b *badBucket) string { b.denied(objectstore.OpList, ""); return "in memory" }, objectstore.ErrPermissionDenied, "list", all},
 		"no right to create":         {func(b *badBucket) string { b.denied(objectstore.OpPut, ""); return "stardust.json" }, objectstore.ErrPermissionDenied, "create", []string{"push", "gc"}},
 		"no right to create batches": {func(b *badBucket) string { b.denied(objectstore.OpPut, batchlog.Prefix); return batchlog.Prefix }, objectstore.ErrPermissionDenied, "create", []string{"push"}},
-		"no right to read packs":     {func(b *badBucket) string { b.denied(objectstore.OpGet, packPrefix); return packPrefix }, objectstore.ErrPermissionDenied, "needs the rights to read", []string{"pull", "clone", "fsck"}},
+		"no right to read packs":     {func(b *badBucket) string { b.denied(objectstore.OpGet, bucket.PackPrefix); return bucket.PackPrefix }, objectstore.ErrPermissionDenied, "needs the rights to read", []string{"pull", "clone", "fsck"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := base.fork(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -36,13 +37,13 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 		}
 		return storetest.Fault{}
 	}})
-	b, err := open(t.Context(), slow)
+	b, err := bucket.Open(t.Context(), slow)
 	if err != nil {
 		t.Fatal(err)
 	}
 	reading.Store(true)
 	next := int64(1)
-	for l, err := range b.log.Range(t.Context(), 1, pushes) {
+	for l, err := range b.Log.Range(t.Context(), 1, pushes) {
 		if err != nil || l.Number != next {
 			t.Fatalf("batch %d: %v", next, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -34,30 +35,31 @@ func BenchmarkCloneOfALongLog(b *testing.B) {
 	for i := 1; i < batches; i++ {
 		put(b, db, fmt.Sprintf("%d", i%1000), fmt.Appendf(nil, "version %d", i%47))
 	}
-	p := &pusher{db: rowsOfFile(db), options: (*PushOptions)(nil).normalize(), report: new(Report)}
-	if p.bucket, err = open(b.Context(), store); err != nil {
+	p := newPusher(rowsOfFile(db), (*PushOptions)(nil).normalize())
+	opened, err := bucket.Open(b.Context(), store)
+	if err != nil {
 		b.Fatal(err)
 	}
-	if p.last, err = p.bucket.log.Head(b.Context()); err != nil {
+	p.log = opened.NewWriter(p.options.Now, p.options.random)
+	if p.log.Last, err = opened.Head(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	_, rows := rowsOf(b, db)
-	at := p.last.After
 	for _, r := range rows.Records[1:] {
 		end, err := db.Replica().Extent(b.Context(), []replica.Record{r})
 		if err != nil {
 			b.Fatal(err)
 		}
-		p.goal = farther(at, end)
-		if at, err = p.batch(b.Context(), at); err != nil {
+		p.goal = farther(p.log.End(), end)
+		if err := p.send(b.Context(), p.log.End(), p.beginBatch); err != nil {
 			b.Fatal(err)
 		}
 	}
 	start := time.Now()
-	if err := p.bucket.log.WriteBundles(b.Context(), 0, 0, p.last.Number); err != nil {
+	if err := opened.Log.WriteBundles(b.Context(), 0, 0, p.log.Last.Number); err != nil {
 		b.Fatal(err)
 	}
-	b.Logf("%d batches; bundles written in %v", p.last.Number, time.Since(start))
+	b.Logf("%d batches; bundles written in %v", p.log.Last.Number, time.Since(start))
 	for _, delay := range []time.Duration{0, 20 * time.Millisecond} {
 		for name, sizes := range map[string][]int64{"bundles": nil, "log": {1 << 40}} {
 			b.Run(fmt.Sprintf("%s/%v", name, delay), func(b *testing.B) {
@@ -130,7 +132,7 @@ func BenchmarkLittleContent(b *testing.B) {
 		for i := range 2000 {
 			put(b, db.DB, fmt.Sprint(i), noise.Bytes(uint64(i), 1000))
 		}
-		if err := db.live.bucket.log.WriteBundles(b.Context(), 0, 0, db.live.number()); err != nil {
+		if err := db.live.bucket.Log.WriteBundles(b.Context(), 0, 0, db.live.number()); err != nil {
 			b.Fatal(err)
 		}
 		b.Run("clone/"+name, func(b *testing.B) {
@@ -140,7 +142,7 @@ func BenchmarkLittleContent(b *testing.B) {
 				}
 			}
 		})
-		db.live.bucket.setStore(slow)
+		setStore(db.live.bucket, slow)
 		b.Run("write/"+name, func(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				put(b, db.DB, fmt.Sprint(i), noise.Bytes(uint64(5000+b.N+i), 1000))

@@ -42,8 +42,8 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 			}
 			return storetest.Fault{Before: c.later}
 		}})
-		db.live.bucket.setStore(retry.New(faulty, &retry.Options{MaxRetries: 1, Sleep: func(context.Context, time.Duration) error { return nil }}))
-		db.live.bucket.again = func(_ context.Context, attempt int) bool { return attempt == 0 }
+		setStore(db.live.bucket, retry.New(faulty, &retry.Options{MaxRetries: 1, Sleep: func(context.Context, time.Duration) error { return nil }}))
+		db.live.bucket.Again = func(_ context.Context, attempt int) bool { return attempt == 0 }
 		_, err := db.Tree().Put("a", strings.NewReader("1"), nil)
 		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != c.code {
 			t.Errorf("%s: %v, want %s", name, err, c.code)

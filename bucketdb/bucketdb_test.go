@@ -143,7 +143,7 @@ func TestPartedHistoriesAreNamed(t *testing.T) {
 			if _, err := upload.Finish(); err != nil {
 				t.Fatal(err)
 			}
-			return "as its payload number"
+			return "only the file has payload"
 		},
 		"a longer history": func(t *testing.T, one, other *stardust.DB, push func()) string {
 			for i := range 30 {

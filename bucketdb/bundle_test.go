@@ -224,7 +224,7 @@ func TestWritersThatNeverPollShortenTheLog(t *testing.T) {
 // TestImageSnapshotsAreIgnoredAndCollected stores what no reader could use under the name of one.
 func TestImageSnapshotsAreIgnoredAndCollected(t *testing.T) {
 	db, store := longLog(t, 5)
-	if _, err := store.Put(t.Context(), snapshotPath(3), objectstore.Bytes([]byte("SDs\x01")), nil); err != nil {
+	if _, err := store.Put(t.Context(), imagePath(3), objectstore.Bytes([]byte("SDs\x01")), nil); err != nil {
 		t.Fatal(err)
 	}
 	mustEqual(t, db, mustClone(t, store))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -51,7 +52,7 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
 	mustPush(t, db, store)
-	if _, err := store.Put(t.Context(), packPrefix+"01ARZ3NDEKTSV4RRFFQ69G5FAV", objectstore.Bytes([]byte("cut off")), nil); err != nil {
+	if _, err := store.Put(t.Context(), bucket.PackPrefix+"01ARZ3NDEKTSV4RRFFQ69G5FAV", objectstore.Bytes([]byte("cut off")), nil); err != nil {
 		t.Fatal(err)
 	}
 	_, rows := rowsOf(t, db)
@@ -67,7 +68,7 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if meta.Path != genesisPath && !strings.HasSuffix(meta.Path.String(), "FAV") {
+		if meta.Path != bucket.GenesisPath && !strings.HasSuffix(meta.Path.String(), "FAV") {
 			paths = append(paths, meta.Path)
 		}
 	}
@@ -91,8 +92,8 @@ func TestCheckFindsWhateverIsWrong(t *testing.T) {
 				return b
 			},
 		} {
-			if what == "missing" && path == last {
-				continue // as if it had not been pushed
+			if what == "missing" && (path == last || path == bucket.SpareGenesisPath) {
+				continue // as if it had not been pushed, or by an earlier release
 			}
 			if err := store.Delete(t.Context(), path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 				t.Fatal(err)
@@ -132,7 +133,7 @@ func TestCheckComparesManifestsWithChunks(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "a", []byte("a"))
 	put(t, db, "b", []byte("b"))
-	p := pusher{db: misnumbered{rowsOfFile(db)}, options: small().normalize(), report: new(Report)}
+	p := newPusher(misnumbered{rowsOfFile(db)}, small().normalize())
 	if err := p.run(t.Context(), store); err != nil {
 		t.Fatal(err)
 	}

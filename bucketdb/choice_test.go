@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -77,7 +78,7 @@ func (w *world) stalls(c *call) bool {
 func (w *world) fate(c *call) fate {
 	rate := c.p.rate
 	op, path, _ := strings.Cut(c.what, " ")
-	if rate > 0 && (op == "put" || op == "delete") && path != string(genesisPath) {
+	if rate > 0 && (op == "put" || op == "delete") && path != string(bucket.GenesisPath) {
 		rate = w.rate // these are few, and matter most
 	}
 	if c.p.kind == "live" && c.p.of.session == nil {

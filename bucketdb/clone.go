@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/newfile"
@@ -25,7 +26,7 @@ import (
 //
 // The report is never nil.
 func Clone(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*Report, error) {
-	p := &puller{options: options.normalize(), report: new(Report)}
+	p := newPuller(nil, options.normalize())
 	return p.report, advise(p.clone(ctx, store, path), pullRights)
 }
 
@@ -34,7 +35,7 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 	if err := checkNew(path); err != nil {
 		return err
 	}
-	if p.bucket, err = open(ctx, store); err != nil {
+	if p.bucket, err = bucket.Open(ctx, store); err != nil {
 		return err
 	}
 	return p.makeFile(path, p.keysOf(store), func(partial string) error {

@@ -115,7 +115,7 @@ func TestAForgetLeavesNoChunkOfAnUnfinishedPush(t *testing.T) {
 		return db
 	}
 	push := func(db *memoryDB) {
-		if err := (&pusher{db: db, options: new(PushOptions).normalize(), report: new(Report)}).run(t.Context(), store); err != nil {
+		if err := newPusher(db, new(PushOptions).normalize()).run(t.Context(), store); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestAForgetLeavesNoChunkOfAnUnfinishedPush(t *testing.T) {
 	db := file(change{chunks: [][]byte{[]byte("old")}, skips: true}, change{chunks: [][]byte{[]byte("new")}, overwrite: 1}, change{forget: new(memoryForget)})
 	push(db)
 	clone := file()
-	if err := (&puller{db: clone, options: new(PullOptions).normalize(), report: new(Report)}).run(t.Context(), store); err != nil || !clone.equal(db.tables()) {
+	if err := newPuller(clone, new(PullOptions).normalize()).run(t.Context(), store); err != nil || !clone.equal(db.tables()) {
 		t.Errorf("the clone has the chunks %v, the file %v: %v", clone.chunks, db.chunks, err)
 	}
 }

@@ -1,7 +1,6 @@
 package bucketdb
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -53,9 +52,8 @@ func TestTwoThatPushTheSameBothSucceed(t *testing.T) {
 	mustEqual(t, db, mustClone(t, store))
 }
 
-// TestRowsThatOnlyOneHasAreADifference checks that replicas diverge even if the differing
-// rows are not the last ones, or a file is missing a row.
-func TestRowsThatOnlyOneHasAreADifference(t *testing.T) {
+// TestChunksThatNoPayloadListsAreNoDivergence pulls into a file whose only past is such chunks.
+func TestChunksThatNoPayloadListsAreNoDivergence(t *testing.T) {
 	store := newStore()
 	db, other := newDB(t), newDB(t)
 	put(t, db, "a", []byte("a"))
@@ -64,10 +62,9 @@ func TestRowsThatOnlyOneHasAreADifference(t *testing.T) {
 	// The other replica had a chunk that has since been removed.
 	draft := other.Replica().NewDraft()
 	defer draft.Close()
-	if err := draft.Apply(t.Context(), replica.Position{}, replica.Position{Chunk: 2}, new(replica.Rows)); err != nil {
+	if err := draft.Apply(t.Context(), replica.Position{}, replica.Position{Chunk: 2}, new(replica.Rows).Pages()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Pull(t.Context(), other, store, nil); !errors.Is(err, ErrDiverged) {
-		t.Errorf("%v", err)
-	}
+	mustPull(t, other, store)
+	mustEqual(t, db, other)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -174,7 +175,7 @@ func TestClosingWaitsLittleForABucketThatDoesNotAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if f.Close(); time.Since(began) != lastEviction {
+		if f.Close(); time.Since(began) != lazy.LastEviction {
 			t.Errorf("it took %v", time.Since(began))
 		}
 		content(t, db, "a")

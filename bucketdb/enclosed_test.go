@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -28,8 +29,8 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 		calls = append(calls, op+" "+string(path))
 		return storetest.Fault{}
 	}})
-	one.live.bucket.setStore(watched)
-	two.live.bucket.setStore(watched)
+	setStore(one.live.bucket, watched)
+	setStore(two.live.bucket, watched)
 	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
 	mustSync(t, two)
 	if want := []string{"put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}; !slices.Equal(calls, want) {
@@ -37,7 +38,7 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	}
 	calls = nil
 	put(t, one.DB, "more", noise.Bytes(2, 2*mostInBatch))
-	if len(calls) != 2 || len(pathsUnder(t, inner, packPrefix)) != 1 {
+	if len(calls) != 2 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
 		t.Errorf("more content took %q", calls)
 	}
 	mustSync(t, two)
@@ -49,7 +50,7 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	inner := newStore()
 	db := pushedWith(t, inner, mostInBatch)
-	if got := pathsUnder(t, inner, packPrefix); len(got) > 1 {
+	if got := pathsUnder(t, inner, bucket.PackPrefix); len(got) > 1 {
 		t.Fatalf("packs apart: %q", got)
 	}
 	store, batches := counting(inner, batchlog.Prefix)

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,6 +10,9 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/container"
@@ -27,6 +31,10 @@ type EncryptedStore struct {
 	slots   []seal.Slot // the slots that unlocked the key, or will
 	fresh   bool        // it had not begun
 	objects *crypt.Store
+	// bySpare says that the first object is lost, and its spare was read instead.
+	bySpare bool
+	// spareKeys says that each key was seen to have its spare.
+	spareKeys bool
 }
 
 // Encrypt wraps store for an encrypted database. The keys in with open an existing
@@ -42,7 +50,13 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	if _, ok := store.(*EncryptedStore); ok {
 		return store, nil
 	}
-	g, err := readGenesis(ctx, store)
+	g, err := bucket.ReadGenesis(ctx, store, bucket.GenesisPath)
+	if check.IsLostGenesis(err) {
+		// Only a check, a repair and a salvage get further with this.
+		if s := (&EncryptedStore{store: store}); s.takeSpare(ctx) && errors.Is(bucket.CheckUnused(ctx, store), ErrDamaged) {
+			return s.unlock(ctx, with)
+		}
+	}
 	switch {
 	case errors.Is(err, ErrNoDatabase):
 		s, err := with.NewSealing()
@@ -51,7 +65,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		}
 		_, _ = rand.Read(g.Identity[:]) // it never fails
 		g.Key = s.Key.Name(g.Identity)
-		return &EncryptedStore{store, g, s.Key, s.Slots, true, crypt.New(store, s.Key.Objects(g.Identity))}, nil
+		return &EncryptedStore{store: store, genesis: g, key: s.Key, slots: s.Slots, fresh: true, objects: crypt.New(store, s.Key.Objects(g.Identity))}, nil
 	case err != nil:
 		return nil, advise(err, pullRights)
 	case !g.Encrypted() && with.Required():
@@ -62,34 +76,53 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	case !g.Encrypted():
 		return store, nil
 	}
-	s, err := unlock(ctx, store, g, with)
-	if err != nil {
-		return nil, advise(err, pullRights)
-	}
-	return s, nil
+	return (&EncryptedStore{store: store, genesis: g}).unlock(ctx, with)
 }
 
-// unlock opens the encrypted database in a store.
-func unlock(ctx context.Context, store objectstore.Store, g batch.Genesis, with *stardust.Encryption) (*EncryptedStore, error) {
-	s := &EncryptedStore{store: store, genesis: g}
+// takeSpare takes the spare of the first object in its place, and reports whether that is another.
+func (s *EncryptedStore) takeSpare(ctx context.Context) bool {
+	spare, err := bucket.ReadGenesis(ctx, s.store, bucket.SpareGenesisPath)
+	if err != nil || !spare.Encrypted() || spare == s.genesis {
+		return false
+	}
+	s.genesis, s.bySpare = spare, true
+	return true
+}
+
+// unlock finds the key of the database that s.genesis describes, and returns s.
+func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) (_ objectstore.Store, err error) {
 	var like *container.Sealing
 	if with != nil && with.Like != nil {
 		like = with.Like.Sealing()
 	}
-	var err error
 	if like != nil {
 		s.slots = like.Slots // no need to read others: the key itself is known
-	} else if s.slots, err = s.readKeys(ctx); err != nil {
-		return nil, err
+	} else if err = s.readSlots(ctx); errors.Is(err, ErrDamaged) && s.takeSpare(ctx) {
+		err = s.readSlots(ctx)
 	}
-	if s.key, err = with.Unseal(store.String(), s.slots); err != nil {
-		return nil, err
+	if err == nil {
+		s.key, err = with.Unseal(s.store.String(), s.slots)
 	}
-	if s.key.Name(g.Identity) != g.Key {
-		return nil, wrongKey(store)
+	if err != nil {
+		return nil, advise(err, pullRights)
 	}
-	s.objects = crypt.New(store, s.key.Objects(g.Identity))
+	fits := func() bool { return s.key.Name(s.genesis.Identity) == s.genesis.Key }
+	if !fits() && !(s.takeSpare(ctx) && fits()) {
+		return nil, wrongKey(s.store)
+	}
+	s.objects = crypt.New(s.store, s.key.Objects(s.genesis.Identity))
 	return s, nil
+}
+
+// asOriginOf returns the store as the origin of a file if it seems to have no database. It may be one
+// that an earlier release wrote without a spare, and that has lost its first object.
+func (s *EncryptedStore) asOriginOf(ctx context.Context, db *stardust.DB) *EncryptedStore {
+	origin, _, err := db.Replica().Origin(ctx)
+	if !s.fresh || err != nil || origin.Identity == [16]byte{} {
+		return s
+	}
+	g := batch.Genesis{Identity: origin.Identity, Key: s.key.Name(origin.Identity)}
+	return &EncryptedStore{store: s.store, genesis: g, key: s.key, slots: s.slots, objects: crypt.New(s.store, s.key.Objects(g.Identity))}
 }
 
 func wrongKey(store objectstore.Store) error {
@@ -121,27 +154,32 @@ func (s *EncryptedStore) Sealing() *container.Sealing {
 // String implements objectstore.Store.
 func (s *EncryptedStore) String() string { return s.store.String() }
 
-// getGenesis returns the genesis object as if the database were unencrypted, which is
+// getGenesis returns the first object, or its spare, as if the database were unencrypted, which is
 // how it appears to users of this store.
-func (s *EncryptedStore) getGenesis(ctx context.Context) (*objectstore.GetResult, error) {
-	data, meta, err := objectstore.ReadAll(ctx, s.store, genesisPath)
+func (s *EncryptedStore) getGenesis(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
+	data, meta, err := objectstore.ReadAll(ctx, s.store, path)
 	if err != nil {
 		return nil, err
 	}
-	if !bytes.Equal(data, s.genesis.Encode()) {
-		return nil, s.failed(objectstore.OpGet, genesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
+	switch {
+	case bytes.Equal(data, s.genesis.Encode()):
+	case s.bySpare || path == bucket.SpareGenesisPath:
+		_, err := batch.DecodeGenesis(data)
+		return nil, batchlog.DecodeError(s.store, path, cmp.Or(err, errors.New("its copy differs")))
+	default:
+		return nil, s.failed(objectstore.OpGet, bucket.GenesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
 	}
 	data = batch.Genesis{Identity: s.genesis.Identity}.Encode()
 	meta.Size = int64(len(data))
 	return &objectstore.GetResult{Meta: meta, End: meta.Size, Body: io.NopCloser(bytes.NewReader(data))}, nil
 }
 
-// putGenesis creates the database. Its key slots are written first.
-func (s *EncryptedStore) putGenesis(ctx context.Context, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	if s.fresh {
+// putGenesis writes the first object or its spare. A new database's key slots are written first.
+func (s *EncryptedStore) putGenesis(ctx context.Context, path objectstore.Path, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	if s.fresh && path == bucket.GenesisPath {
 		if err := s.writeKeys(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return s.store.Put(ctx, genesisPath, objectstore.Bytes(s.genesis.Encode()), options)
+	return s.store.Put(ctx, path, objectstore.Bytes(s.genesis.Encode()), options)
 }

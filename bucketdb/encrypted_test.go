@@ -10,6 +10,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/seal"
@@ -331,12 +332,12 @@ func TestACloneWithNewKeysDoesNotResumeOneWithTheOld(t *testing.T) {
 func TestAnEncryptedStoreListsPlainSizes(t *testing.T) {
 	s := mustEncrypt(t, newStore(), newIdentity(t))
 	for _, size := range []int{0, 1, 64 << 10, 200 << 10} {
-		if _, err := s.Put(t.Context(), objectstore.Path(fmt.Sprint(packPrefix, size)), objectstore.Bytes(make([]byte, size)), nil); err != nil {
+		if _, err := s.Put(t.Context(), objectstore.Path(fmt.Sprint(bucket.PackPrefix, size)), objectstore.Bytes(make([]byte, size)), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for meta, err := range s.List(t.Context(), &objectstore.ListOptions{Prefix: packPrefix}) {
-		if err != nil || fmt.Sprint(packPrefix, meta.Size) != string(meta.Path) {
+	for meta, err := range s.List(t.Context(), &objectstore.ListOptions{Prefix: bucket.PackPrefix}) {
+		if err != nil || fmt.Sprint(bucket.PackPrefix, meta.Size) != string(meta.Path) {
 			t.Errorf("%s has %d bytes, %v", meta.Path, meta.Size, err)
 		}
 	}

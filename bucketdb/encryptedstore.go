@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -12,15 +13,19 @@ import (
 // unencrypted reports whether an object is stored unencrypted, as key slots and objects
 // that only probe the store are.
 func unencrypted(path objectstore.Path) bool {
-	return strings.HasPrefix(string(path), keyPrefix) || strings.HasPrefix(string(path), probePrefix)
+	return strings.HasPrefix(string(path), bucket.KeyPrefix) || strings.HasPrefix(string(path), bucket.ProbePrefix)
+}
+
+func isGenesis(path objectstore.Path) bool {
+	return path == bucket.GenesisPath || path == bucket.SpareGenesisPath
 }
 
 // Get implements objectstore.Store. It supports only ranges with both a start and an
 // end.
 func (s *EncryptedStore) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	switch {
-	case path == genesisPath:
-		return s.getGenesis(ctx)
+	case isGenesis(path):
+		return s.getGenesis(ctx, path)
 	case unencrypted(path):
 		return s.store.Get(ctx, path, options)
 	}
@@ -30,8 +35,8 @@ func (s *EncryptedStore) Get(ctx context.Context, path objectstore.Path, options
 // Put implements objectstore.Store.
 func (s *EncryptedStore) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	switch {
-	case path == genesisPath:
-		return s.putGenesis(ctx, options)
+	case isGenesis(path):
+		return s.putGenesis(ctx, path, options)
 	case unencrypted(path):
 		return s.store.Put(ctx, path, body, options)
 	}
@@ -47,7 +52,7 @@ func (s *EncryptedStore) Delete(ctx context.Context, path objectstore.Path) erro
 func (s *EncryptedStore) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		for meta, err := range s.store.List(ctx, options) {
-			if err == nil && meta.Path != genesisPath && !unencrypted(meta.Path) {
+			if err == nil && !isGenesis(meta.Path) && !unencrypted(meta.Path) {
 				meta.Size = crypt.PlainSize(meta.Size)
 			}
 			if !yield(meta, err) {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -15,9 +17,9 @@ import (
 // do.
 var (
 	// ErrNoDatabase: there is no database under the prefix of the store.
-	ErrNoDatabase = errors.New("there is no database here")
+	ErrNoDatabase = bucket.ErrNoDatabase
 	// ErrOtherDatabase: the file is a replica of another database.
-	ErrOtherDatabase = errors.New("the file is a replica of another database")
+	ErrOtherDatabase = bucket.ErrOtherDatabase
 	// ErrEncrypted: the file is encrypted, and the database in the bucket is not.
 	ErrEncrypted = errors.New("the database is encrypted, and its copy there would not be")
 	// ErrBehind: the bucket has data that the file lacks. Pull first.
@@ -44,6 +46,9 @@ type DivergedError struct {
 	Revision int64
 	// What describes the first difference.
 	What string
+
+	// inexact says that the two may have had a later revision in common, whose proof is forgotten.
+	inexact bool
 }
 
 // Error implements error.
@@ -65,6 +70,8 @@ const (
 // advise adds advice on how to fix the problem to an error.
 func advise(err error, rights string) error {
 	switch {
+	case errors.Is(err, objectstore.ErrLocked), errors.Is(err, objectstore.ErrArchived):
+		return err // no right would help
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):
 		return fmt.Errorf("%w; %s", err, rights)
 	case errors.Is(err, ErrDamaged):
@@ -72,3 +79,29 @@ func advise(err error, rights string) error {
 	}
 	return err
 }
+
+// adviseReader is advise for an operation that only reads.
+func adviseReader(err error) error { return advise(err, pullRights) }
+
+// behind returns the error of a file at one position that is to send to a place at a later one.
+func behind(place string, local, end replica.Position) error {
+	if end.Forgets > local.Forgets {
+		return &forgottenSinceError{place, local.Transaction, end.Transaction}
+	}
+	return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, place, end.Transaction, local.Transaction)
+}
+
+// forgottenSinceError is ErrBehind where a pull would erase something. The file may be a clone of
+// an earlier revision that was made to undo the forget, so the error must not just say "pull".
+type forgottenSinceError struct {
+	place         string
+	local, theirs int64
+}
+
+func (e *forgottenSinceError) Error() string {
+	return fmt.Sprintf("%s is ahead of the file, at revision %d against %d, and has forgotten some of what the file has. "+
+		"To keep that, export it, or push the file to a new place. A pull brings the file up to date, and erases it there too",
+		e.place, e.theirs, e.local)
+}
+
+func (e *forgottenSinceError) Unwrap() error { return ErrBehind }

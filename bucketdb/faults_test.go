@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -244,6 +246,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 		}
 		paths = append(paths, meta.Path)
 	}
+	paths = slices.DeleteFunc(paths, func(p objectstore.Path) bool { return p == bucket.SpareGenesisPath }) // no clone reads it
 	last := paths[0]
 	for _, p := range paths {
 		if strings.HasPrefix(p.String(), batchlog.Prefix) {
@@ -275,7 +278,7 @@ func TestEveryMissingOrDamagedObjectIsNamed(t *testing.T) {
 			}
 			clone := filepath.Join(need.FastDir(t), "clone")
 			_, err := Clone(t.Context(), store, clone, nil)
-			if what == "missing" && path == genesisPath {
+			if what == "missing" && path == bucket.GenesisPath {
 				if !errors.Is(err, ErrNoDatabase) {
 					t.Errorf("without %s: %v", path, err)
 				}

@@ -1,13 +1,16 @@
 package bucketdb
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"path/filepath"
+	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -22,20 +25,16 @@ import (
 //
 // The report is never nil.
 func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: puller{db: rowsOfFile(to), options: options.normalize(), report: new(Report)}}
+	c := &copier{from: rowsOfFile(from), puller: newPuller(rowsOfFile(to), options.normalize()), path: to.Replica().Path()}
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
-	err := c.run(ctx)
-	if err == nil {
-		bookmarkCopy(ctx, rowsOfFile(from), c.db, to.Replica().Path())
-	}
-	return c.report, err
+	return c.report, c.run(ctx)
 }
 
 // CloneFile is [Clone] of a file rather than a bucket's database.
 func CloneFile(ctx context.Context, from *stardust.DB, path string, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: puller{options: options.normalize(), report: new(Report)}}
+	c := &copier{from: rowsOfFile(from), puller: newPuller(nil, options.normalize()), path: path}
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}
@@ -43,26 +42,29 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 		if err := c.checkPartial(ctx, partial); err != nil {
 			return err
 		}
-		err := c.run(ctx)
-		if err == nil {
-			bookmarkCopy(ctx, rowsOfFile(from), c.db, path)
-		}
-		return err
+		return c.run(ctx)
 	})
 }
 
-// copier is one Copy under way.
+// copier is one Copy under way. Its puller has the target.
 type copier struct {
-	puller
-	from database
-	goal replica.Position
+	*puller
+	from fileRows
+	path string // that the target has, or will have
 }
 
 func (c *copier) run(ctx context.Context) error {
 	for {
-		err := c.attempt(ctx)
-		if errors.Is(err, ErrDiverged) {
-			err = cmp.Or(checkForgets(ctx, c.from, c.goal), err)
+		began, err := c.from.Position(ctx)
+		if err != nil {
+			return err
+		}
+		err = c.attempt(ctx, began)
+		if errors.Is(err, ErrDiverged) { // the source may have forgotten what was being compared
+			err = cmp.Or(checkForgets(ctx, c.from, began), err)
+		}
+		if err == nil {
+			c.bookmark(ctx)
 		}
 		if !errors.Is(err, errOvertaken) {
 			return err
@@ -70,167 +72,147 @@ func (c *copier) run(ctx context.Context) error {
 	}
 }
 
-// attempt copies, unless the source forgets in between.
-func (c *copier) attempt(ctx context.Context) (err error) {
-	if c.goal, err = c.from.Position(ctx); err != nil {
-		return err
-	}
+// attempt copies the source up to its position, unless it forgets in between.
+func (c *copier) attempt(ctx context.Context, source replica.Position) (err error) {
 	if c.local, err = c.db.Position(ctx); err != nil {
 		return err
 	}
 	c.report.Revision = c.local.Transaction
-	exact, err := c.compare(ctx)
+	reload, err := c.relate(ctx, source)
 	if err != nil {
 		return err
 	}
-	if err := checkRevision("copy", c.options.At, c.goal.Transaction, c.local.Transaction, "the file", "the other file"); err != nil {
+	s := &sender{db: c.from, revision: c.options.At, differenceBytes: maxDifference, tally: c.tally}
+	if err := s.setGoal(ctx, "copy", source, c.local, "the other file"); err != nil {
 		return err
 	}
 	if err := c.noteSource(ctx); err != nil {
 		return err
 	}
-	if c.options.At != 0 {
-		if c.goal, err = goalOf(ctx, c.from, c.options.At, c.local); err != nil {
-			return err
+	if !reload {
+		return s.send(ctx, c.local, c.beginCommit)
+	}
+	var state *batch.State
+	err = c.from.view(ctx, func(from database) error {
+		goal, err := goalOf(ctx, from, c.options.At, replica.Position{})
+		if err == nil {
+			state, err = stateOf(ctx, from, goal)
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	forgets, err := forgetsBetween(ctx, c.from, c.local, c.goal)
-	if err == nil && (forgets || !exact) {
-		return c.copyDifference(ctx, exact)
+	return c.takeState(ctx, state, c.bring)
+}
+
+// relate returns an error unless the source has had all that the target has. It reports whether the
+// target must take the source's whole state, since the source has not been in exactly the target's.
+func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, err error) {
+	target, errTarget := lineage.AsLog(ctx, c.db)
+	source, errSource := lineage.AsLog(ctx, c.from)
+	if err := cmp.Or(errTarget, errSource); err != nil {
+		return false, err
 	}
-	c.report.TotalChunks = c.goal.Chunk - c.local.Chunk
-	for err == nil && c.local != c.goal {
-		err = c.step(ctx)
+	pushed, err := lineage.Relate(ctx, c.from, target, placeOfFile(c.path))
+	if err != nil || pushed.Order == lineage.Ahead && !pushed.Unfinished {
+		return false, err
 	}
-	return err
+	pulled, err := lineage.Relate(ctx, c.db, source, placeOfFile(c.from.Path()))
+	switch {
+	case err != nil:
+		return false, err
+	case pulled.Order == lineage.Behind:
+		return true, nil
+	case pulled.Order == lineage.Ahead, pushed.Order == lineage.Behind:
+		return false, behind("the other file", at, c.local)
+	}
+	return false, divergence(pulled)
 }
 
 // noteSource records the source as the target's origin, unless the target is partial:
 // that needs its origin for the content that it lacks.
 func (c *copier) noteSource(ctx context.Context) error {
-	if file, ok := c.db.(partialRows); ok {
-		if keep, err := keepOf(ctx, file); err != nil || keep != KeepAll {
-			return err
-		}
+	if keep, err := lazy.KeepOf(ctx, c.db.file()); err != nil || keep != lazy.All {
+		return err
 	}
 	return c.noteOrigin(ctx, [16]byte{})
 }
 
-// compare returns an error unless the source has all that the target has. It reports whether
-// the target's rows are exactly the first ones of the source's.
-func (c *copier) compare(ctx context.Context) (exact bool, err error) {
-	if c.local.Forgets > 0 || c.goal.Forgets > 0 {
-		return c.compareForgets(ctx)
-	}
-	ahead, err := isPrefix(ctx, c.db, c.from, c.local, c.goal)
-	if err != nil || ahead {
-		return ahead, err
-	}
-	behind, err := isPrefix(ctx, c.from, c.db, c.goal, c.local)
-	if err != nil {
-		return false, err
-	}
-	if behind {
-		return false, c.behind()
-	}
-	if _, err := c.compareForgets(ctx); !errors.Is(err, ErrDiverged) {
-		return false, err // the target may have only the chunks of another file's unfinished push
-	}
-	return false, c.parted(ctx)
-}
-
-func (c *copier) behind() error {
-	return fmt.Errorf("%w: it has revisions up to %d, the other file up to %d", ErrBehind, c.goal.Transaction, c.local.Transaction)
-}
-
-// isPrefix reports whether the rows of one file, up to its end, are the first of
-// another's.
-func isPrefix(ctx context.Context, one, other database, end, otherEnd replica.Position) (bool, error) {
-	if !reaches(otherEnd, end) {
-		return false, nil
-	}
-	record, chunk, payload, err := one.At(ctx, end)
-	if err != nil {
-		return false, err
-	}
-	same, sameChunk, samePayload, err := other.At(ctx, end)
-	return bytes.Equal(record, same) && chunk == sameChunk && payload == samePayload, err
-}
-
-// parted returns the error that says where the two have diverged.
-func (c *copier) parted(ctx context.Context) error {
-	d := &DivergedError{}
-	for d.What == "" {
-		ours, err := c.from.Records(ctx, d.Revision, c.goal.Transaction, batchBytes)
-		theirs, other := c.db.Records(ctx, d.Revision, c.local.Transaction, batchBytes)
-		if err := errors.Join(err, other); err != nil {
-			return err
-		}
-		if len(ours) == 0 || len(theirs) == 0 {
-			d.What = "one of them stored content after that which the other lacks"
-		}
-		for i := range min(len(ours), len(theirs)) {
-			if !bytes.Equal(ours[i].Bytes, theirs[i].Bytes) {
-				d.What = fmt.Sprintf("one continues with %s, the other with %s", told(ours[i]), told(theirs[i]))
-				break
-			}
-			d.Revision = ours[i].ID
-		}
-	}
-	return d
-}
-
-// step applies the next rows: chunks first, then the rows that reference them.
-func (c *copier) step(ctx context.Context) error {
-	const stepBytes = 64 << 20
-	var rows replica.Rows
-	to := c.local
-	draft := c.db.draft()
-	defer draft.Close()
-	for size := int64(0); to.Chunk < c.goal.Chunk && size < stepBytes && len(rows.Chunks) < 16384; {
-		chunks, err := c.from.Chunks(ctx, to.Chunk, c.goal.Chunk, chunkPage)
+// bring implements bringFunc.
+func (c *copier) bring(ctx context.Context, chunks []batch.Chunk, to draft) error {
+	for _, chunk := range chunks {
+		err := readKept(ctx, c.from, chunk.Chunk, func(data []byte) error { return to.Add(ctx, chunk.Chunk, data) })
 		if err != nil {
 			return err
 		}
-		if len(chunks) == 0 {
-			to.Chunk = c.goal.Chunk // the last ones were removed
-		}
-		for _, chunk := range chunks {
-			if err := c.chunk(ctx, draft, chunk); err != nil {
-				return err
-			}
-			size += chunk.Size
-			to.Chunk = chunk.Row
-			rows.Chunks = append(rows.Chunks, chunk)
-			if size >= stepBytes {
-				break
-			}
-		}
+		c.tally.chunk(chunk.Size, chunk.Size)
 	}
-	if to.Chunk == c.goal.Chunk {
-		var err error
-		if rows.Payloads, rows.Records, to, err = names(ctx, c.from, to, c.goal); err != nil {
-			return err
-		}
-	}
-	if err := checkForgets(ctx, c.from, c.goal); err != nil {
-		return err
-	}
-	if err := draft.Apply(ctx, c.local, to, &rows); err != nil {
-		return err
-	}
-	c.applied(to, &rows, 1)
 	return nil
 }
 
-func (c *copier) chunk(ctx context.Context, to draft, chunk replica.Chunk) error {
-	err := readKept(ctx, c.from, chunk, func(data []byte) error { return to.Add(ctx, chunk, data) })
-	if err != nil {
-		return err
+// fileCommit is the step of a copy: one commit of the target.
+type fileCommit struct {
+	*copier
+	draft  draft
+	chunks int
+	bytes  int64
+}
+
+// beginCommit implements beginStep.
+func (c *copier) beginCommit(context.Context, replica.Position) (step, error) {
+	return &fileCommit{copier: c, draft: c.db.draft()}, nil
+}
+
+func (f *fileCommit) add(ctx context.Context, c replica.Chunk, data []byte) error {
+	f.chunks++
+	f.bytes += c.Size
+	f.report.Stored += c.Size
+	return f.draft.Add(ctx, c, data)
+}
+
+func (f *fileCommit) full() bool { return f.bytes >= f.options.stepBytes || f.chunks >= stepChunks }
+
+func (f *fileCommit) commit(ctx context.Context, u *update) error {
+	if u.state == nil {
+		return f.apply(ctx, f.draft, u.to, u.rows.Pages())
 	}
-	c.report.Chunks++
-	c.report.Bytes += chunk.Size
-	c.report.Stored += chunk.Size
-	c.progress()
+	if n := len(u.rows.Chunks); n > 0 {
+		to := f.local
+		to.Chunk = u.rows.Chunks[n-1].Row
+		if err := f.apply(ctx, f.draft, to, u.rows.Pages()); err != nil {
+			return err
+		}
+	}
+	return f.replaceRows(ctx, u.state, f.bring)
+}
+
+func (f *fileCommit) close() error {
+	f.draft.Close()
 	return nil
+}
+
+// bookmark notes in the source what it shares with the target, if it is pushed there: a file that
+// is only read from stays as it is. See setBookmark for errors.
+func (c *copier) bookmark(ctx context.Context) {
+	places, _ := c.from.Pushes().Pushes()
+	if !slices.ContainsFunc(places, func(place string) bool { return resolved(place) == resolved(c.path) }) {
+		return
+	}
+	if target, err := lineage.AsLog(ctx, c.db); err == nil {
+		_ = c.from.SetBookmark(replica.Bookmark{Place: placeOfFile(c.path), State: target.Head().Summary().Fingerprint})
+	}
+}
+
+func placeOfFile(path string) uint64 { return lineage.PlaceOf([]byte(resolved(path))) }
+
+// resolved returns a path in the one form that its directory has.
+func resolved(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+		return filepath.Join(dir, filepath.Base(path))
+	}
+	return path
 }

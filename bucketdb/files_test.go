@@ -73,18 +73,17 @@ func TestACloneOfAFileGoesOn(t *testing.T) {
 	fill(t, db)
 	path := filepath.Join(need.FastDir(t), "clone")
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := CloneFile(ctx, db, path, &PullOptions{Progress: func(p Progress) {
+	_, err := CloneFile(ctx, db, path, &PullOptions{stepBytes: 1 << 20, Progress: func(p Progress) {
 		if p.Batches > 0 {
 			cancel()
 		}
 	}})
-	if err == nil {
-		// Everything arrived in one step, leaving nothing to interrupt.
-		t.Log("the clone was whole at once")
-	} else if !errors.Is(err, context.Canceled) && !errors.Is(err, stardust.StatusCanceled) {
-		t.Fatal(err)
-	} else if _, err := CloneFile(t.Context(), db, path, nil); err != nil {
-		t.Fatal(err)
+	if !errors.Is(err, context.Canceled) && !errors.Is(err, stardust.StatusCanceled) {
+		t.Fatalf("the clone was not interrupted: %v", err)
+	}
+	_, all := rowsOf(t, db)
+	if rest, err := CloneFile(t.Context(), db, path, nil); err != nil || rest.Chunks == 0 || rest.Chunks >= int64(len(all.Chunks)) {
+		t.Fatalf("the second run copied %d of %d chunks: %v", rest.Chunks, len(all.Chunks), err)
 	}
 	mustEqual(t, db, openDB(t, path))
 

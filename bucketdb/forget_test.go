@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -120,7 +121,7 @@ func TestANightlyForgetCostsTheDifference(t *testing.T) {
 		}
 	}
 	log := objectsOf(t, store, batchlog.Prefix)
-	if last := log[batchlog.Path(int64(len(log)))]; len(last) > 700 || len(objectsOf(t, store, snapshotPrefix)) > 0 {
+	if last := log[batchlog.Path(int64(len(log)))]; len(last) > 700 || len(objectsOf(t, store, bucket.SnapshotPrefix)) > 0 {
 		t.Errorf("the last batch has %d bytes, or a snapshot was sent", len(last))
 	}
 	mustBeReplica(t, db, mustClone(t, store))
@@ -297,7 +298,7 @@ func TestAPurgedPathLeavesTheBucket(t *testing.T) {
 		collectAll(t, store)
 	}
 	for path, data := range objectsOf(t, store, "") {
-		if frame := bytes.Index(data, []byte("\x28\xb5\x2f\xfd")); frame >= 0 && !strings.HasPrefix(string(path), packPrefix) {
+		if frame := bytes.Index(data, []byte("\x28\xb5\x2f\xfd")); frame >= 0 && !strings.HasPrefix(string(path), bucket.PackPrefix) {
 			r, _ := batch.OpenFrame(bytes.NewReader(data[frame:]))
 			data, _ = io.ReadAll(r)
 		}

@@ -3,10 +3,12 @@ package bucketdb
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -45,21 +48,23 @@ func copyOf(t *testing.T, store objectstore.Store) objectstore.Store {
 }
 
 // forge appends a batch, as anybody with a writer's rights can.
-func forge(t *testing.T, store objectstore.Store, change func(*bucket, *logState, *batch.Batch)) objectstore.Path {
+func forge(t *testing.T, store objectstore.Store, change func(*bucket.Bucket, *bucket.State, *batch.Batch)) objectstore.Path {
 	t.Helper()
-	b, err := open(t.Context(), store)
+	b, err := bucket.Open(t.Context(), store)
 	if err != nil {
 		t.Fatal(err)
 	}
-	head, err := b.head(t.Context())
+	head, err := b.Head(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := b.load(t.Context(), head)
+	s, err := b.Load(t.Context(), head)
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := b.next(head, new((*PushOptions)(nil).normalize()), batch.Nonce{})
+	w := b.NewWriter(time.Now, rand.Reader)
+	w.Last = head
+	next := w.Next()
 	change(b, s, next)
 	overwrite(t, store, batchlog.Path(next.Number), next.Encode())
 	return batchlog.Path(next.Number)
@@ -67,42 +72,48 @@ func forge(t *testing.T, store objectstore.Store, change func(*bucket, *logState
 
 func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 	_, sound := forgotten(t)
-	emptyBase := func(n int64) func(*bucket, *logState, *batch.Batch) {
-		return func(b *bucket, s *logState, next *batch.Batch) {
-			clear(s.Chunks)
-			clear(s.Payloads)
+	emptyBase := func(n int64) func(*bucket.Bucket, *bucket.State, *batch.Batch) {
+		return func(b *bucket.Bucket, s *bucket.State, next *batch.Batch) {
+			for c := range s.AllChunks() {
+				c.Forgotten = true
+				s.SetChunk(c)
+			}
 			s.DropForgotten()
-			n = cmp.Or(n, s.number())
-			object, sum, _ := s.Snapshot(b.identity, n)
-			overwrite(t, b.store, statePath(n, sum), object)
-			next.Base = batch.Base{Number: n, Snapshot: sum}
+			n = cmp.Or(n, s.Number())
+			snapshot, err := putState(t.Context(), b, s.State, n)
+			if err != nil {
+				t.Fatal(err)
+			}
+			next.Base = batch.Base{Number: n, Snapshot: snapshot.Sum}
 		}
 	}
 	for name, spoil := range map[string]func(objectstore.Store) objectstore.Path{
 		"a base that needs no pack": func(s objectstore.Store) objectstore.Path {
 			forge(t, s, emptyBase(0))
-			return nth(t, s, snapshotPrefix, 1)
+			return nth(t, s, bucket.SnapshotPrefix, 1)
 		},
 		"another snapshot for the last base": func(s objectstore.Store) objectstore.Path { forge(t, s, emptyBase(3)); return "00000000000000" },
 		"a retired pack that is needed": func(s objectstore.Store) objectstore.Path {
-			return forge(t, s, func(_ *bucket, s *logState, next *batch.Batch) { next.Retired = []batch.Name{s.SortedChunks()[0].Pack} })
+			return forge(t, s, func(_ *bucket.Bucket, s *bucket.State, next *batch.Batch) {
+				next.Retired = []batch.Name{slices.Collect(s.AllChunks())[0].Pack}
+			})
 		},
 		"a tombstone after the base": func(s objectstore.Store) objectstore.Path {
-			b, _ := open(t.Context(), s)
-			if err := b.log.Expire(t.Context(), 6); err != nil {
+			b, _ := bucket.Open(t.Context(), s)
+			if err := b.Log.Expire(t.Context(), 6); err != nil {
 				t.Fatal(err)
 			}
 			return batchlog.Path(6)
 		},
 		"a tombstone at the end": func(s objectstore.Store) objectstore.Path {
-			b, _ := open(t.Context(), s)
-			overwrite(t, s, batchlog.Path(9), (&batch.Tombstone{Number: 9}).Encode(b.identity))
+			b, _ := bucket.Open(t.Context(), s)
+			overwrite(t, s, batchlog.Path(9), (&batch.Tombstone{Number: 9}).Encode(b.Identity))
 			return batchlog.Path(9)
 		},
 		"a damaged tombstone of the base": func(s objectstore.Store) objectstore.Path { flip(t, s, batchlog.Path(3)); return batchlog.Path(3) },
 		"a damaged snapshot": func(s objectstore.Store) objectstore.Path {
-			flip(t, s, nth(t, s, snapshotPrefix, 1))
-			return nth(t, s, snapshotPrefix, 1)
+			flip(t, s, nth(t, s, bucket.SnapshotPrefix, 1))
+			return nth(t, s, bucket.SnapshotPrefix, 1)
 		},
 	} {
 		store := copyOf(t, sound)
@@ -131,18 +142,19 @@ func TestAWriterCannotHaveGCDestroyAtOnce(t *testing.T) {
 	}
 	collectAll(t, store)
 	now = now.Add(48 * time.Hour)
-	forge(t, store, func(_ *bucket, s *logState, next *batch.Batch) {
-		name, _ := newPackName(new((*PushOptions)(nil).normalize()), next.Horizon)
+	forge(t, store, func(b *bucket.Bucket, s *bucket.State, next *batch.Batch) {
+		name, _ := b.NewWriter(time.Now, rand.Reader).NewPackName(next.Horizon)
+		overwrite(t, store, bucket.PackPath(name), make([]byte, 50_000))
 		next.Packs = []batch.PackRef{{Name: name, Size: 50_000}}
-		for _, p := range packUses(s.State) {
+		for _, p := range s.PackUses() {
 			next.Retired = append(next.Retired, p.Name)
 		}
-		for _, c := range s.SortedChunks() {
+		for c := range s.AllChunks() {
 			next.Moves = append(next.Moves, batch.Move{Row: c.Row, Place: batch.Place{Offset: 4, Stored: c.Size}})
 		}
 	})
-	before := objectsOf(t, store, packPrefix)
-	if _, err := GC(t.Context(), store, nil); err != nil || !reflect.DeepEqual(objectsOf(t, store, packPrefix), before) {
+	before := objectsOf(t, store, bucket.PackPrefix)
+	if _, err := GC(t.Context(), store, nil); err != nil || !reflect.DeepEqual(objectsOf(t, store, bucket.PackPrefix), before) {
 		t.Errorf("%v, or packs are gone", err)
 	}
 }
@@ -161,7 +173,7 @@ func TestAGCThatIsKilledAtAnyRequestLosesNothing(t *testing.T) {
 		ended = err == nil
 		mustBeSound(t, store)
 		collectAll(t, store)
-		if again := collectAll(t, store); again.Packs+again.Batches+again.Written > 0 || len(objectsOf(t, store, snapshotPrefix)) != 1 {
+		if again := collectAll(t, store); again.Packs+again.Batches+again.Written > 0 || len(objectsOf(t, store, bucket.SnapshotPrefix)) != 2 {
 			t.Errorf("after %d requests, a third gc has work: %+v", n, again)
 		}
 		if n%8 == 0 {
@@ -192,7 +204,7 @@ func TestPacksGoWhereTheLogCannotBeOverwritten(t *testing.T) {
 			t.Fatalf("night %d: %+v, %v; told %v", night, report, err, told)
 		}
 	}
-	if _, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "clone"), nil); err != nil || len(objectsOf(t, store, snapshotPrefix)) != 1 {
+	if _, err := Clone(t.Context(), store, filepath.Join(need.FastDir(t), "clone"), nil); err != nil || len(objectsOf(t, store, bucket.SnapshotPrefix)) != 2 {
 		t.Errorf("%v, or snapshots pile up", err)
 	}
 	if report := collectAll(t, store); report.Batches < 6 {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -13,7 +15,7 @@ import (
 func TestAPackOfSparedChunksGoesWithThem(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	db, store := newDB(t), memory.New(&memory.Options{Now: func() time.Time { return now }})
-	for i := range mostTiny + 1 {
+	for i := range collect.MaxTiny + 1 {
 		put(t, db, "a", noise.Bytes(uint64(i), 100))
 		if _, err := Push(t.Context(), db, store, small()); err != nil {
 			t.Fatal(err)
@@ -27,7 +29,7 @@ func TestAPackOfSparedChunksGoesWithThem(t *testing.T) {
 		if _, err := GC(t.Context(), store, nil); err != nil {
 			t.Fatal(err)
 		}
-		if packs := objectsOf(t, store, packPrefix); len(packs) != want {
+		if packs := objectsOf(t, store, bucket.PackPrefix); len(packs) != want {
 			t.Fatalf("%d packs are left, want %d", len(packs), want)
 		}
 	}

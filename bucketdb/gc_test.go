@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
@@ -42,14 +43,14 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	db := newDB(t)
 	fill(t, db)
 	mustPush(t, db, store)
-	named := pathsUnder(t, store, packPrefix)
+	named := pathsUnder(t, store, bucket.PackPrefix)
 	put(t, db, "more", noise.Bytes(7, 900<<10))
 	interrupted(t, db, store)
-	left := len(pathsUnder(t, store, packPrefix)) - len(named)
+	left := len(pathsUnder(t, store, bucket.PackPrefix)) - len(named)
 	if left == 0 {
 		t.Fatal("nothing was left")
 	}
-	for _, other := range []objectstore.Path{packPrefix + "somebody's", "probe-old"} {
+	for _, other := range []objectstore.Path{bucket.PackPrefix + "somebody's", "probe-old"} {
 		if _, err := store.Put(t.Context(), other, objectstore.Bytes([]byte("x")), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +64,7 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 		}
 		return *report
 	}
-	length := len(pathsUnder(t, store, ""))
+	length := len(pathsUnder(t, store, "")) + 1 // the spare snapshot
 	if r := gc(new(GCOptions)); r.Packs != 0 || int(r.Young) != left || int(r.Named) != len(named) || len(pathsUnder(t, store, "")) != length {
 		t.Errorf("too early: %+v", r)
 	}
@@ -74,10 +75,10 @@ func TestGCRemovesWhatNoBatchNames(t *testing.T) {
 	if r := gc(new(GCOptions)); int(r.Packs) != left || r.Bytes == 0 {
 		t.Errorf("after a day: %+v", r)
 	}
-	if got := pathsUnder(t, store, packPrefix); len(got) != len(named)+1 { // plus a foreign one
+	if got := pathsUnder(t, store, bucket.PackPrefix); len(got) != len(named)+1 { // plus a foreign one
 		t.Errorf("%d packs are left, %d are named", len(got), len(named))
 	}
-	if got := pathsUnder(t, store, probePrefix); len(got) != 0 {
+	if got := pathsUnder(t, store, bucket.ProbePrefix); len(got) != 0 {
 		t.Errorf("probes are left: %q", got)
 	}
 	batches := len(pathsUnder(t, store, batchlog.Prefix))
@@ -155,7 +156,7 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 	mustPush(t, db, store)
 	put(t, db, "more", noise.Bytes(7, 900<<10))
 	interrupted(t, db, store)
-	packs := len(pathsUnder(t, store, packPrefix))
+	packs := len(pathsUnder(t, store, bucket.PackPrefix))
 	for n := 0; ; n++ {
 		script, calls := cutAfter(n, false)
 		_, err := GC(t.Context(), storetest.Faulty(store, storetest.FaultyOptions{Script: script}), &GCOptions{DryRun: true})
@@ -177,7 +178,7 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 	if _, err := GC(t.Context(), store, &GCOptions{Grace: -1}); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path.String()) {
 		t.Errorf("without a batch: %v", err)
 	}
-	if now := len(pathsUnder(t, store, packPrefix)); now != packs {
+	if now := len(pathsUnder(t, store, bucket.PackPrefix)); now != packs {
 		t.Errorf("%d packs of %d are left", now, packs)
 	}
 	if _, err := store.Put(t.Context(), path, objectstore.Bytes(whole), nil); err != nil {
@@ -214,8 +215,7 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 		"back":      {batch.Batch{Horizon: int64(ahead)}, batch.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
 		"before":    {batch.Batch{Horizon: int64(ahead) - 1}, batch.Batch{Horizon: int64(ahead), Packs: []batch.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
-		p := puller{bucket: &bucket{store: newStore()}, last: &batchlog.Batch{Batch: &test.last}}
-		err := p.bucket.follows(p.last, &batchlog.Batch{Batch: &test.next})
+		err := bucket.New(newStore(), batch.Identity{}).Follows(&batchlog.Batch{Batch: &test.last}, &batchlog.Batch{Batch: &test.next})
 		if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -236,7 +236,7 @@ func TestGCNeedsTheRightToDelete(t *testing.T) {
 		return storetest.Fault{}
 	}})
 	_, err := GC(context.Background(), denied, &GCOptions{Grace: -1})
-	if !errors.Is(err, objectstore.ErrPermissionDenied) || !strings.Contains(err.Error(), packPrefix) {
+	if !errors.Is(err, objectstore.ErrPermissionDenied) || !strings.Contains(err.Error(), bucket.PackPrefix) {
 		t.Errorf("%v", err)
 	}
 	mustPush(t, db, store)
@@ -248,7 +248,7 @@ func TestGCRefusesALogThatEndsBeforeASnapshot(t *testing.T) {
 	store, db := newStore(), newDB(t)
 	put(t, db, "f", noise.Bytes(7, 900<<10))
 	mustPush(t, db, store)
-	_, err := store.Put(t.Context(), snapshotPath(1), objectstore.Bytes(nil), nil)
+	_, err := store.Put(t.Context(), imagePath(1), objectstore.Bytes(nil), nil)
 	if err := errors.Join(err, store.Delete(t.Context(), batchlog.Path(1))); err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,13 @@
 package bucketdb
 
 import (
+	"context"
+	"errors"
+
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // groupBytes is the approximate size limit of a group's chunks and rows.
@@ -11,86 +16,121 @@ const groupBytes = 64 << 20
 // group is batches on their way into a file. They are applied in one commit: pushes
 // are often small, and a durable commit for each would dominate the time.
 type group struct {
-	rows    replica.Rows
-	packs   []packFetch
-	batches int64
-	bytes   int64 // of rows, about
-	content int64 // bytes of chunks
+	update
+	requests bucket.Requests
+	last     *batchlog.Batch // nil before the first of the log
+	batches  int64
+	bytes    int64 // of memory that the rows take, about
+	content  int64 // bytes of chunks
 }
 
-// full reports whether it is time to apply the group. Chunks that stay in the bucket
-// count as rows only.
-func (p *puller) full() bool {
-	g := &p.group
-	bytes := g.bytes + 64*int64(len(g.rows.Chunks))
+// errReload says that a file cannot get past a batch by applying its rows.
+var errReload = errors.New("the batch needs the log's whole state")
+
+// needsReload reports whether taking the log's state may help after an error of applying batches.
+// GC may have moved the chunks of a batch, or deleted them once they were forgotten.
+func needsReload(err error) bool {
+	return errors.Is(err, errReload) || errors.Is(err, bucket.ErrPackLost)
+}
+
+// newGroup returns an empty group that follows what the file has.
+func (p *puller) newGroup() *group { return &group{update: update{to: p.local}, last: p.last} }
+
+// applyBatches applies the batches after the file's last one, up to the head or the revision of the
+// options.
+func (p *puller) applyBatches(ctx context.Context, head *batchlog.Batch) error {
+	first := int64(1)
+	if p.last != nil {
+		first = p.last.Number + 1
+	}
+	if p.options.At != 0 && p.options.At == p.local.Transaction {
+		return nil
+	}
+	p.tally.expect(head.After.Chunk - p.local.Chunk)
+	g := p.newGroup()
+	for l, err := range p.bucket.Log.Range(ctx, first, head.Number) {
+		if err != nil {
+			return err
+		}
+		// A removal gets a group of its own, since it may remove rows of the batches before it.
+		if p.isFull(g) || l.Rows.Removal != nil {
+			if err := p.applyGroup(ctx, g); err != nil {
+				return err
+			}
+			g = p.newGroup()
+		}
+		if err := p.gather(g, l); err != nil {
+			return err
+		}
+		if p.options.At != 0 && l.After.Transaction >= p.options.At {
+			break
+		}
+	}
+	return p.applyGroup(ctx, g)
+}
+
+// isFull reports whether it is time to apply a group. Chunks that stay in the bucket count as rows only.
+func (p *puller) isFull(g *group) bool {
+	bytes := g.bytes
 	if !p.partial {
 		bytes += g.content
 	}
 	return g.rows.Removal != nil || g.batches >= p.options.groupBatches || bytes >= groupBytes
 }
 
-// gather adds the part of a batch that the file lacks to the group: its rows, and where
-// the bytes of the chunks are.
-func (p *puller) gather(l *batchlog.Batch) {
-	g := &p.group
-	g.rows.Removal = l.Rows.Removal
-	for i, c := range l.Rows.Chunks {
-		if c.Row > p.next.Chunk {
-			g.chunk(l, i)
-		}
+// gather adds the next batch to a group.
+func (p *puller) gather(g *group, l *batchlog.Batch) error {
+	if l.Expired != nil {
+		return errReload
 	}
-	for i := range l.Rows.Payloads {
-		if l.Rows.Payloads[i].Row > p.next.Payload {
-			g.rows.Payloads = append(g.rows.Payloads, l.Rows.Payloads[i])
-			g.bytes += 64 + 16*int64(len(l.Rows.Payloads[i].Entries))
-		}
+	if err := p.bucket.Follows(g.last, l); err != nil {
+		return err
 	}
-	to := farther(p.next, l.After)
+	if l.Abandons || l.Snapshot != (digest.Digest{}) {
+		return errReload
+	}
+	const chunkBytes, payloadBytes, entryBytes, recordBytes = 256, 96, 16, 64
+	g.requests.AddBatch(l)
+	for _, c := range l.Rows.Chunks {
+		g.rows.Chunks = append(g.rows.Chunks, c)
+		g.bytes += chunkBytes
+		g.content += c.Size
+	}
+	for _, payload := range l.Rows.Payloads {
+		g.rows.Payloads = append(g.rows.Payloads, payload)
+		g.bytes += payloadBytes + entryBytes*int64(len(payload.Entries))
+	}
+	to := l.After
 	for _, r := range l.Rows.Records {
 		if p.options.At != 0 && r.ID > p.options.At {
-			to.Transaction = p.next.Transaction
+			to.Transaction = max(g.to.Transaction, lastOf(g.rows.Records))
 			break
 		}
-		if r.ID > p.next.Transaction {
-			g.rows.Records = append(g.rows.Records, r)
-			g.bytes += 64 + int64(len(r.Bytes))
-			p.next.Transaction = r.ID
-		}
+		g.rows.Records = append(g.rows.Records, r)
+		g.bytes += recordBytes + int64(len(r.Bytes))
 	}
+	g.rows.Removal, g.to, g.last = l.Rows.Removal, to, l
 	g.batches++
-	p.next, p.last = to, l
+	return nil
 }
 
-// chunk adds a chunk of a batch, to the same GET as the chunk before it if it
-// follows that one in the pack.
-func (g *group) chunk(l *batchlog.Batch, i int) {
-	c, place := l.Rows.Chunks[i], l.Places[i]
-	g.rows.Chunks = append(g.rows.Chunks, c)
-	g.content += c.Size
-	if n := len(g.packs); n > 0 {
-		f := &g.packs[n-1]
-		last := f.places[len(f.places)-1]
-		if f.number == l.Number && last.Pack == place.Pack && place.Offset >= last.Offset+last.Stored {
-			f.chunks, f.places = append(f.chunks, c), append(f.places, place)
-			return
-		}
+// applyGroup fetches the chunks of a group, and applies it in one commit.
+func (p *puller) applyGroup(ctx context.Context, g *group) error {
+	if g.rows.Empty() && g.to == p.local { // such as a batch that moves the horizon
+		p.last = g.last
+		return nil
 	}
-	f := packFetch{number: l.Number, pack: l.Packs[place.Pack], chunks: []replica.Chunk{c}, places: append(l.Places[:0:0], place)}
-	if f.pack.Name.InLog() {
-		f.data = l.Pack
+	from, draft := p.local, p.db.draft()
+	defer draft.Close()
+	if p.partial {
+		draft.Leave(lazy.PlacesOf(g.requests))
+	} else if err := p.fetch(ctx, g.requests, draft); err != nil {
+		return err
 	}
-	g.packs = append(g.packs, f)
-}
-
-// farther returns the position that is at or beyond both in each of its
-// numbers.
-func farther(a, b replica.Position) replica.Position {
-	return replica.Position{Transaction: max(a.Transaction, b.Transaction), Chunk: max(a.Chunk, b.Chunk), Payload: max(a.Payload, b.Payload), Forgets: max(a.Forgets, b.Forgets)}
-}
-
-func lastOf(records []replica.Record) int64 {
-	if len(records) == 0 {
-		return 0
+	if err := p.apply(ctx, draft, g.to, g.rows.Pages()); err != nil {
+		return p.blame(err, g.last)
 	}
-	return records[len(records)-1].ID
+	p.last = g.last
+	p.tally.committed(from, &g.update, g.batches)
+	return nil
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -183,11 +185,11 @@ func (s *racing) Put(ctx context.Context, path objectstore.Path, body objectstor
 	return s.Store.Put(ctx, path, body, options)
 }
 
-// setStore sends all later requests to another store.
-func (b *bucket) setStore(store objectstore.Store) {
-	log := batchlog.New(store, b.identity, b.tell)
-	log.BundleSizes = b.log.BundleSizes
-	b.store, b.log = store, log
+// setStore sends all later requests of a bucket to another store.
+func setStore(b *bucket.Bucket, store objectstore.Store) {
+	log := batchlog.New(store, b.Identity, b.Tell)
+	log.BundleSizes = b.Log.BundleSizes
+	b.Store, b.Log = store, log
 }
 
 // pushedWith creates a database whose log has 58 batches, which embed packs up to the given size.
@@ -202,4 +204,12 @@ func pushedWith(t *testing.T, store objectstore.Store, inBatch int) *stardust.DB
 		}
 	}
 	return db
+}
+
+func statePath(n int64, sum digest.Digest) objectstore.Path {
+	return bucket.Snapshot{Number: n, Sum: sum}.Path()
+}
+
+func imagePath(n int64) objectstore.Path {
+	return bucket.Snapshot{Kind: bucket.Image, Number: n}.Path()
 }

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/replica"
-	"github.com/stardustdb/stardust/objectstore"
 )
 
 // observeReplicas checks the files that a pull or a session has changed.
@@ -62,10 +60,6 @@ func (w *world) judge(p *process) {
 		if p.kind == "push" && w.oracle.db.at.Transaction <= p.at || p.kind == "pull" && p.began.at.Transaction <= p.at {
 			w.fail("told: a %s took revision %d for passed: %v", p.kind, p.at, err)
 		}
-	case errors.Is(err, objectstore.ErrNotFound) && strings.Contains(err.Error(), probePrefix) && w.now.Sub(p.time) > 24*time.Hour:
-		// another GC took its probe for a leftover
-	case errors.Is(err, objectstore.ErrAlreadyExists) && p.rate > 0 && w.isOfDeletedPack(err):
-		// the request was repeated, and a GC took the pack before it was looked at
 	case errors.Is(err, errCut), errors.Is(err, context.DeadlineExceeded), errors.Is(err, errFull):
 		if p.rate == 0 && p.kind != "live" || errors.Is(err, ErrDamaged) {
 			w.fail("told: a %s failed for no reason: %v", p.kind, err)
@@ -77,12 +71,6 @@ func (w *world) judge(p *process) {
 	if p.kind != "gc" && p.err != nil && !errors.Is(p.err, ErrUnknown) {
 		w.failed[p] = true
 	}
-}
-
-// isOfDeletedPack reports whether an error is about a pack that is not there.
-func (w *world) isOfDeletedPack(err error) bool {
-	e, ok := errors.AsType[*objectstore.Error](err)
-	return ok && strings.HasPrefix(e.Path, packPrefix) && !w.oracle.holds(objectstore.Path(e.Path))
 }
 
 // upTo returns the last commit up to a revision, or zero for the latest.

@@ -15,6 +15,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -33,7 +34,7 @@ func (s *packReads) Get(ctx context.Context, path objectstore.Path, options *obj
 		return nil, &objectstore.Error{Op: objectstore.OpGet, Path: string(path), Err: errors.New("the network is away")}
 	}
 	// Eviction asks for a pack's size whenever it likes, which reads nothing.
-	if strings.HasPrefix(string(path), packPrefix) && (options == nil || !options.Head) {
+	if strings.HasPrefix(string(path), bucket.PackPrefix) && (options == nil || !options.Head) {
 		s.packs.Add(1)
 	}
 	return s.Store.Get(ctx, path, options)
@@ -185,10 +186,10 @@ func TestContentStaysWithinItsBound(t *testing.T) {
 					t.Errorf("file %d: %d bytes, %v", n, len(got), err)
 				}
 				if i%8 == reader {
-					if err := f.keeper.Flush(t.Context()); err != nil {
+					if err := f.inner.Keeper().Flush(t.Context()); err != nil {
 						t.Error(err)
 					}
-					if err := f.keeper.Trim(t.Context()); err != nil {
+					if err := f.inner.Keeper().Trim(t.Context()); err != nil {
 						t.Error(err)
 					}
 				}
@@ -259,8 +260,8 @@ func TestContentLeavesOnceTheBucketHasIt(t *testing.T) {
 	var small *DB
 	var tried atomic.Bool
 	store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpPut && strings.HasPrefix(string(path), packPrefix) && !tried.Swap(true) { // when nothing may leave yet
-			return storetest.Fault{Before: small.live.content.keeper.Trim(t.Context())}
+		if op == objectstore.OpPut && strings.HasPrefix(string(path), bucket.PackPrefix) && !tried.Swap(true) { // when nothing may leave yet
+			return storetest.Fault{Before: small.live.content.Keeper().Trim(t.Context())}
 		}
 		return storetest.Fault{}
 	}})
@@ -412,7 +413,7 @@ func TestWhatTheBucketLostIsNamed(t *testing.T) {
 	put(t, origin, "a", noise.Bytes(1, 1000))
 	mustPush(t, origin, store)
 	db := openDB(t, cloneKeeping(t, store, KeepRead))
-	packs := pathsUnder(t, store, packPrefix)
+	packs := pathsUnder(t, store, bucket.PackPrefix)
 	if err := store.Delete(t.Context(), packs[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -439,7 +440,7 @@ func TestAFileThatKeepsPacksFetchesEachOnce(t *testing.T) {
 	db := openDB(t, cloneKeeping(t, store, KeepPacks))
 	var gets atomic.Int64
 	defer mustFetch(t, db, storetest.Faulty(store, storetest.FaultyOptions{Script: func(_ string, path objectstore.Path) storetest.Fault {
-		if strings.HasPrefix(string(path), packPrefix) {
+		if strings.HasPrefix(string(path), bucket.PackPrefix) {
 			gets.Add(1)
 		}
 		return storetest.Fault{}

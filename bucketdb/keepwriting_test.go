@@ -17,6 +17,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -34,7 +35,7 @@ func (s *measuring) Put(ctx context.Context, path objectstore.Path, body objects
 	if info, err := os.Stat(s.path); err == nil && info.Size() > s.peak.Load() {
 		s.peak.Store(info.Size())
 	}
-	if s.deny.Load() && strings.HasPrefix(string(path), packPrefix) {
+	if s.deny.Load() && strings.HasPrefix(string(path), bucket.PackPrefix) {
 		return nil, objectstore.ErrPermissionDenied
 	}
 	return s.Store.Put(ctx, path, body, options)

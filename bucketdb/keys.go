@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/seal"
@@ -19,52 +21,55 @@ import (
 // keyPath returns the path of one of a database's key slots. Two databases created at
 // the same time have different key names, so they don't collide.
 func keyPath(of batch.KeyName, number byte) objectstore.Path {
-	return objectstore.Path(fmt.Sprintf("%s%s/%03d", keyPrefix, of, number))
+	return objectstore.Path(fmt.Sprintf("%s%s/%03d", bucket.KeyPrefix, of, number))
 }
 
 // removedKeyPrefix returns where the fingerprints of a database's removed slots are, as the
 // names of empty objects. They keep a file that still has such a slot from pushing it again.
-func removedKeyPrefix(of batch.KeyName) string { return keyPrefix + of.String() + "-removed/" }
+func removedKeyPrefix(of batch.KeyName) string { return bucket.KeyPrefix + of.String() + "-removed/" }
 
 // keyring is what a bucket has under keys/.
 type keyring struct {
 	slots    stardust.Slots
 	removed  map[string]bool // by fingerprint
+	spares   map[string]bool // the fingerprints of the slots that have one
 	problems []error         // of objects that are no slots
 }
 
 // readKeys reads the database's key slots. One that is damaged does not lock out the others.
 func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
-	slots, problems, err := s.inspectKeys(ctx)
-	if err == nil && len(slots) == 0 {
-		err = problems[0]
-	}
-	return slots, err
-}
-
-// inspectKeys returns the key slots, and what is wrong with the other objects among them.
-func (s *EncryptedStore) inspectKeys(ctx context.Context) (slots stardust.Slots, problems []error, err error) {
 	ring, err := s.listKeys(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(ring.slots) == 0 {
-		ring.problems = append(ring.problems, damage.Errorf("%s is encrypted, and has no object under %q that opens it: somebody deleted them; a push from a replica puts them back",
-			s.store, keyPrefix+s.genesis.Key.String()+"/"))
+		return nil, s.noKeys(ring)
 	}
-	return ring.slots, ring.problems, nil
+	return ring.slots, nil
+}
+
+// noKeys returns the damage of a bucket without a slot.
+func (s *EncryptedStore) noKeys(ring *keyring) error {
+	if len(ring.problems) > 0 {
+		return ring.problems[0]
+	}
+	return damage.Errorf("%s is encrypted, and has no object under %q that opens it: somebody deleted them; a push from a replica puts them back",
+		s.store, bucket.KeyPrefix+s.genesis.Key.String()+"/")
 }
 
 // listKeys takes one request, and one for each slot.
 func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
-	ring := &keyring{removed: make(map[string]bool)}
-	prefix := keyPrefix + s.genesis.Key.String()
+	ring := &keyring{removed: make(map[string]bool), spares: make(map[string]bool)}
+	prefix := bucket.KeyPrefix + s.genesis.Key.String()
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
 			return nil, err
 		}
 		if fingerprint, ok := strings.CutPrefix(string(meta.Path), removedKeyPrefix(s.genesis.Key)); ok {
 			ring.removed[fingerprint] = true
+		}
+		if fingerprint, ok := strings.CutPrefix(string(meta.Path), spareKeyPrefix(s.genesis.Key)); ok {
+			ring.spares[fingerprint] = true
 		}
 		if !strings.HasPrefix(string(meta.Path), prefix+"/") {
 			continue
@@ -115,7 +120,7 @@ func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 			return nil
 		}
 		if slot.Number++; slot.Number == 0 {
-			return damage.Errorf("%s has no number left for a key under %q", s.store, keyPrefix)
+			return damage.Errorf("%s has no number left for a key under %q", s.store, bucket.KeyPrefix)
 		}
 	}
 }
@@ -157,6 +162,9 @@ func (s *EncryptedStore) add(ctx context.Context, newSlot func() (seal.Slot, err
 	}
 	added := slots[len(slots)-1:]
 	err = s.writeKey(ctx, &added[0]) // which may give it another number
+	if err == nil {
+		err = s.writeSpareKey(ctx, &added[0])
+	}
 	return added.Keys(s.key)[0], err
 }
 
@@ -195,7 +203,7 @@ func (s *EncryptedStore) removeSlot(ctx context.Context, slot *seal.Slot, record
 	defer cancel()
 	_, others := s.readKeys(ctx)
 	if others == nil {
-		return err
+		return cmp.Or(err, s.deleteSpareKey(ctx, slot.Fingerprint()))
 	}
 	if err := s.writeKey(ctx, slot); err != nil {
 		return fmt.Errorf("key %d may have been removed, and no other was found (%w): %w", number, others, err)

@@ -39,10 +39,15 @@ func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, pro
 	if k.bucket, err = encrypted.listKeys(ctx); err != nil {
 		return fmt.Errorf("read the bucket's keys: %w", err)
 	}
+	if err := encrypted.restoreKeys(ctx, k.bucket, k.tell); err != nil {
+		return fmt.Errorf("put a lost key of the bucket back: %w", err)
+	}
 	if err := k.add(ctx); err != nil {
 		return err
 	}
-	return k.remove(ctx)
+	err = k.remove(ctx)
+	encrypted.matchSpareKeys(ctx, k.bucket, k.tell)
+	return err
 }
 
 func hasSlot(slots []seal.Slot, slot *seal.Slot) bool {
@@ -102,7 +107,9 @@ func (k *keySync) remove(ctx context.Context) error {
 		if !k.givenUp(&slot) {
 			continue
 		}
-		switch err := k.store.removeSlot(ctx, &slot, k.bucket.removed[slot.Fingerprint()]); {
+		err := k.store.removeSlot(ctx, &slot, k.bucket.removed[slot.Fingerprint()])
+		k.bucket.removed[slot.Fingerprint()] = true
+		switch {
 		case errors.Is(err, objectstore.ErrPermissionDenied):
 			k.tell(fmt.Errorf("a key that was removed from the file still opens %s, as its key %d: these credentials may not delete it; push with some that may, or remove the key there",
 				k.store, slot.Number))

@@ -10,6 +10,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -111,7 +112,7 @@ func TestAKeyThatWasRemovedInTheBucketStaysOut(t *testing.T) {
 
 func TestAPushPutsLostKeysBack(t *testing.T) {
 	db, store, first := keyedFile(t)
-	for _, path := range pathsUnder(t, store, keyPrefix) {
+	for _, path := range pathsUnder(t, store, bucket.KeyPrefix) {
 		if err := store.Delete(t.Context(), path); err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +130,7 @@ func TestAPushPutsLostKeysBack(t *testing.T) {
 type deniesKeys struct{ objectstore.Store }
 
 func (s deniesKeys) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	if strings.HasPrefix(string(path), keyPrefix) {
+	if strings.HasPrefix(string(path), bucket.KeyPrefix) {
 		return nil, objectstore.ErrPermissionDenied
 	}
 	return s.Store.Put(ctx, path, body, options)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"sync"
@@ -14,7 +13,9 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
-	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
@@ -125,7 +126,7 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 		return nil, errors.Join(err, inner.Close())
 	}
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
-		db.live.bucket.tell(err) // writes do not depend on it
+		db.live.bucket.Tell(err) // writes do not depend on it
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
@@ -176,9 +177,7 @@ func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
 	db.live.content.Close()
-	if last := db.live.shared.Load(); last != nil {
-		db.live.bucket.bookmark(db.live.file, last, inventory{})
-	}
+	setBookmark(db.live.file, db.live.bucket, db.live.shared.Load(), check.Inventory{})
 	return db.DB.Close()
 }
 
@@ -198,17 +197,16 @@ type committing interface {
 // live is the upstream of an open database: see [commit.Upstream].
 type live struct {
 	file    committing
-	bucket  *bucket
+	bucket  *bucket.Bucket
 	options *LiveOptions
 	push    PushOptions
 	pull    PullOptions
-	writer  batch.Nonce
-	content *Fetcher
+	writer  *bucket.Writer // the queue's goroutine uses it; its Last is the last batch that the file has
+	content *lazy.Fetcher
 	witness witness
 
-	last    *batchlog.Batch                // the last batch that the file has; the queue's goroutine uses it
 	wrote   atomic.Bool                    // whether it has appended any
-	shared  atomic.Pointer[batchlog.Batch] // last, for any goroutine
+	shared  atomic.Pointer[batchlog.Batch] // the last batch that the file has, for any goroutine
 	freed   atomic.Bool                    // others' forgets have freed space in the file
 	reclaim func(context.Context) error    // gives that back; may be nil
 	bundled int64                          // bundles are handled up to here; used by poll, then by finish
@@ -225,14 +223,13 @@ func newLive(file committing, o *LiveOptions) *live {
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
 func (l *live) attach(ctx context.Context, store objectstore.Store) error {
-	_, _ = io.ReadFull(l.push.random, l.writer[:]) // it never fails
 	for {
-		pull := &puller{db: l.file, options: l.pull, report: new(Report)}
+		pull := newPuller(l.file, l.pull)
 		pulled := advise(pull.run(ctx, store), pullRights)
 		if err := l.mayBegin(ctx, pulled); err != nil {
 			return err
 		}
-		push := &pusher{db: l.file, options: l.push, report: new(Report)}
+		push := newPusher(l.file, l.push)
 		err := advise(push.run(ctx, store), pushRights)
 		if err != nil && !errors.Is(err, ErrBehind) {
 			return err
@@ -242,17 +239,17 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		}
 		// Others may have written since the pull, and may keep writing: the file
 		// follows them later.
-		behind := err != nil || push.last != nil && push.last.After != push.goal
-		l.bucket = push.bucket
+		behind := err != nil || push.log.End() != push.goal
+		l.bucket, l.writer = push.log.Bucket, push.log
 		if !behind {
-			l.reached(push.last)
+			l.reached(push.log.Last)
 		} else if err := l.locate(ctx); errors.Is(err, errBetween) {
 			continue
 		} else if err != nil {
 			return err
 		}
 		l.bundled = l.number()
-		l.bucket.again, l.witness.watched = again, l.witness.latest.Load()
+		l.bucket.Again, l.witness.watched = bucket.Again, l.witness.latest.Load()
 		if err := l.fetch(ctx); err != nil {
 			return err
 		}
@@ -261,6 +258,18 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		}
 		return l.file.Follow(ctx)
 	}
+}
+
+// fetch lets reads of the database go to its bucket.
+func (l *live) fetch(ctx context.Context) (err error) {
+	if l.file.file() == nil {
+		return nil // rows in memory have all content
+	}
+	l.content, err = lazy.Start(ctx, l.file.file(), lazy.Options{
+		Open:   func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
+		Advise: adviseReader, Timeout: l.options.Timeout, Problem: l.bucket.Tell, BoundWrites: true,
+	})
+	return err
 }
 
 // mayBegin returns nil if a pull succeeded, or failed only because the file is to start the
@@ -276,11 +285,6 @@ func (l *live) mayBegin(ctx context.Context, pulled error) error {
 	return err
 }
 
-// again waits before a batch is sent again, until the caller's context ends.
-func again(ctx context.Context, attempt int) bool {
-	return clock.Sleep(ctx, min(50*time.Millisecond<<min(attempt, 10), 5*time.Second)) == nil
-}
-
 // run does the background work until ctx ends.
 func (l *live) run(ctx context.Context) {
 	l.poll(ctx)
@@ -290,13 +294,15 @@ func (l *live) run(ctx context.Context) {
 // poll follows the bucket until ctx ends. Failures are retried: meanwhile reads
 // show what the file has.
 func (l *live) poll(ctx context.Context) {
-	wait := l.options.Every
-	for l.options.Sleep(ctx, wait) == nil {
+	for idle := 0; l.options.Sleep(ctx, pollWait(l.options.Every, idle)) == nil; {
 		came, err := l.look(ctx)
 		if err != nil && ctx.Err() == nil {
-			l.bucket.tell(fmt.Errorf("look for what others wrote: %w", err))
+			l.bucket.Tell(fmt.Errorf("look for what others wrote: %w", err))
 		}
-		wait = nextPoll(wait, l.options.Every, came)
+		idle++
+		if came {
+			idle = 0
+		}
 	}
 }
 
@@ -314,7 +320,7 @@ func (l *live) look(ctx context.Context) (came bool, err error) {
 			return false, err
 		}
 	}
-	if more, err := l.bucket.log.Has(ctx, l.number()+1); err != nil || !more {
+	if more, err := l.bucket.Log.Has(ctx, l.number()+1); err != nil || !more {
 		return false, err
 	}
 	err = l.file.Follow(ctx)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -120,8 +121,8 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}})
 	dbs := []*DB{openLive(t, inner, nil), openLive(t, inner, nil), openLive(t, inner, nil)}
 	for _, db := range dbs {
-		db.live.bucket.setStore(lossy)
-		db.live.bucket.again = func(ctx context.Context, _ int) bool { return ctx.Err() == nil } // at once
+		setStore(db.live.bucket, lossy)
+		db.live.bucket.Again = func(ctx context.Context, _ int) bool { return ctx.Err() == nil } // at once
 	}
 	acked, unknown, failed := make(map[string]bool), make(map[string]bool), make(map[string]bool)
 	var work sync.WaitGroup
@@ -148,7 +149,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	}
 	work.Wait()
 	for _, db := range dbs {
-		db.live.bucket.setStore(inner)
+		setStore(db.live.bucket, inner)
 		mustSync(t, db)
 	}
 	for _, db := range dbs[1:] {
@@ -227,7 +228,7 @@ func TestALookThatIsCutOffIsRepeated(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	var first, cut sync.Once
-	two.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (fault storetest.Fault) {
+	setStore(two.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) (fault storetest.Fault) {
 		if strings.HasPrefix(path.String(), batchlog.Prefix) {
 			if op == objectstore.OpPut {
 				first.Do(func() { put(t, one.DB, "theirs", []byte("1")) })
@@ -251,7 +252,7 @@ func TestWhatMayStillArriveIsNotSaidToBeRefused(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
 	puts := 0
-	db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+	setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		if op != objectstore.OpPut || !strings.HasPrefix(path.String(), batchlog.Prefix) {
 			return storetest.Fault{}
 		}
@@ -274,7 +275,7 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 		inner := newStore()
 		db := openLive(t, inner, &LiveOptions{Timeout: 100 * time.Millisecond})
 		put(t, db.DB, "first", []byte("1"))
-		db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
 			case !strings.HasPrefix(path.String(), batchlog.Prefix):
 				return storetest.Fault{}
@@ -288,7 +289,7 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 		if !errors.As(err, &e) || e.Code != CodeUnknownOutcome || !errors.Is(err, stardust.StatusIO) {
 			t.Fatalf("%v", err)
 		}
-		db.live.bucket.setStore(inner)
+		setStore(db.live.bucket, inner)
 		put(t, db.DB, "third", []byte("3"))
 		_, err = db.Tree().Lookup(0, "second")
 		if (err == nil) != arrived {
@@ -306,8 +307,8 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 	inner := newStore()
 	db := openLive(t, inner, nil)
 	put(t, db.DB, "first", []byte("1"))
-	for _, prefix := range []string{batchlog.Prefix, packPrefix} {
-		db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+	for _, prefix := range []string{batchlog.Prefix, bucket.PackPrefix} {
+		setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			if op == objectstore.OpPut && strings.HasPrefix(path.String(), prefix) {
 				return storetest.Fault{Before: objectstore.ErrPermissionDenied}
 			}
@@ -322,7 +323,7 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 			t.Errorf("%s: %v", prefix, err)
 		}
 	}
-	db.live.bucket.setStore(inner)
+	setStore(db.live.bucket, inner)
 	put(t, db.DB, "second", []byte("2"))
 	mustEqual(t, db.DB, mustClone(t, inner))
 }
@@ -336,7 +337,7 @@ func TestWritesThatWaitShareABatch(t *testing.T) {
 	const callers = 60
 	held, waiting := make(chan struct{}), make(chan struct{}, callers)
 	var once sync.Once
-	db.live.bucket.setStore(storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+	setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		if op == objectstore.OpPut && strings.HasPrefix(path.String(), batchlog.Prefix) {
 			once.Do(func() { <-held })
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -74,7 +75,7 @@ func TestALiveDatabaseSaysWhichObjectIsMissing(t *testing.T) {
 	b := &badBucket{t: t, plain: newStore()}
 	one, two := openLive(t, b.plain, nil), openLive(t, b.plain, nil)
 	put(t, one.DB, "theirs", noise.Bytes(1, 2*mostInBatch))
-	pack := pathsUnder(t, b.plain, packPrefix)[0]
+	pack := pathsUnder(t, b.plain, bucket.PackPrefix)[0]
 	data := b.read(pack)
 	b.remove(pack)
 	_, err := two.Tree().Create(stardust.NewNode{Name: "ours"})

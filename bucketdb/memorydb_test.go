@@ -153,16 +153,18 @@ func (d *memoryDB) CheckTables(_ context.Context, problem func(error)) error {
 
 func (d *memoryDB) Gaps(context.Context) (catalog.Gaps, error) { return d.tables().gaps, nil }
 
-func (d *memoryDB) Unnamed(context.Context) (map[int64]bool, error) {
-	t, unnamed := d.tables(), make(map[int64]bool)
+func (d *memoryDB) LastNamed(context.Context) (last int64, _ error) {
+	t := d.tables()
 	named := namedBy(t.records)
 	for _, p := range t.payloads {
-		if !named[p.Digest] {
-			unnamed[p.Row] = true
+		if named[p.Digest] {
+			last = p.Row
 		}
 	}
-	return unnamed, nil
+	return last, nil
 }
+
+func (d *memoryDB) file() *replica.DB { return nil }
 
 // decoded returns the transaction of a record that was checked before.
 func decoded(r replica.Record) *catalog.Transaction {
@@ -229,8 +231,18 @@ func (t *memoryDraft) Add(_ context.Context, c replica.Chunk, data []byte) error
 	return nil
 }
 
-func (t *memoryDraft) Apply(ctx context.Context, after, to replica.Position, rows *replica.Rows) error {
+func (t *memoryDraft) Apply(ctx context.Context, after, to replica.Position, pages *replica.Pages) error {
 	if err := t.db.gate(ctx, "apply"); err != nil {
+		return err
+	}
+	rows := &replica.Rows{Removal: pages.Removal}
+	err := pages.Each(func(page *replica.Rows) error {
+		rows.Chunks = append(rows.Chunks, page.Chunks...)
+		rows.Payloads = append(rows.Payloads, page.Payloads...)
+		rows.Records = append(rows.Records, page.Records...)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	for _, c := range rows.Chunks {
@@ -325,7 +337,7 @@ func (t *memoryTables) equal(other *memoryTables) bool {
 }
 
 func (t *memoryTables) equalButChunks(other *memoryTables) bool {
-	return withoutChunks(t.at) == withoutChunks(other.at) && slices.Equal(t.gaps, other.gaps) &&
+	return t.at.WithoutChunks() == other.at.WithoutChunks() && slices.Equal(t.gaps, other.gaps) &&
 		slices.EqualFunc(t.payloads, other.payloads, samePayload) && slices.EqualFunc(t.records, other.records, sameRecord)
 }
 

@@ -70,6 +70,9 @@ type PushOptions struct {
 	random io.Reader
 }
 
+// maxDifference is the size in bytes of the rows from which a forget is sent as a whole state.
+const maxDifference = 3 * batchBytes
+
 // mostInBatch is the maximum size of a pack embedded in a batch's object. Such packs
 // must fit into a bundle of 1,024 batches, and partial files read them needlessly.
 const mostInBatch = 30 << 10
@@ -95,7 +98,7 @@ func (o *PushOptions) normalize() PushOptions {
 		n.packSize = 32 << 20
 	}
 	if n.differenceBytes <= 0 {
-		n.differenceBytes = 3 * batchBytes
+		n.differenceBytes = maxDifference
 	}
 	if n.inBatch == 0 {
 		n.inBatch = mostInBatch

@@ -1,11 +1,16 @@
 package bucketdb
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"io"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -28,6 +33,8 @@ type oracle struct {
 	old int64
 	// purge is the last batch that brought a purge, or zero.
 	purge int64
+	// spare is the last batch of which a spare was written, or zero.
+	spare int64
 
 	labels map[string]int64 // the revisions of what was written
 	asks   map[string]*ask  // writes to live databases
@@ -130,11 +137,11 @@ func (w *world) places(b *batch.Batch, horizon int64) {
 			packs[i] = b.Pack // which was decoded with the batch
 			continue
 		}
-		path := packPath(ref.Name)
+		path := bucket.PackPath(ref.Name)
 		if o.named[path] {
 			w.fail("rule: batch %d introduces %s again", b.Number, path)
 		}
-		if timeOf(ref.Name) <= horizon {
+		if bucket.TimeOf(ref.Name) <= horizon {
 			w.fail("rule: batch %d names %s, which lies before the horizon", b.Number, path)
 		}
 		if packs[i], o.named[path] = o.objects[path], true; int64(len(packs[i])) != ref.Size {
@@ -146,7 +153,7 @@ func (w *world) places(b *batch.Batch, horizon int64) {
 		if err != nil || digest.Of(data) != c.Digest {
 			w.fail("needed: batch %d: chunk %d is not where it says: %v", b.Number, c.Row, err)
 		}
-		c.places = append(c.places, loggedPlace{b.Number, packPath(b.Packs[at.Pack].Name), at.Offset})
+		c.places = append(c.places, loggedPlace{b.Number, bucket.PackPath(b.Packs[at.Pack].Name), at.Offset})
 	}
 	for i, c := range b.Rows.Chunks {
 		if slices.ContainsFunc(o.chunks, func(old *loggedChunk) bool { return old.Digest == c.Digest && !old.abandoned }) {
@@ -224,46 +231,63 @@ func (w *world) descends(n int64, before, now *memoryTables) {
 	}
 }
 
-// snapshotOf returns the snapshot that a batch names.
-func (w *world) snapshotOf(n int64, sum digest.Digest) *batch.State {
-	s, err := batch.DecodeState(w.oracle.objects[statePath(n, sum)], w.identity, n, sum)
+// snapshotOf returns the state in a snapshot.
+func (w *world) snapshotOf(s bucket.Snapshot) *batch.State {
+	object := w.oracle.objects[s.Path()]
+	state, err := batch.DecodeState(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), w.identity, s.Number, s.Sum)
 	if err != nil {
-		w.fail("needed: the log names %s: %v", statePath(n, sum), err)
+		w.fail("needed: the log names %s: %v", s.Path(), err)
 	}
-	return s
+	return state
 }
 
 func (w *world) stateOf(n int64, sum digest.Digest) *memoryTables {
-	return tablesOf(w.snapshotOf(n, sum))
+	return w.tablesOf(w.snapshotOf(bucket.Snapshot{Number: n, Sum: sum}))
 }
 
-func tablesOf(s *batch.State) *memoryTables {
-	rows := s.Rows()
-	return &memoryTables{at: s.Position, chunks: rows.Chunks, payloads: rows.Payloads, records: rows.Records, gaps: s.Gaps}
-}
-
-// base checks a new base against the log.
-func (w *world) base(base batch.Base) {
-	o, s := &w.oracle, w.snapshotOf(base.Number, base.Snapshot)
-	if base.Number > o.old {
-		w.fail("grace: batch %d is the base, and only those up to %d are old enough", base.Number, o.old)
+func (w *world) tablesOf(s *batch.State) *memoryTables {
+	t := &memoryTables{at: s.Position, gaps: s.Gaps}
+	var errs [3]error
+	t.chunks, errs[0] = s.Chunks(context.Background(), 0, math.MaxInt64, math.MaxInt)
+	t.payloads, errs[1] = s.Payloads(context.Background(), 0, math.MaxInt64, math.MaxInt)
+	t.records, errs[2] = s.Records(context.Background(), 0, math.MaxInt64, math.MaxInt)
+	if err := errors.Join(errs[:]...); err != nil {
+		w.fail("snapshot: %v", err)
 	}
-	if !tablesOf(s).equal(o.states[base.Number]) || int64(len(s.Packs)) != base.Packs {
-		w.fail("snapshot: that of base %d is not what the log has", base.Number)
+	return t
+}
+
+// snapshotIsRight compares the rows and places of a base's snapshot, or of a spare, with the log.
+func (w *world) snapshotIsRight(snapshot bucket.Snapshot) *batch.State {
+	o, s, n := &w.oracle, w.snapshotOf(snapshot), snapshot.Number
+	if !w.tablesOf(s).equal(o.states[n]) {
+		w.fail("snapshot: %s is not what the log has", snapshot.Path())
 	}
 	for _, c := range o.chunks {
-		if c.places[0].since > base.Number || c.gone != 0 && c.gone <= base.Number {
+		if c.places[0].since > n || c.gone != 0 && c.gone <= n {
 			continue
 		}
 		var then loggedPlace
 		for _, at := range c.places {
-			if at.since <= base.Number {
+			if at.since <= n {
 				then = at
 			}
 		}
-		if at := s.Chunks[c.Row]; packPath(at.Pack) != then.pack || at.Offset != then.offset {
-			w.fail("snapshot: that of base %d has chunk %d elsewhere", base.Number, c.Row)
+		if at, _ := s.Chunk(c.Row); bucket.PackPath(at.Pack) != then.pack || at.Offset != then.offset {
+			w.fail("snapshot: %s has chunk %d elsewhere", snapshot.Path(), c.Row)
 		}
+	}
+	return s
+}
+
+// base checks a new base against the log.
+func (w *world) base(base batch.Base) {
+	o := &w.oracle
+	if base.Number > o.old {
+		w.fail("grace: batch %d is the base, and only those up to %d are old enough", base.Number, o.old)
+	}
+	if s := w.snapshotIsRight(bucket.SnapshotOf(base)); int64(len(s.Packs)) != base.Packs {
+		w.fail("snapshot: that of base %d has %d packs, not %d", base.Number, len(s.Packs), base.Packs)
 	}
 	for n := range base.Swept {
 		if !o.isTombstone(batchlog.Path(n + 1)) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
@@ -81,7 +82,7 @@ func (w *world) tombstone(b loggedBatch, data []byte) {
 	w.count("tombstones", 1)
 }
 
-// copyIsRight compares a bundle with the log.
+// copyIsRight compares a bundle or a spare with the log.
 func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 	o := &w.oracle
 	if s, ok := batchlog.SpanOf(path); ok {
@@ -90,6 +91,11 @@ func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 			w.fail("bundle: %s is not what the log has: %v", path, err)
 		}
 		w.count("bundles", 1)
+	}
+	if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.Spare {
+		w.snapshotIsRight(s)
+		o.spare = max(o.spare, s.Number)
+		w.count("spares", 1)
 	}
 }
 
@@ -103,6 +109,16 @@ func (o *oracle) trusted() batch.Base {
 	return batch.Base{}
 }
 
+// hasSpare reports whether batch n has a spare, which batch zero needs not.
+func (o *oracle) hasSpare(n int64) bool {
+	for path := range o.objects {
+		if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.Spare && s.Number == n {
+			return true
+		}
+	}
+	return n == 0
+}
+
 // neededIsThere checks that the head can be cloned, and so can every state that is too recent to
 // free.
 func (w *world) neededIsThere() {
@@ -113,6 +129,9 @@ func (w *world) neededIsThere() {
 		}
 	}
 	trusted := o.trusted()
+	if !o.hasSpare(o.spare) || o.spare < trusted.Number {
+		w.fail("spare: that of batch %d is gone, or is older than base %d", o.spare, trusted.Number)
+	}
 	for _, base := range []batch.Base{trusted, o.last().Base} {
 		if base.Number > 0 {
 			need(statePath(base.Number, base.Snapshot), "base", base.Number)
@@ -142,20 +161,25 @@ func (w *world) onlyNeededIsLeft() {
 			}
 		}
 	}
+	if !o.hasSpare(o.last().Number) {
+		w.fail("spare: the head has none after a GC")
+	}
 	for _, b := range o.batches {
 		if o.holds(b.path) && (b.Removes() || b.Number <= base.Number) {
 			w.fail("garbage: batch %d is left, and the base is %d", b.Number, base.Number)
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(o.objects)) {
-		n, isSnapshot := snapshotNumber(path)
+		snapshot, isSnapshot := bucket.ParseSnapshot(path)
+		n := snapshot.Number
 		span, isBundle := batchlog.SpanOf(path)
-		if strings.HasPrefix(string(path), packPrefix) && !needed[path] || isBundle && span.First <= base.Number ||
-			isSnapshot && n <= base.Number && path != statePath(base.Number, base.Snapshot) {
+		if strings.HasPrefix(string(path), bucket.PackPrefix) && !needed[path] || isBundle && span.First <= base.Number ||
+			isSnapshot && n <= base.Number && path != statePath(base.Number, base.Snapshot) ||
+			isSnapshot && snapshot.Kind == bucket.Spare && n != o.last().Number {
 			w.fail("garbage: %s is left, which nothing needs", path)
 		}
 		data := o.objects[path]
-		if isSnapshot && path != snapshotPath(n) {
+		if isSnapshot {
 			data = w.uncompressed(data, n)
 		}
 		for f := o.db.forgot; f != nil; f = f.parent {

@@ -1,171 +1,128 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 
-	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
-	"github.com/stardustdb/stardust/objectstore"
 )
 
-// chunkPage is how many rows of chunks are read at a time.
-const chunkPage = 512
-
-// chunks adds the chunks after a position to a batch, and sends their bytes in
-// packs. It returns once these are durable.
-func (p *pusher) chunks(ctx context.Context, b *batch.Batch, at replica.Position) (end replica.Position, err error) {
-	if at.Chunk == p.goal.Chunk {
-		return at, nil
-	}
-	compressor, err := batch.NewCompressor()
-	if err != nil {
-		return at, err
-	}
-	defer compressor.Close()
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(p.options.Workers)
-	k := packer{pusher: p, batch: b, compressor: compressor, group: group}
-	err = k.fill(ctx, &at)
-	if err == nil && len(b.Packs) == 0 && k.pack.Len() <= k.options.inBatch {
-		k.enclose()
-	} else if err == nil {
-		err = k.send(ctx)
-	}
-	// The first error is the cause: it ended the context of the others.
-	if sent := group.Wait(); sent != nil {
-		err = sent
-	}
-	return at, err
-}
-
-// packer fills packs with chunks.
+// packer is the step of a push: it puts chunks into packs, sends those, and writes their batch.
 type packer struct {
 	*pusher
 	batch      *batch.Batch
-	compressor *batch.Compressor
-	group      *errgroup.Group
+	compressor *batch.Compressor // nil until there is a chunk
 	pack       batch.Pack
+	uploads    *errgroup.Group
+	uploading  context.Context //nolint:containedctx // of uploads; it ends with the first that fails
 }
 
-// fill adds chunks until the batch is full or there are no more.
-func (k *packer) fill(ctx context.Context, at *replica.Position) error {
-	for at.Chunk < k.goal.Chunk && len(k.batch.Rows.Chunks) < k.options.batchChunks && len(k.batch.Packs) < k.options.Workers {
-		chunks, err := k.db.Chunks(ctx, at.Chunk, k.goal.Chunk, min(chunkPage, k.options.batchChunks))
+// beginBatch implements beginStep. from is behind the log's end if chunks are to be abandoned.
+func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, error) {
+	k := &packer{pusher: p, batch: p.log.Next()}
+	k.batch.Abandons = from.Chunk < k.batch.Before.Chunk
+	k.batch.Before = from
+	k.uploads, k.uploading = errgroup.WithContext(ctx)
+	k.uploads.SetLimit(p.options.Workers)
+	return k, nil
+}
+
+func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error) {
+	if k.compressor == nil {
+		if k.compressor, err = batch.NewCompressor(); err != nil {
+			return err
+		}
+	}
+	place := k.pack.Add(c.Digest, data, k.compressor)
+	place.Pack = len(k.batch.Packs)
+	k.batch.Places = append(k.batch.Places, place)
+	if k.pack.Len() < k.options.packSize {
+		return nil
+	}
+	return k.upload()
+}
+
+func (k *packer) full() bool {
+	return len(k.batch.Places) >= k.options.batchChunks || len(k.batch.Packs) >= k.options.Workers
+}
+
+// upload begins to send the pack, unless it is empty.
+func (k *packer) upload() error {
+	if k.pack.Len() == 0 {
+		return nil
+	}
+	name, err := k.log.NewPackName(k.batch.Horizon)
+	if err != nil {
+		return err
+	}
+	data := k.finishPack(name)
+	k.uploads.Go(func() error { return k.log.PutPack(k.uploading, name, data) })
+	return k.uploading.Err()
+}
+
+// finishPack adds the pack to the batch under a name, and returns its bytes.
+func (k *packer) finishPack(name batch.Name) []byte {
+	data := k.pack.Finish()
+	k.pack = batch.Pack{}
+	k.batch.Packs = append(k.batch.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
+	k.report.Stored += int64(len(data))
+	return data
+}
+
+func (k *packer) commit(ctx context.Context, u *update) error {
+	b := k.batch
+	// A little content lies in the batch's own object, and takes one request to write and to read.
+	if size := k.pack.Len(); len(b.Packs) == 0 && 0 < size && size <= k.options.inBatch {
+		b.Pack = k.finishPack(batch.LogName(b.Number))
+	}
+	if err := cmp.Or(k.upload(), k.uploads.Wait()); err != nil {
+		return err
+	}
+	b.After, b.Rows = u.to, u.rows
+	if u.tip != nil {
+		b.Tip = *u.tip
+	} else {
+		b.Tip.Chunk = u.rows.Chunks[len(u.rows.Chunks)-1].Digest
+	}
+	if u.state != nil {
+		snapshot, err := putState(ctx, k.log.Bucket, u.state, b.Number)
 		if err != nil {
 			return err
 		}
-		if len(chunks) == 0 {
-			at.Chunk = k.goal.Chunk // the last ones were removed
-			return nil
-		}
-		for _, c := range chunks {
-			if err := k.add(ctx, c); err != nil {
-				return err
-			}
-			at.Chunk = c.Row
-			if len(k.batch.Packs) == k.options.Workers {
-				break
-			}
-		}
+		b.Snapshot = snapshot.Sum
+	}
+	return k.append(ctx, b)
+}
+
+func (k *packer) close() error {
+	if k.compressor != nil {
+		k.compressor.Close()
+	}
+	return k.uploads.Wait()
+}
+
+// append writes the next batch of the log.
+func (p *pusher) append(ctx context.Context, b *batch.Batch) error {
+	if err := p.log.Append(ctx, b); err != nil {
+		return err
+	}
+	p.abandoned = p.abandoned || b.Abandons
+	if p.wrote != nil {
+		p.wrote(p.log.Last)
 	}
 	return nil
 }
 
-// add puts a chunk into the pack, and sends that when it is full.
-func (k *packer) add(ctx context.Context, c replica.Chunk) error {
-	var place batch.Place
-	err := readKept(ctx, k.db, c, func(data []byte) error {
-		place = k.pack.Add(c.Digest, data, k.compressor)
-		return nil
-	})
-	if errors.Is(err, errOvertaken) {
-		return nil // whoever needs it notices
-	}
+// putState writes the snapshot of batch n that a batch is about to name.
+func putState(ctx context.Context, b *bucket.Bucket, s *batch.State, n int64) (bucket.Snapshot, error) {
+	encoded, err := b.Encode(ctx, s, bucket.Named, n)
 	if err != nil {
-		return err
+		return bucket.Snapshot{}, err
 	}
-	place.Pack = len(k.batch.Packs)
-	k.batch.Rows.Chunks = append(k.batch.Rows.Chunks, c)
-	k.batch.Places = append(k.batch.Places, place)
-	k.report.Chunks++
-	k.report.Bytes += c.Size
-	k.progress()
-	if k.pack.Len() < k.options.packSize {
-		return nil
-	}
-	return k.send(ctx)
-}
-
-// enclose puts the pack, unless it is empty, into the batch's own object: a commit with
-// little content then takes one request to write and one to read.
-func (k *packer) enclose() {
-	if k.pack.Len() == 0 {
-		return
-	}
-	k.batch.Pack = k.pack.Finish()
-	k.pack = batch.Pack{}
-	size := int64(len(k.batch.Pack))
-	k.batch.Packs = []batch.PackRef{{Name: batch.LogName(k.batch.Number), Size: size}}
-	k.report.Stored += size
-}
-
-// send sends the pack, unless it is empty, in parallel with others.
-func (k *packer) send(ctx context.Context) error {
-	if k.pack.Len() == 0 {
-		return nil
-	}
-	data := k.pack.Finish()
-	k.pack = batch.Pack{}
-	name, err := newPackName(&k.options, k.batch.Horizon)
-	if err != nil {
-		return err
-	}
-	k.batch.Packs = append(k.batch.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
-	k.report.Stored += int64(len(data))
-	k.group.Go(func() error { return k.bucket.putPack(ctx, name, data) })
-	return ctx.Err()
-}
-
-// newPackName returns a name after the horizon, whatever the time is: no batch may introduce
-// another.
-func newPackName(o *PushOptions, horizon int64) (batch.Name, error) {
-	name, err := ulid.New(max(ulid.Timestamp(o.Now()), uint64(horizon)+1), o.random)
-	if err != nil {
-		err = fmt.Errorf("name a pack: %w", err)
-	}
-	return batch.Name(name), err
-}
-
-// putPack writes a pack. Its name is random, so any object with that name is ours, and
-// the pack can be sent again.
-func (b *bucket) putPack(ctx context.Context, name batch.Name, data []byte) error {
-	for attempt := 0; ; attempt++ {
-		err := b.tryPack(ctx, packPath(name), data)
-		if !objectstore.IsTransient(err) || b.again == nil || !b.again(ctx, attempt) {
-			return err
-		}
-	}
-}
-
-func (b *bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte) error {
-	_, err := b.store.Put(ctx, path, objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
-	if err == nil || ctx.Err() != nil {
-		return err
-	}
-	meta, other := objectstore.Head(ctx, b.store, path)
-	switch {
-	case other == nil && meta.Size == int64(len(data)):
-		return nil // the answer was lost
-	case other == nil:
-		return damage.Errorf("%q in %s has %d bytes, %d were sent", path, b.store, meta.Size, len(data))
-	case errors.Is(other, objectstore.ErrNotFound):
-		return err
-	}
-	return errors.Join(err, other)
+	defer encoded.Close()
+	return encoded.Snapshot, b.PutSnapshot(ctx, encoded)
 }

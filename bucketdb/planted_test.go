@@ -22,7 +22,11 @@ type bug struct {
 
 const (
 	ofPushes, ofLive = "TestSimulation", "TestSimulationOfLiveDatabases"
-	appending        = "internal/batchlog/append.go"
+
+	appending  = "internal/batchlog/append.go"
+	writing    = "internal/bucket/log.go"
+	collecting = "internal/collect/collect.go"
+	relating   = "internal/lineage/relate.go"
 )
 
 func bugs() []bug {
@@ -33,44 +37,49 @@ func bugs() []bug {
 			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
 		{"a batch that may still arrive counts as failed", ofPushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
-		{"rows name chunks that are not written yet", ofPushes, "push.go", "if end.Chunk == p.goal.Chunk {", "if true {"},
-		{"a push forgets the horizon", ofPushes, "bucket.go", "next.Identity, next.Previous = b.identity, last.Sum", "next.Identity, next.Previous, next.Horizon = b.identity, last.Sum, 0"},
-		{"a lost pack counts as written", ofPushes, "packer.go", "ErrNotFound):\n\t\treturn err", "ErrNotFound):\n\t\treturn nil"},
-		{"names of packs ignore the horizon", ofPushes, "packer.go", "uint64(horizon)+1", "0"},
-		{"GC writes no horizon", ofPushes, "gc.go", "for len(c.garbage) > 0 {", "for false {"},
-		{"GC deletes what was named meanwhile", ofPushes, "gc.go", "delete(c.garbage, p.Name)", ""},
-		{"GC deletes nothing", ofPushes, "gc.go", "err = c.remove(ctx);", ""},
+		{"rows name chunks that are not written yet", ofPushes, "send.go", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk\n\t}\n\tif true {"},
+		{"a push forgets the horizon", ofPushes, writing, "next.Identity, next.Previous = w.Identity, w.Last.Sum", "next.Identity, next.Previous, next.Horizon = w.Identity, w.Last.Sum, 0"},
+		{"a lost pack counts as written", ofPushes, writing, "tries == maxPackTries:\n\t\t\treturn err", "tries == maxPackTries:\n\t\t\treturn nil"},
+		{"names of packs ignore the horizon", ofPushes, writing, "uint64(horizon)+1", "0"},
+		{"GC writes no horizon", ofPushes, collecting, "for len(c.garbage) > 0 {", "for false {"},
+		{"GC deletes what was named meanwhile", ofPushes, collecting, "delete(c.garbage, p.Name)", ""},
+		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
 		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
 		{"a write that only the bucket has is reported as not written", ofLive, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
 		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.latest(ctx))", "return nil"},
-		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.end() {", "if false {"},
+		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.writer.End() {", "if false {"},
 		{"a sync ends after one batch", ofLive, "upstream.go", "came && err == nil; {", "came && err == nil; came = false {"},
 	}
 }
 
 func bugsOfExpiry() []bug {
-	const expire = "err := c.expire(ctx);"
+	const removing, repacking = "internal/collect/remove.go", "internal/collect/repack.go"
 	return []bug{
 		{
 			"batches are deleted", ofPushes, "internal/batchlog/tombstone.go",
 			"_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)", "err := l.store.Delete(ctx, Path(t.Number))",
 		},
 		{"any tombstone counts as that of the batch sent", ofPushes, appending, "expired.Sum == batch.Sum(sent)", "expired.Number == n"},
-		{"tombstones come before the base", ofPushes, "gc.go", expire, "err := errors.Join(c.sweep(ctx), c.expire(ctx));"},
-		{"a base is committed without its snapshot", ofPushes, "gc_expiry.go", "e.object); err != nil {", "e.object); err != nil && false {"},
-		{"snapshots after the base are deleted", ofPushes, "gc_sweep.go", "if n <= base.Number &&", "if base.Number > 0 &&"},
+		{"tombstones come before the base", ofPushes, collecting, "{c.commitPlan,", "{c.sweep, c.commitPlan,"},
+		{"a base is committed without its snapshot", ofPushes, collecting, "c.snapshot); err != nil {", "c.snapshot); err != nil && false {"},
+		{"snapshots after the base are deleted", ofPushes, removing, "s.Number <= c.base.Number &&", "c.base.Number > 0 &&"},
 		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.same(n, there, data)", "return l.same(n, there, nil)"},
-		{"packs are deleted before they are retired", ofPushes, "gc.go", expire, "err := errors.Join(c.remove(ctx), c.expire(ctx));"},
-		{"a writer trusts that the log has its chunks", ofPushes, "compare_tail.go", "case mark.State ==", "case true, mark.State =="},
-		{"a replica trusts that it has the log's chunks", ofPushes, "reload.go", "ownChunks[c.Row] = s.Has(c);", "ownChunks[c.Row] = s.Chunks[c.Row] != nil;"},
-		{"any snapshot of a number counts as the one that the log names", ofPushes, "layout.go", "snapshotPath(n), sum[:16])", "snapshotPath(n), make([]byte, 16))"},
-		{"content in the base's own batch is not moved", ofPushes, "gc_repack.go", "inLog && n <= e.base.Number:", "inLog && n < e.base.Number:"},
-		{"a forget beside a push goes unnoticed", ofPushes, "push.go", "err == nil && now.Forgets != at.Forgets", "err == nil && now.Forgets < at.Forgets"},
-		{"forgotten rows count as common", ofPushes, "lineage.go", "\treturn c.hadLast(ctx, l)\n", "\treturn true, nil\n"},
-		{"what a tombstone stands for counts as common", ofPushes, "lineage.go", "if l.After.Transaction == 0 {", "if l.After.Transaction == 0 || l.Expired != nil {"},
-		{"snapshots are not encrypted", ofPushes, "encryptedstore.go", "return strings.HasPrefix(", "return strings.HasPrefix(string(path), snapshotPrefix) || strings.HasPrefix("},
-		{"GC has no grace period", ofPushes, "gc_expiry.go", "now.Sub(t) >= c.options.Grace", "!now.Before(t)"},
-		{"purged content stays in packs that are not thin", ofPushes, "gc_repack.go", "case e.erases && p.waste > 0:", "case false:"},
+		{"packs are deleted before they are retired", ofPushes, collecting, "{c.commitPlan,", "{c.deletePacks, c.commitPlan,"},
+		{"a writer trusts that the log has its chunks", ofPushes, "internal/lineage/tail.go", "if c.bookmark.State ==", "if true || c.bookmark.State =="},
+		{"a replica trusts that it has the log's chunks", ofPushes, "reload.go", "theirs != nil && *own == *theirs", "theirs != nil"},
+		{
+			"any snapshot of a number counts as the one that the log names", ofPushes, "internal/bucket/layout.go",
+			`name += "-" + hex.EncodeToString(s.Sum[:batch.NameDigest])`,
+			`if s.Kind == Named { s.Sum = digest.Digest{} }; name += "-" + hex.EncodeToString(s.Sum[:batch.NameDigest])`,
+		},
+		{"content in the base's own batch is not moved", ofPushes, repacking, "inLog && n <= c.base.Number:", "inLog && n < c.base.Number:"},
+		{"a forget beside a push goes unnoticed", ofPushes, "send.go", "err == nil && now.Forgets != at.Forgets", "err == nil && now.Forgets < at.Forgets"},
+		{"forgotten rows count as common", ofPushes, relating, "\treturn c.hadCommit(ctx, l)\n", "\treturn true, nil\n"},
+		{"what a tombstone stands for counts as common", ofPushes, relating, "if l.After.Transaction == 0 {", "if l.After.Transaction == 0 || l.Expired != nil {"},
+		{"snapshots are not encrypted", ofPushes, "encryptedstore.go", "return strings.HasPrefix(", "return strings.HasPrefix(string(path), bucket.SnapshotPrefix) || strings.HasPrefix("},
+		{"GC has no grace period", ofPushes, "internal/collect/base.go", "now.Sub(t) >= c.Grace", "!now.Before(t)"},
+		{"purged content stays in packs that are not thin", ofPushes, repacking, "case erases && s.waste > 0:", "case erases && false:"},
+		{"the old spare is deleted though the new one was not written", ofPushes, "internal/collect/spare.go", "if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists)", "if false && !errors.Is(err, objectstore.ErrAlreadyExists)"},
 	}
 }
 

@@ -28,7 +28,6 @@ type process struct {
 
 	began   *memoryTables // the replica's
 	length  int           // of the log, when it began
-	time    time.Time     // then
 	rate    float64       // of faults
 	stalled int           // the step until which its calls wait
 	at      int64         // the revision to stop at, or zero
@@ -54,7 +53,7 @@ func (m *member) use(db *memoryDB) { m.db, m.seen = db, db.tables() }
 func (w *world) start(kind string, m *member, run func(context.Context, objectstore.Store, *process) error) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.last++
-	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.batches), time: w.now}
+	p := &process{id: w.last, kind: kind, of: m, dead: make(chan struct{}), cancel: cancel, length: len(w.oracle.batches)}
 	if !w.quiet { // at the full rate, few that take many calls come to an end
 		p.rate = w.rate * []float64{0, 0.1, 0.3, 1}[w.draw(4)]
 	}
@@ -110,7 +109,8 @@ func (w *world) push(m *member) *process {
 		w.tell("at %d", o.At)
 	}
 	started := w.start("push", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		p := &pusher{db: m.db, options: o.normalize(), report: new(Report), audits: audits}
+		p := newPusher(m.db, o.normalize())
+		p.audits = audits
 		err := p.run(ctx, store)
 		return cmp.Or(p.damaged, err)
 	})
@@ -125,7 +125,8 @@ func (w *world) pull(m *member) *process {
 		w.tell("at %d", o.At)
 	}
 	started := w.start("pull", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
-		p := &puller{db: m.db, options: o.normalize(), report: new(Report), cloning: !m.db.cloned}
+		p := newPuller(m.db, o.normalize())
+		p.cloning = !m.db.cloned
 		return p.run(ctx, store)
 	})
 	started.at = o.At

@@ -1,13 +1,17 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/objectstore"
@@ -25,7 +29,7 @@ import (
 //
 // The report is never nil.
 func Pull(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PullOptions) (*Report, error) {
-	p := &puller{db: rowsOfFile(db), options: options.normalize(), report: new(Report)}
+	p := newPuller(rowsOfFile(db), options.normalize())
 	store, err := withKeysOf(ctx, store, db, true)
 	if err == nil {
 		err = p.run(ctx, store)
@@ -43,154 +47,140 @@ func Origin(ctx context.Context, db *stardust.DB) (string, error) {
 // puller is one Pull under way.
 type puller struct {
 	db      database
-	bucket  *bucket
+	bucket  *bucket.Bucket
 	options PullOptions
 	report  *Report
+	tally   *tally
 	cloning bool // the file is new, and an interrupted clone must recognize it
+
 	kept    Keep // what the file keeps
 	keep    Keep // what it is to keep; never zero while it runs
 	partial bool // the file lacks content, or may from now on
 
 	local replica.Position
-	next  replica.Position // where the file will be once the group is applied
-	group group
-	last  *batchlog.Batch // the last batch of the group, or that the file has, or nil
+	last  *batchlog.Batch // the last batch that the file has, or nil
 	head  *batchlog.Batch // the last batch of the log when the pull looked, or nil
+}
+
+func newPuller(db database, o PullOptions) *puller {
+	report := new(Report)
+	return &puller{db: db, options: o, report: report, tally: &tally{report: report, progress: o.Progress}}
 }
 
 func (p *puller) run(ctx context.Context, store objectstore.Store) error {
 	if err := p.rows(ctx, store); err != nil {
 		return err
 	}
-	return p.content(ctx)
+	switch {
+	case p.partial && p.keep == KeepAll:
+		return lazy.Fill(ctx, p.db.file(), p.bucket, p.download)
+	case p.keep > 0:
+		return lazy.Trim(ctx, p.db.file(), p.bucket)
+	}
+	return nil
 }
 
 // rows compares the file with the log, and applies what it lacks.
 func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) {
 	if p.bucket == nil {
-		if p.bucket, err = open(ctx, store); err != nil {
+		if p.bucket, err = bucket.Open(ctx, store); err != nil {
 			return err
 		}
 	}
-	p.bucket.set(p.options.sizes, p.options.Problem)
-	p.report.Identity = p.bucket.identity.String()
-	if err := checkOrigin(ctx, p.db, p.bucket); err != nil {
+	p.bucket.Configure(p.options.sizes, p.options.Problem)
+	p.report.Identity = p.bucket.Identity.String()
+	if err := p.bucket.CheckOrigin(ctx, p.db); err != nil {
 		return err
 	}
 	if err := p.settleKeep(ctx); err != nil {
 		return err
 	}
-	if p.cloning { // the log ends soon after its snapshots
-		if _, err := p.bucket.listSnapshots(ctx); err != nil {
-			return err
-		}
-	}
-	if err := p.bucket.besideGC(ctx, func() error { return p.attempt(ctx) }); err != nil {
+	if err := p.bucket.BesideGC(func() error { return p.attempt(ctx) }); err != nil {
 		return err
 	}
 	if p.head != nil && p.head.After == p.local {
-		p.bucket.bookmark(p.db, p.head, inventory{})
+		setBookmark(p.db, p.bucket, p.head, check.Inventory{})
 	}
 	return nil
 }
 
 // attempt applies what the file lacks, unless a GC comes in between.
-func (p *puller) attempt(ctx context.Context) error {
-	p.group = group{}
-	r, err := p.bucket.compare(ctx, p.db)
+func (p *puller) attempt(ctx context.Context) (err error) {
+	var snapshots []bucket.Snapshot
+	if p.cloning { // they show where the log ends
+		if snapshots, err = p.bucket.Snapshots(ctx); err != nil {
+			return err
+		}
+	}
+	r, err := relate(ctx, p.db, p.bucket)
 	if err != nil {
 		return err
 	}
-	if err := checkRevision("pull", p.options.At, r.end().Transaction, r.local.Transaction, p.bucket.store.String(), "the file"); err != nil {
+	p.local, p.last, p.head = r.Local, r.Previous, r.log.Head()
+	if p.options.At == 0 {
+		err = p.bucket.CheckEnd(ctx, p.head, snapshots)
+	} else {
+		err = checkRevision("pull", p.options.At, r.End.Transaction, r.Local.Transaction, p.bucket.Store.String(), "the file")
+	}
+	if err != nil {
 		return err
 	}
-	if err := p.noteOrigin(ctx, [16]byte(p.bucket.identity)); err != nil {
+	if err := p.noteOrigin(ctx, p.bucket.Identity); err != nil {
 		return err
 	}
-	if err := p.learn(ctx, r); err != nil {
+	if err := p.setKeep(ctx); err != nil {
 		return err
 	}
-	p.local, p.last, p.head = r.local, r.previous, r.head
-	p.report.Revision = min(p.local.Transaction, r.end().Transaction)
+	if p.partial && p.head != nil && !r.Reload {
+		if err := lazy.LearnPlaces(ctx, p.db.file(), p.bucket, p.head, min(r.Local.Chunk, r.End.Chunk)); err != nil {
+			return err
+		}
+	}
+	p.report.Revision = min(p.local.Transaction, r.End.Transaction)
 	p.report.Unpushed = p.local.Transaction > p.report.Revision
-	if r.from == 0 {
+	if r.Order == lineage.Ahead {
 		return nil
 	}
-	return p.catchUp(ctx, r)
+	// Batches cannot stop between a forget and the commits that came with it.
+	if r.Reload || p.options.At != 0 && r.End.Forgets > 0 {
+		return p.reload(ctx, r.log)
+	}
+	return p.catchUp(ctx, r.log)
 }
 
-// catchUp brings a file that is behind to the head: by the batches, or else by the state.
-func (p *puller) catchUp(ctx context.Context, r *relation) error {
-	if r.reload || r.head.Expiring && p.options.At != 0 {
-		return p.reload(ctx, r)
-	}
-	err := p.batches(ctx, r)
-	// GC may have moved the chunks of a batch, or deleted them once they were forgotten.
-	if errors.Is(err, errReload) || r.head.Expiring && errors.Is(err, errPackLost) {
-		return p.reload(ctx, r)
+// catchUp brings a file that is in the state of its last batch to the head: by the batches, or else
+// by the state.
+func (p *puller) catchUp(ctx context.Context, log *bucket.View) error {
+	err := p.applyBatches(ctx, log.Head())
+	if needsReload(err) {
+		return p.reload(ctx, log)
 	}
 	return err
 }
 
-// batches applies the batches that the file lacks.
-func (p *puller) batches(ctx context.Context, r *relation) error {
-	p.report.TotalChunks = r.end().Chunk - p.local.Chunk
-	p.next = p.local
-	for l, err := range p.bucket.log.Range(ctx, r.from, r.head.Number) {
-		if err != nil {
-			return err
-		}
-		if err := p.take(ctx, l); err != nil {
-			return err
-		}
-		if p.done() {
-			break
-		}
-		if p.full() {
-			if err := p.apply(ctx); err != nil {
-				return err
-			}
-		}
+// settleKeep finds out how much the file is to keep.
+func (p *puller) settleKeep(ctx context.Context) error {
+	p.kept, p.keep = KeepAll, KeepAll
+	if p.db.file() == nil {
+		return nil
 	}
-	return p.apply(ctx)
-}
-
-// take adds the next batch to the group. One with a removal gets a group of its own, since it may
-// remove rows of those before it.
-func (p *puller) take(ctx context.Context, l *batchlog.Batch) error {
-	if l.Expired == nil {
-		if err := p.bucket.follows(p.last, l); err != nil {
-			return err
-		}
+	kept, err := lazy.KeepOf(ctx, p.db.file())
+	if err != nil {
+		return err
 	}
-	if needsState(l) {
-		return errReload
-	}
-	if l.Rows.Removal != nil {
-		if err := p.apply(ctx); err != nil {
-			return err
-		}
-	}
-	p.gather(l)
+	p.kept = Keep(kept)
+	p.keep = cmp.Or(p.options.Keep, p.kept)
+	p.partial = p.keep != KeepAll || p.kept != KeepAll
 	return nil
 }
 
-// checkOrigin refuses a bucket when the file is a replica of another. Both
-// might have the same content, which comparing would show, but a wrong URL is
-// more likely. Pushing to several buckets is normal.
-func checkOrigin(ctx context.Context, db database, b *bucket) error {
-	o, found, err := db.Origin(ctx)
-	if err == nil && found && o.Identity != [16]byte{} && o.Identity != [16]byte(b.identity) {
-		err = fmt.Errorf("%w: it replicates %s, from %s, but %s holds %s", ErrOtherDatabase, batch.Identity(o.Identity), o.URL, b.store, b.identity)
+// setKeep makes the file partial if requested.
+func (p *puller) setKeep(ctx context.Context) error {
+	if p.keep == p.kept || p.keep == KeepAll {
+		return nil
 	}
-	return err
-}
-
-// done reports whether the last batch had the revision to stop at. What follows
-// would only add chunks that nothing names.
-func (p *puller) done() bool {
-	at := p.options.At
-	return at != 0 && (p.next.Transaction >= at || p.last != nil && p.last.After.Transaction >= at)
+	p.kept = p.keep
+	return p.db.file().SetKeep(ctx, lazy.Keep(p.keep).Setting())
 }
 
 func (p *puller) noteOrigin(ctx context.Context, identity [16]byte) error {
@@ -202,49 +192,40 @@ func (p *puller) noteOrigin(ctx context.Context, identity [16]byte) error {
 	return p.db.SetOrigin(ctx, replica.Origin{URL: p.options.URL, Identity: identity})
 }
 
-// apply fetches the chunks of the batches that were gathered, and applies them in one
-// commit.
-func (p *puller) apply(ctx context.Context) error {
-	g := p.group
-	p.group = group{}
-	if g.rows.Empty() && p.next == p.local {
-		return nil // such as a batch that moves the horizon
+// download implements lazy.DownloadFunc.
+func (p *puller) download(ctx context.Context, requests bucket.Requests, take bucket.TakeFunc) error {
+	chunks := 0
+	for _, r := range requests {
+		chunks += len(r.Chunks)
 	}
-	draft := p.db.draft()
-	defer draft.Close()
-	if p.partial {
-		draft.Leave(placesOf(g.packs))
-	} else if err := p.fetch(ctx, g.packs, draft); err != nil {
+	p.tally.expect(int64(chunks))
+	return p.bucket.Download(ctx, requests, p.options.Workers, func(c *batch.Chunk, stored, data []byte) error {
+		err := take(c, stored, data)
+		if err == nil {
+			p.tally.chunk(c.Size, c.Stored)
+		}
 		return err
-	}
-	if err := draft.Apply(ctx, p.local, p.next, &g.rows); err != nil {
-		return p.blame(err)
-	}
-	p.applied(p.next, &g.rows, g.batches)
-	return nil
+	})
 }
 
-// blame returns the error of rows that contradict themselves as damage to the log.
-func (p *puller) blame(err error) error {
-	if !errors.Is(err, ErrDamaged) && (errors.Is(err, replica.ErrMismatch) || errors.Is(err, stardust.StatusEvaluationFailed)) {
-		return damage.Errorf("batches up to %d of %s: %w", p.last.Number, p.bucket.store, err)
+// fetch brings the bytes of chunks to a draft.
+func (p *puller) fetch(ctx context.Context, requests bucket.Requests, to draft) error {
+	return p.download(ctx, requests, func(c *batch.Chunk, _, data []byte) error { return to.Add(ctx, c.Chunk, data) })
+}
+
+// apply commits a draft, which takes the file to a position.
+func (p *puller) apply(ctx context.Context, d draft, to replica.Position, rows *replica.Pages) error {
+	err := d.Apply(ctx, p.local, to, rows)
+	if err == nil {
+		p.local = to
 	}
 	return err
 }
 
-// applied takes note of rows that were applied up to a position.
-func (p *puller) applied(to replica.Position, rows *replica.Rows, batches int64) {
-	p.local = to
-	p.report.Batches += batches
-	p.report.Payloads += int64(len(rows.Payloads))
-	p.report.Transactions += int64(len(rows.Records))
-	p.report.Revision = to.Transaction
-	p.report.Forgot = p.report.Forgot || rows.Removal != nil && to.Forgets > 0
-	p.progress()
-}
-
-func (p *puller) progress() {
-	if p.options.Progress != nil {
-		p.options.Progress(p.report.Progress)
+// blame returns the error of rows that contradict themselves as damage to the log up to a batch.
+func (p *puller) blame(err error, last *batchlog.Batch) error {
+	if !errors.Is(err, ErrDamaged) && (errors.Is(err, replica.ErrMismatch) || errors.Is(err, stardust.StatusEvaluationFailed)) {
+		return damage.Errorf("batches up to %d of %s: %w", last.Number, p.bucket.Store, err)
 	}
+	return err
 }

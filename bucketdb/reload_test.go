@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -22,13 +23,15 @@ func TestAKilledGCLeavesARevisionWholeOrForgotten(t *testing.T) {
 	for writes, whole := range []bool{true, true, false, false} {
 		db, store := newDB(t), newStore()
 		var old stardust.Record
-		for i, name := range []string{"a", "b"} {
+		names := []string{"a", "b", "c", "d", "e"} // more packs than one batch of moves has
+		for i, name := range names {
 			put(t, db, "kept "+name, noise.Bytes(uint64(i), 40_000))
 			old = put(t, db, name, noise.Bytes(uint64(10+i), 40_000))
 			mustPush(t, db, store)
 		}
-		put(t, db, "a", nil)
-		put(t, db, "b", nil)
+		for _, name := range names {
+			put(t, db, name, nil)
+		}
 		forget(t, db, 1)
 		mustPush(t, db, store)
 		left := writes
@@ -60,7 +63,7 @@ func TestARevisionIsClonedFromABaseWithAbandonedChunks(t *testing.T) {
 	}
 	pushTwoChunks(t, one, store)
 	collectAll(t, store)
-	for i := range mostTiny + 1 {
+	for i := range collect.MaxTiny + 1 {
 		put(t, other, "a", noise.Bytes(uint64(i), 100))
 		if _, err := Push(t.Context(), other, store, small()); err != nil {
 			t.Fatal(err)

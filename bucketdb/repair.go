@@ -1,17 +1,18 @@
 package bucketdb
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -36,8 +37,11 @@ type RepairReport struct {
 func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, options *CheckOptions) (*RepairReport, error) {
 	report := &RepairReport{Found: new(CheckReport), Left: new(CheckReport)}
 	store, err := withKeysOf(ctx, store, db, true)
+	if encrypted, ok := store.(*EncryptedStore); ok {
+		store = encrypted.asOriginOf(ctx, db)
+	}
 	if err == nil {
-		r := &repairer{pusher: pusher{db: rowsOfFile(db), options: (*PushOptions)(nil).normalize(), report: new(Report)}, done: report}
+		r := &repairer{pusher: newPusher(rowsOfFile(db), (*PushOptions)(nil).normalize()), done: report}
 		err = r.run(ctx, store, options)
 	}
 	if err == nil && report.Left.Damaged > 0 {
@@ -53,78 +57,74 @@ func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 
 // repairer is one Repair under way.
 type repairer struct {
-	pusher
-	check *check
+	*pusher
+	check *check.Result
 	done  *RepairReport
 }
 
 func (r *repairer) run(ctx context.Context, store objectstore.Store, options *CheckOptions) (err error) {
-	_, _ = io.ReadFull(r.options.random, r.writer[:]) // it never fails
-	if err := restoreGenesis(ctx, store); err != nil {
-		return err
-	}
-	for err = errTaken; errors.Is(err, errTaken) || errors.Is(err, errOvertaken); {
+	for err = bucket.ErrTaken; errors.Is(err, bucket.ErrTaken) || errors.Is(err, errOvertaken); {
 		if r.check, err = runCheck(ctx, store, options); err != nil {
 			return err
 		}
-		if r.done.Left = r.check.report; r.done.Found.Damaged == 0 {
-			r.done.Found = r.check.report
+		r.done.Left = reportOf(r.check)
+		if r.done.Found.Damaged == 0 {
+			r.done.Found = r.done.Left
 		}
-		if r.check.report.Damaged == 0 || r.check.bucket == nil {
+		if r.check.Damaged == 0 || r.check.Bucket == nil {
 			return nil
 		}
-		r.bucket, r.last = r.check.bucket, r.check.head
-		if err = checkOrigin(ctx, r.db, r.bucket); err == nil {
+		r.log = r.check.Bucket.NewWriter(r.options.Now, r.options.random)
+		r.log.Last = r.check.Head
+		if err = r.log.CheckOrigin(ctx, r.db); err == nil {
 			err = r.mend(ctx)
 		}
 	}
 	return err
 }
 
-// restoreGenesis writes the first object again if it is missing. The batches have the identity,
-// unless they are encrypted.
-func restoreGenesis(ctx context.Context, store objectstore.Store) error {
-	if _, err := readGenesis(ctx, store); !errors.Is(err, ErrNoDatabase) {
-		return nil // the check reports it
+func (r *repairer) mend(ctx context.Context) error {
+	c, b := r.check, r.check.Bucket
+	if err := r.mendGenesis(ctx); err != nil {
+		return err
 	}
-	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
-		if err != nil {
+	if c.LastNumber > 0 && (c.Head == nil || c.Head.Number != c.LastNumber) {
+		return damage.Errorf("no batch can follow %q in %s, the last one; delete it and push, or push to another place", batchlog.Path(c.LastNumber), b.Store)
+	}
+	if err := b.CheckCreateOnly(ctx); err != nil {
+		return err
+	}
+	var err error
+	if c.Whole {
+		err = r.resend(ctx, c.State.State)
+	} else {
+		err = r.rebase(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, n := range c.Broken {
+		if err := b.Log.Expire(ctx, n); err != nil {
 			return err
 		}
-		if _, ok := batchlog.Number(meta.Path); !ok || meta.Size <= batch.TombstoneSize || meta.Size > batch.MaxSize {
-			continue
-		}
-		data, _, err := objectstore.ReadAll(ctx, store, meta.Path)
-		if err != nil {
-			return nil // the check finds no database
-		}
-		if b, err := batch.Decode(data); err == nil {
-			_, err = store.Put(ctx, genesisPath, objectstore.Bytes(batch.Genesis{Identity: b.Identity}.Encode()), &objectstore.PutOptions{Mode: objectstore.Create})
+	}
+	for _, spare := range c.BadSpares { // the next GC writes a new one
+		if err := b.Store.Delete(ctx, spare.Path()); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *repairer) mend(ctx context.Context) error {
-	c := r.check
-	if last := c.lastNumber(); last > 0 && (c.head == nil || c.head.Number != last) {
-		return damage.Errorf("no batch can follow %q in %s, the last one; delete it and push, or push to another place", batchlog.Path(last), r.bucket.store)
-	}
-	if err := r.bucket.recreate(ctx); err != nil {
-		return err
-	}
-	s := c.state.State
-	r.wrote = func(l *batchlog.Batch) { _ = s.ApplyMoves(l.Batch) } // they are our own
-	if c.whole {
-		if err := r.resend(ctx, s); err != nil {
-			return err
+// mendGenesis writes the copies of the first object again that are missing or wrong.
+func (r *repairer) mendGenesis(ctx context.Context) error {
+	b := r.check.Bucket
+	for _, path := range r.check.BadGenesis {
+		err := bucket.Create(ctx, b.Store, path, b.Genesis())
+		if errors.Is(err, objectstore.ErrAlreadyExists) {
+			_, err = b.Store.Put(ctx, path, b.Genesis(), nil)
 		}
-	} else if err := r.rebase(ctx); err != nil {
-		return err
-	}
-	for _, n := range c.broken {
-		if err := r.bucket.log.Expire(ctx, n); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -132,6 +132,7 @@ func (r *repairer) mend(ctx context.Context) error {
 }
 
 // resend sends the chunks of a state that are lost, or have no place, as far as the file has them.
+// It notes their new places in the state.
 func (r *repairer) resend(ctx context.Context, s *batch.State) error {
 	compressor, err := batch.NewCompressor()
 	if err != nil {
@@ -140,10 +141,10 @@ func (r *repairer) resend(ctx context.Context, s *batch.State) error {
 	defer compressor.Close()
 	var pack batch.Pack
 	var moves []batch.Move
-	chunks := slices.DeleteFunc(s.SortedChunks(), func(c *batch.Chunk) bool {
-		return c.Forgotten || c.Pack != batch.Name{} && !r.check.lost[c.Row] && !r.check.spoiled[c.Pack]
-	})
-	for _, c := range chunks {
+	for c := range s.AllChunks() {
+		if c.Forgotten || c.Pack != (batch.Name{}) && !r.check.Spoiled[c.Pack] {
+			continue
+		}
 		own, err := r.db.Chunks(ctx, c.Row-1, c.Row, 1)
 		if err != nil {
 			return err
@@ -161,7 +162,8 @@ func (r *repairer) resend(ctx context.Context, s *batch.State) error {
 		case err != nil:
 			return err
 		}
-		r.done.Chunks, r.done.Bytes = r.done.Chunks+1, r.done.Bytes+c.Size
+		r.done.Chunks++
+		r.done.Bytes += c.Size
 		if pack.Len() >= r.options.packSize {
 			if err := r.move(ctx, s, &pack, moves); err != nil {
 				return err
@@ -178,91 +180,100 @@ func (r *repairer) move(ctx context.Context, s *batch.State, pack *batch.Pack, m
 	if len(moves) == 0 {
 		return nil
 	}
-	b, data := r.next(r.last.After), pack.Finish()
-	name, err := newPackName(&r.options, b.Horizon)
+	b, data := r.log.Next(), pack.Finish()
+	name, err := r.log.NewPackName(b.Horizon)
 	if err == nil {
-		err = r.bucket.putPack(ctx, name, data)
+		err = r.log.PutPack(ctx, name, data)
 	}
 	if err != nil {
 		return err
 	}
-	emptied, moved := make(map[batch.Name]bool), make(map[int64]bool)
+	emptied := make(map[batch.Name]bool)
 	for _, m := range moves {
-		emptied[s.Chunks[m.Row].Pack], moved[m.Row] = true, true
+		c, _ := s.Chunk(m.Row)
+		emptied[c.Pack] = true
 	}
 	delete(emptied, batch.Name{})
-	for _, c := range s.Chunks {
-		if !c.Forgotten && !moved[c.Row] {
+	b.Packs, b.Moves = []batch.PackRef{{Name: name, Size: int64(len(data))}}, moves
+	if err := s.ApplyMoves(b); err != nil {
+		return err
+	}
+	for c := range s.AllChunks() {
+		if !c.Forgotten {
 			delete(emptied, c.Pack)
 		}
 	}
-	b.Expiring, b.Packs, b.Moves = true, []batch.PackRef{{Name: name, Size: int64(len(data))}}, moves
 	b.Retired = slices.SortedFunc(maps.Keys(emptied), batch.Name.Compare)
-	return r.write(ctx, b)
+	return r.append(ctx, b)
 }
 
 // rebase lets the file's state stand for a log that cannot be replayed.
 func (r *repairer) rebase(ctx context.Context) error {
-	s, err := r.level(ctx)
+	s, err := r.pushFile(ctx)
 	if err != nil {
 		return err
 	}
-	r.wrote = func(l *batchlog.Batch) { _ = s.ApplyMoves(l.Batch) } // they are our own
 	if err := r.resend(ctx, s); err != nil {
 		return err
 	}
-	for _, c := range s.SortedChunks() {
+	for c := range s.AllChunks() {
 		if c.Pack == (batch.Name{}) {
-			return damage.Errorf("chunk %v is neither in %s nor in the file", c.Digest, r.bucket.store)
+			return damage.Errorf("chunk %v is neither in %s nor in the file", c.Digest, r.log.Store)
 		}
 	}
 	s.DropForgotten()
-	b := r.next(r.last.After)
-	object, sum, err := s.Snapshot(r.bucket.identity, r.last.Number)
-	if err == nil {
-		err = r.bucket.putState(ctx, r.last.Number, sum, object)
+	if r.log.Last == nil {
+		return nil // the database is empty
 	}
+	snapshot, err := putState(ctx, r.log.Bucket, s, r.log.Last.Number)
 	if err != nil {
 		return err
 	}
-	b.Expiring, b.Base = true, batch.Base{Number: r.last.Number, Snapshot: sum, Packs: int64(len(s.Packs)), Swept: b.Base.Swept}
-	if err := r.write(ctx, b); err != nil {
+	b := r.log.Next()
+	b.Base = batch.Base{Number: snapshot.Number, Snapshot: snapshot.Sum, Packs: int64(len(s.Packs)), Swept: b.Base.Swept}
+	if err := r.append(ctx, b); err != nil {
 		return err
 	}
 	r.done.Base = true
-	return r.bucket.log.Expire(ctx, b.Base.Number) // no GC could compare it with the log
+	return r.log.Log.Expire(ctx, b.Base.Number) // no GC could compare it with the log
 }
 
-// level pushes the file, and returns its state with the places that are sound and will stay.
-func (r *repairer) level(ctx context.Context) (s *batch.State, err error) {
-	local, err := r.db.Position(ctx)
+// pushFile pushes the file, and returns its state with the places that are sound and will stay.
+func (r *repairer) pushFile(ctx context.Context) (s *batch.State, err error) {
+	if r.goal, err = r.db.Position(ctx); err != nil {
+		return nil, err
+	}
+	hasAll := r.goal.Reaches(r.check.Beyond.WithoutChunks())
+	if hasAll && r.log.Last != nil {
+		if hasAll, err = lineage.HadTip(ctx, r.db, r.goal, r.log.Last); err != nil {
+			return nil, err
+		}
+	}
+	if !hasAll {
+		return nil, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log",
+			ErrBehind, max(r.log.End().Transaction, r.check.Beyond.Transaction))
+	}
+	known := r.check.State.State
+	r.wrote = func(l *batchlog.Batch) { _ = known.ApplyPlaces(l.Batch) } // they are our own
+	err = r.send(ctx, r.log.End(), r.beginBatch)
+	r.wrote = nil
 	if err != nil {
 		return nil, err
 	}
-	if has, err := wasAt(ctx, r.db, local, r.last.After, r.last.Summary().Fingerprint); err != nil || !has {
-		return nil, cmp.Or(err, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log", ErrBehind, r.last.After.Transaction))
-	}
-	known := r.check.state.State
-	r.goal, r.wrote = local, func(l *batchlog.Batch) {
-		rows := *l.Batch
-		rows.Rows.Removal = nil // only the places are needed
-		_ = known.Apply(&rows)
-	}
-	if err := r.send(ctx, r.last.After); err != nil {
-		return nil, err
-	}
 	err = r.db.view(ctx, func(db database) (err error) {
-		if err = checkForgets(ctx, db, r.last.After); err == nil {
-			s, err = stateOf(ctx, db, r.last.After)
+		if err = checkForgets(ctx, db, r.log.End()); err == nil {
+			s, err = stateOf(ctx, db, r.log.End())
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	for row, own := range s.Chunks {
-		if c := known.Chunks[row]; c != nil && c.Chunk == own.Chunk && known.Packs[c.Pack] > 0 && !c.Pack.InLog() && !r.check.lost[row] && !c.Forgotten {
-			s.Chunks[row], s.Packs[c.Pack] = c, known.Packs[c.Pack]
+	for own := range s.AllChunks() {
+		c, _ := known.Chunk(own.Row)
+		if c.Chunk == own.Chunk && known.Packs[c.Pack] > 0 && !c.Pack.InLog() && !r.check.LostChunks[c.Row] && !c.Forgotten {
+			s.SetChunk(c)
+			s.Packs[c.Pack] = known.Packs[c.Pack]
 		}
 	}
 	return s, nil

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -41,8 +41,17 @@ func nights(t *testing.T, expire bool) (*stardust.DB, objectstore.Store) {
 // nth returns the name of an object under a prefix, counted from the end.
 func nth(t *testing.T, store objectstore.Store, prefix string, n int) objectstore.Path {
 	t.Helper()
-	paths := slices.Sorted(maps.Keys(objectsOf(t, store, prefix)))
+	paths := withoutSpares(t, store, prefix)
 	return paths[len(paths)-n]
+}
+
+// withoutSpares returns the names under a prefix, ascending, but for spare snapshots.
+func withoutSpares(t *testing.T, store objectstore.Store, prefix string) []objectstore.Path {
+	t.Helper()
+	return slices.DeleteFunc(pathsUnder(t, store, prefix), func(path objectstore.Path) bool {
+		s, ok := bucket.ParseSnapshot(path)
+		return ok && s.Kind == bucket.Spare
+	})
 }
 
 func remove(t *testing.T, store objectstore.Store, path objectstore.Path) {
@@ -75,17 +84,17 @@ func TestAFileRepairsWhatTheBucketHasLost(t *testing.T) {
 		spoil           func(*testing.T, objectstore.Store, objectstore.Path)
 		expire, noticed bool // by a push
 	}{
-		{packPrefix, 3, remove, false, true},
-		{packPrefix, 3, remove, true, true},
-		{packPrefix, 2, flip, true, false},
+		{bucket.PackPrefix, 3, remove, false, true},
+		{bucket.PackPrefix, 3, remove, true, true},
+		{bucket.PackPrefix, 2, flip, true, false},
 		{batchlog.Prefix, 2, remove, false, true},
 		{batchlog.Prefix, 6, remove, false, true},
 		{batchlog.Prefix, 3, flip, false, false},
 		{batchlog.Prefix, 2, remove, true, true},
 		{batchlog.Prefix, 6, remove, true, false}, // a tombstone
 		{batchlog.Prefix, 6, flip, true, false},
-		{snapshotPrefix, 1, remove, true, true},
-		{snapshotPrefix, 1, flip, true, false},
+		{bucket.SnapshotPrefix, 1, remove, true, true},
+		{bucket.SnapshotPrefix, 1, flip, true, false},
 	} {
 		db, store := nights(t, test.expire)
 		follower, path := mustClone(t, store), nth(t, store, test.prefix, test.n)
@@ -128,7 +137,7 @@ func TestCheckNamesTheFilesOfALostPack(t *testing.T) {
 	old := put(t, db, "replaced", noise.Bytes(1, 40_000))
 	moved := put(t, db, "moved", noise.Bytes(2, 40_000))
 	mustPush(t, db, store)
-	pack := nth(t, store, packPrefix, 1)
+	pack := nth(t, store, bucket.PackPrefix, 1)
 	put(t, db, "replaced", []byte("new"))
 	dir, _, err := db.Tree().MakeDirectories("a/b")
 	if err == nil {
@@ -152,8 +161,8 @@ func TestSalvageTakesWhatIsLeft(t *testing.T) {
 		expire bool
 		want   string
 	}{
-		{packPrefix, 2, false, "changes d/f0 d/f1 d/f2 d/f3 d/f5"},
-		{packPrefix, 2, true, "changes d/f0 d/f1 d/f2 d/f3 d/f5"},
+		{bucket.PackPrefix, 2, false, "changes d/f0 d/f1 d/f2 d/f3 d/f5"},
+		{bucket.PackPrefix, 2, true, "changes d/f0 d/f1 d/f2 d/f3 d/f5"},
 		{batchlog.Prefix, 3, false, "changes d/f0 d/f1 d/f2 d/f4 d/f5"},
 		{batchlog.Prefix, 6, false, "?/directory-1/f1 ?/directory-1/f2 ?/directory-1/f3 ?/directory-1/f4 ?/directory-1/f5 ?/entity-4"},
 		{batchlog.Prefix, 6, true, "changes d/f0 d/f1 d/f2 d/f3 d/f4 d/f5"}, // a tombstone
@@ -189,7 +198,7 @@ func TestSalvageTakesWhatIsLeft(t *testing.T) {
 func TestRepairRestoresTheFirstObject(t *testing.T) {
 	db, sound := nights(t, true)
 	store := copyOf(t, sound)
-	remove(t, store, genesisPath)
+	remove(t, store, bucket.GenesisPath)
 	if report, err := Repair(t.Context(), db, store, nil); err != nil || report.Left.Damaged > 0 {
 		t.Fatalf("%+v, %v", report.Left, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -52,15 +53,49 @@ func goalAt(ctx context.Context, db database, at int64, target replica.Position)
 // have later chunks than the named ones after it.
 func withChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
 	for {
-		payloads, err := db.Payloads(ctx, after, goal.Payload, batchBytes/16)
+		payloads, err := db.Payloads(ctx, after, goal.Payload, replica.PageEntries)
 		if err != nil || len(payloads) == 0 {
 			return goal, err
 		}
 		for i := range payloads {
 			after = payloads[i].Row
-			for _, e := range payloads[i].Entries {
-				goal.Chunk = max(goal.Chunk, e.Chunk)
-			}
+			goal.Chunk = max(goal.Chunk, payloads[i].LastChunk())
 		}
 	}
+}
+
+// goalOf returns a file's position at a revision, or zero for the latest, for a replica that is
+// at another.
+func goalOf(ctx context.Context, db database, at int64, from replica.Position) (replica.Position, error) {
+	latest, err := db.Position(ctx)
+	if err != nil || at == 0 {
+		return latest, err
+	}
+	gaps, err := db.Gaps(ctx)
+	if err == nil {
+		err = checkKept(gaps, at)
+	}
+	if err != nil {
+		return latest, err
+	}
+	goal, err := goalAt(ctx, db, at, from)
+	goal.Forgets = latest.Forgets
+	return goal, err
+}
+
+// checkKept refuses to stop at a revision that was forgotten.
+func checkKept(gaps catalog.Gaps, at int64) error {
+	if !gaps.Has(at) {
+		return nil
+	}
+	return &stardust.Error{
+		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten,
+		Message: fmt.Sprintf("revision %d was forgotten; the next that remains is %d", at, gaps.KeptFrom(at)),
+	}
+}
+
+// farther returns the position that is at or beyond both in each of its
+// numbers.
+func farther(a, b replica.Position) replica.Position {
+	return replica.Position{Transaction: max(a.Transaction, b.Transaction), Chunk: max(a.Chunk, b.Chunk), Payload: max(a.Payload, b.Payload), Forgets: max(a.Forgets, b.Forgets)}
 }

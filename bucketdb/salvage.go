@@ -1,10 +1,13 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"maps"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -25,7 +28,7 @@ type SalvageReport struct {
 }
 
 // Salvage is [Clone] for a damaged database: it reads everything as [Check] does, and then takes
-// what is left. Versions of files whose content is lost are left out, and files whose name or
+// what is left, from the spare snapshot if need be. Versions of files whose content is lost are left out, and files whose name or
 // directory is lost are put into lost+found. Unless nothing is lost, the file is a database of its
 // own, without an origin. At and Keep are ignored, and Problem is called for all damage.
 //
@@ -33,7 +36,8 @@ type SalvageReport struct {
 // errors of stardust.Open. The report is never nil.
 func Salvage(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*SalvageReport, error) {
 	report := &SalvageReport{Check: new(CheckReport)}
-	p := &puller{options: options.normalize(), report: &report.Report}
+	p := newPuller(nil, options.normalize())
+	p.report, p.tally.report = &report.Report, &report.Report
 	return report, advise(p.salvage(ctx, store, path, report), pullRights)
 }
 
@@ -41,18 +45,21 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 	if err := checkNew(path); err != nil {
 		return err
 	}
-	if p.bucket, err = open(ctx, store); err != nil {
-		return err
-	}
 	c, err := runCheck(ctx, store, &CheckOptions{Read: true, Workers: p.options.Workers, Problem: p.options.Problem})
-	if report.Check = c.report; err != nil {
+	report.Check = reportOf(c)
+	if err != nil {
 		return err
 	}
-	s := c.state.State
-	report.LostCommits, report.Whole = c.partial, !c.partial && len(c.lost) == 0 && s.Check() == nil
-	origin := replica.Origin{URL: p.options.URL, Identity: p.bucket.identity}
+	if c.Bucket == nil {
+		return c.Problems[0]
+	}
+	p.bucket = c.Bucket
+	s := c.State.State
+	report.LostCommits = c.Partial
+	report.Whole = !c.Partial && len(c.LostChunks) == 0 && s.Check(ctx) == nil
+	origin := replica.Origin{URL: p.options.URL, Identity: p.bucket.Identity}
 	if !report.Whole {
-		if err := dropLost(ctx, s, c.lost, !c.partial); err != nil {
+		if err := dropLost(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -60,21 +67,21 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 		if err := p.checkPartial(ctx, partial); err != nil {
 			return err
 		}
-		if err := checkOrigin(ctx, p.db, p.bucket); err != nil {
+		if err := p.bucket.CheckOrigin(ctx, p.db); err != nil {
 			return err
 		}
 		// An interrupted one is recognized by its origin.
 		if err := p.db.SetOrigin(ctx, origin); err != nil {
 			return err
 		}
-		err := p.takeState(ctx, s, func(chunks []replica.Chunk, to draft) error {
-			packs := requests(s, chunks)
-			for i := range packs {
-				if n, inLog := packs[i].pack.Name.LogNumber(); inLog {
-					packs[i].data = c.bundled[n]
+		err := p.takeState(ctx, s, func(ctx context.Context, chunks []batch.Chunk, to draft) error {
+			requests := bucket.RequestsFor(chunks, s.Packs)
+			for i := range requests {
+				if n, inLog := requests[i].Pack.Name.LogNumber(); inLog {
+					requests[i].Data = c.Bundled[n]
 				}
 			}
-			return p.fetch(ctx, packs, to)
+			return p.fetch(damage.Tolerate(ctx), requests, to) // the draft verifies each chunk
 		})
 		if err != nil || report.Whole {
 			return err
@@ -83,30 +90,45 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 	})
 }
 
-// dropLost makes a state whole again without some chunks, and whatever else is missing from it.
-func dropLost(ctx context.Context, s *batch.State, lost map[int64]bool, complete bool) error {
-	for row, c := range s.Chunks {
-		if _, there := s.Packs[c.Pack]; !there || c.Forgotten {
-			lost[row] = true
+// dropLost makes the state of a check whole again, without whatever is missing from it.
+func dropLost(ctx context.Context, c *check.Result) error {
+	s := c.State.State
+	for chunk := range s.AllChunks() {
+		if _, there := s.Packs[chunk.Pack]; !there || c.LostChunks[chunk.Row] {
+			chunk.Forgotten = true
+			s.SetChunk(chunk)
 		}
 	}
-	maps.DeleteFunc(s.Chunks, func(row int64, _ *batch.Chunk) bool { return lost[row] })
-	whole := wholePayloads(s, lost)
-	maps.DeleteFunc(s.Payloads, func(_ int64, p *replica.Payload) bool { return !hasChunks(s, p, lost) })
-	log := make(map[int64]*catalog.Transaction, len(s.Records))
-	for id, record := range s.Records {
-		if t, err := catalog.DecodeRecord(record); err == nil { // decoders let no other in
-			log[id] = t
+	s.DropForgotten()
+	var payloads []replica.Payload
+	whole := make(map[digest.Digest]bool)
+	errPayloads := s.EachPayload(ctx, func(p *replica.Payload) error {
+		if c.IsWhole(p) {
+			payloads = append(payloads, *p)
+			whole[p.Digest] = true
 		}
+		return nil
+	})
+	log := make(map[int64]*catalog.Transaction)
+	errLog := s.EachTransaction(ctx, func(t *catalog.Transaction) error {
+		log[t.ID] = t
+		return nil
+	})
+	if err := cmp.Or(errPayloads, errLog); err != nil {
+		return err
 	}
-	plan, err := salvage.PlanOfLog(ctx, log, s.Gaps, complete, func(d digest.Digest) bool { return whole[d] })
+	plan, err := salvage.PlanOfLog(ctx, log, s.Gaps, !c.Partial, func(d digest.Digest) bool { return whole[d] })
 	if err != nil {
 		return err
 	}
-	clear(s.Records)
+	s.DropRows()
+	for i := range payloads {
+		s.AddPayload(&payloads[i])
+	}
 	s.Position.Transaction = 0
 	for _, t := range plan.Transactions {
-		s.Records[t.ID], s.Position.Transaction = catalog.AppendRecord(nil, t), t.ID
+		s.AddRecord(replica.Record{ID: t.ID, Bytes: catalog.AppendRecord(nil, t)})
+		s.Position.Transaction = t.ID
 	}
 	// As after a forget of its own, so that it never passes for a replica.
 	s.Gaps, s.Position.Forgets = plan.Gaps, s.Position.Forgets+1

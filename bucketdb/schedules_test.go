@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -173,15 +174,15 @@ func (s *simulation) push(i int) {
 // there checks that the bucket has what a push just acknowledged, before another push can
 // hide a loss.
 func (s *simulation) there(at replica.Position) {
-	b, err := open(s.t.Context(), s.inner)
+	b, err := bucket.Open(s.t.Context(), s.inner)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	head, err := b.log.Head(s.t.Context())
+	head, err := b.Log.Head(s.t.Context())
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if !reaches(head.After, at) {
+	if !head.After.Reaches(at) {
 		s.t.Fatalf("a push succeeded at %+v, and the bucket is at %+v", at, head.After)
 	}
 }
@@ -239,7 +240,7 @@ func (s *simulation) finish() {
 	mustBeWhole(s.t, final)
 	end, _ := rowsOf(s.t, final)
 	for _, a := range s.acked {
-		if !reaches(end, a.at) || s.tip(final, a.at) != a.tip {
+		if !end.Reaches(a.at) || s.tip(final, a.at) != a.tip {
 			s.t.Fatalf("a push that succeeded at %+v is not in the bucket, which is at %+v", a.at, end)
 		}
 	}

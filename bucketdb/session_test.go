@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/objectstore"
@@ -68,8 +69,8 @@ func (w *world) open(m *member) {
 		if err := s.live.attach(ctx, store); err != nil {
 			return err
 		}
-		again := s.live.bucket.again
-		s.live.bucket.again = func(waits context.Context, attempt int) bool {
+		again := s.live.bucket.Again
+		s.live.bucket.Again = func(waits context.Context, attempt int) bool {
 			waits, cancel := context.WithCancel(waits)
 			defer cancel()
 			defer context.AfterFunc(ctx, cancel)() // the process was killed
@@ -86,7 +87,7 @@ func (w *world) open(m *member) {
 		}
 		stop()
 		polls.Wait()
-		s.live.bucket.bookmark(s, s.live.shared.Load(), inventory{})
+		setBookmark(s, s.live.bucket, s.live.shared.Load(), check.Inventory{})
 		return nil
 	})
 }

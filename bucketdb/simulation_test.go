@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/seal"
@@ -87,15 +88,14 @@ func newWorld(t *testing.T, seed int, compressor *batch.Compressor, live bool) *
 	}
 	_, _ = w.names.Read(w.identity[:]) // it never fails
 	if w.draw(5) == 0 {
-		key := seal.NewKey()
-		w.key = &key
+		w.key = (*seal.Key)(&key) // its name is in the trace
 		w.count("schedules that were encrypted", 1)
 	}
 	w.raw = memory.New(&memory.Options{Now: w.clock(0)})
 	w.inner, w.oracle = w.decrypted(w.raw), newOracle()
 	w.rate, w.forgets = w.random.Float64()*0.3, w.draw(8) > 0
 	genesis := objectstore.Bytes(batch.Genesis{Identity: w.identity}.Encode())
-	if _, err := w.inner.Put(context.Background(), genesisPath, genesis, nil); err != nil {
+	if _, err := w.inner.Put(context.Background(), bucket.GenesisPath, genesis, nil); err != nil {
 		w.fail("%v", err)
 	}
 	for range 2 + w.draw(3) {

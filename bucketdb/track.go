@@ -62,7 +62,7 @@ type tracker struct {
 
 func (t *tracker) run(ctx context.Context) error {
 	o := &t.options
-	for wait := o.Every; ; {
+	for idle := 0; ; {
 		var report Report
 		err := advise(t.look(ctx, &report), pullRights)
 		if err == nil && report.Forgot {
@@ -83,20 +83,19 @@ func (t *tracker) run(ctx context.Context) error {
 		} else if o.Current != nil {
 			o.Current()
 		}
-		wait = nextPoll(wait, o.Every, report.Batches > 0)
-		if err := o.Sleep(ctx, wait); err != nil {
+		idle++
+		if report.Batches > 0 {
+			idle = 0
+		}
+		if err := o.Sleep(ctx, pollWait(o.Every, idle)); err != nil {
 			return err
 		}
 	}
 }
 
-// nextPoll returns how long to wait for the next poll, depending on whether the last
-// one found anything.
-func nextPoll(last, every time.Duration, found bool) time.Duration {
-	if found {
-		return every
-	}
-	return min(2*last, 10*every)
+// pollWait returns how long to wait for the next poll, after some in a row that found nothing.
+func pollWait(every time.Duration, idle int) time.Duration {
+	return objectstore.Backoff{Init: every, Max: 10 * every}.Bound(idle)
 }
 
 // look pulls new commits.
@@ -108,15 +107,15 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 		}
 	}
 	if p := t.pull; p != nil && p.head != nil {
-		if more, err := p.bucket.log.Has(ctx, p.head.Number+1); err != nil || !more {
+		if more, err := p.bucket.Log.Has(ctx, p.head.Number+1); err != nil || !more {
 			return err
 		}
 		if p.head.After == p.local { // nothing needs comparing
-			p.report, p.last = report, p.head
-			if p.head, err = p.bucket.log.HeadFrom(ctx, p.last.Number+1); err != nil {
+			p.report, p.tally.report, p.last = report, report, p.head
+			if p.head, err = p.bucket.Log.HeadFrom(ctx, p.last.Number+1); err != nil {
 				return err
 			}
-			err := p.catchUp(ctx, &relation{head: p.head, from: p.last.Number + 1})
+			err := p.catchUp(ctx, p.bucket.View(p.head))
 			if !batchlog.IsExpired(err) && !errors.Is(err, ErrDamaged) { // or a GC may have come in between
 				return err
 			}
@@ -126,6 +125,7 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 	if err != nil {
 		return err
 	}
-	t.pull = &puller{db: rowsOfFile(t.db), options: (&PullOptions{Problem: t.options.Problem}).normalize(), report: report}
+	t.pull = newPuller(rowsOfFile(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
+	t.pull.report, t.pull.tally.report = report, report
 	return t.pull.rows(ctx, store)
 }

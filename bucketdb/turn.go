@@ -53,9 +53,9 @@ func (l *live) Turn(apply commit.ApplyFunc) {
 	if l.lost == 0 {
 		_ = clock.Sleep(context.Background(), max(l.options.Linger, l.returning()))
 	}
-	others := l.turns.before(l.writer)
+	others := l.turns.before(l.writer.ID)
 	// A newcomer who finds others faster goes right after another's batch.
-	pushes := l.lost > 1 && !slices.Contains(l.turns.order, l.writer)
+	pushes := l.lost > 1 && !slices.Contains(l.turns.order, l.writer.ID)
 	if pushes {
 		others = 1
 	}
@@ -69,7 +69,7 @@ func (l *live) Turn(apply commit.ApplyFunc) {
 		if !came || pushes {
 			return
 		}
-		others = l.turns.before(l.writer)
+		others = l.turns.before(l.writer.ID)
 	}
 }
 
@@ -77,7 +77,7 @@ func (l *live) Turn(apply commit.ApplyFunc) {
 // next ones: a write that just misses a trip waits for two, so a fiftieth of a trip is
 // well spent.
 func (l *live) returning() time.Duration {
-	if l.last == nil || l.last.Writer != l.writer || len(l.last.Rows.Records) < 2 {
+	if l.writer.Last == nil || l.writer.Last.Writer != l.writer.ID || len(l.writer.Last.Rows.Records) < 2 {
 		return 0
 	}
 	return min(l.trip/50, 2*time.Millisecond)
@@ -90,7 +90,7 @@ func (l *live) watch(ctx context.Context, apply commit.ApplyFunc) bool {
 	for err == nil && ctx.Err() == nil {
 		var came bool
 		if came, err = f.next(ctx); came {
-			f.told()
+			f.announce()
 			return true
 		}
 		_ = clock.Sleep(ctx, l.trip/16+time.Millisecond) // a near store answers at once

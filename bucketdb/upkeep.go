@@ -18,7 +18,7 @@ func (l *live) finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
 	if err := l.bundles(ctx); err != nil {
-		l.bucket.tell(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
+		l.bucket.Tell(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
 	}
 }
 
@@ -32,11 +32,11 @@ func reclaim(ctx context.Context, db *stardust.DB) error {
 
 // bundles writes the missing bundles when the log has passed a multiple of their size.
 func (l *live) bundles(ctx context.Context) error {
-	n, size := l.number(), l.bucket.log.BundleSizes[0]
+	n, size := l.number(), l.bucket.Log.BundleSizes[0]
 	if n/size <= l.bundled/size {
 		return nil
 	}
-	if err := l.bucket.log.WriteBundles(ctx, l.shared.Load().Base.Number, l.bundled, n); err != nil {
+	if err := l.bucket.Log.WriteBundles(ctx, l.shared.Load().Base.Number, l.bundled, n); err != nil {
 		return err
 	}
 	l.bundled = n

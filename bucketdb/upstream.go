@@ -7,6 +7,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -23,10 +25,12 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	if lost := l.witness.lost.Load(); lost != nil {
 		return notWritten(*lost)
 	}
-	if before != l.end() {
+	if before != l.writer.End() {
 		return commit.ErrUpstreamAhead // a commit failed here that the bucket has
 	}
-	p := &pusher{db: l.file.within(tx), bucket: l.bucket, options: l.push, report: new(Report), writer: l.writer, last: l.last}
+	p := newPusher(l.file.within(tx), l.push)
+	writer := *l.writer // which stays as it is unless all batches are written
+	p.log = &writer
 	var err error
 	if p.goal, err = p.db.Position(ctx); err != nil {
 		return err
@@ -36,17 +40,18 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	}
 	began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 	p.wrote = func(b *batchlog.Batch) {
-		l.content.place(tx, b)
+		l.content.Pushed(tx, b)
 		ctx.Reset()
 	}
-	if err = p.send(ctx, before); errors.Is(err, errTaken) {
+	err = p.send(ctx, before, p.beginBatch)
+	if errors.Is(err, bucket.ErrTaken) {
 		l.lost++
 	}
 	if err != nil {
 		return outcome(err)
 	}
 	l.trip, l.lost = (3*l.trip+min(time.Since(began), longestTrip))/4, 0
-	l.reached(p.last)
+	l.reached(writer.Last)
 	l.wrote.Store(true)
 	return nil
 }
@@ -59,33 +64,26 @@ func (l *live) number() int64 {
 	return 0
 }
 
-func (l *live) end() replica.Position {
-	if l.last == nil {
-		return replica.Position{}
-	}
-	return l.last.After
-}
-
 func (l *live) reached(last *batchlog.Batch) {
 	if last != nil {
 		last.Data, last.Pack = nil, nil // nobody needs them any more
-		l.last = last
+		l.writer.Last = last
 		l.witness.latest.Store(&mark{last.Number, last.Sum})
 		l.shared.Store(last)
 		l.turns.wrote(last.Writer)
 	}
 }
 
-// latest returns errTaken when there is a batch after the last one that the file has.
+// latest returns bucket.ErrTaken when there is a batch after the last one that the file has.
 func (l *live) latest(ctx context.Context) error {
 	for attempt := 0; ; attempt++ {
-		_, err := objectstore.Head(ctx, l.bucket.store, batchlog.Path(l.number()+1))
+		_, err := objectstore.Head(ctx, l.bucket.Store, batchlog.Path(l.number()+1))
 		switch {
 		case err == nil:
-			return errTaken
+			return bucket.ErrTaken
 		case errors.Is(err, objectstore.ErrNotFound):
 			return nil
-		case !objectstore.IsTransient(err) || !l.bucket.again(ctx, attempt):
+		case !objectstore.IsTransient(err) || !l.bucket.Again(ctx, attempt):
 			return err
 		}
 	}
@@ -96,7 +94,7 @@ func outcome(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errTaken):
+	case errors.Is(err, bucket.ErrTaken):
 		return commit.ErrUpstreamAhead
 	case errors.Is(err, ErrUnknown):
 		return &stardust.Error{
@@ -135,26 +133,26 @@ func (l *live) Follow(apply commit.ApplyFunc) error {
 		ctx.Reset()
 	}
 	if f != nil {
-		f.told()
+		f.announce()
 	}
 	return err
 }
 
-// liveFollower applies batches one by one.
-type liveFollower struct {
+// livePuller applies batches to a live database, one by one.
+type livePuller struct {
 	*puller
 	live  *live
 	began replica.Position
 }
 
-func (l *live) follower(ctx context.Context, apply commit.ApplyFunc) (*liveFollower, error) {
+func (l *live) follower(ctx context.Context, apply commit.ApplyFunc) (*livePuller, error) {
 	at, err := l.file.Position(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p := &puller{db: l.file.behind(apply), bucket: l.bucket, options: l.pull, report: new(Report), local: at, next: at, last: l.last, partial: l.content.isPartial()}
-	f := &liveFollower{p, l, at}
-	if at != l.end() {
+	f := &livePuller{newPuller(l.file.behind(apply), l.pull), l, at}
+	f.bucket, f.local, f.partial = l.bucket, at, l.content.IsPartial()
+	if at != l.writer.End() {
 		err = f.locate(ctx, false)
 	}
 	return f, err
@@ -162,53 +160,47 @@ func (l *live) follower(ctx context.Context, apply commit.ApplyFunc) (*liveFollo
 
 // locate finds the file's place in the log again. It takes the log's state if no batch continues
 // the file, or if reload says so.
-func (f *liveFollower) locate(ctx context.Context, reload bool) error {
+func (f *livePuller) locate(ctx context.Context, reload bool) error {
 	l := f.live
-	err := l.bucket.besideGC(ctx, func() error {
-		r, err := l.bucket.compare(ctx, l.file)
+	err := l.bucket.BesideGC(func() error {
+		r, err := relate(ctx, l.file, l.bucket)
 		if err != nil {
 			return err
 		}
-		if f.local = r.local; r.from == 0 || !r.reload && !reload {
+		f.local = r.Local
+		if r.Order == lineage.Ahead || !r.Reload && !reload {
 			return l.place(r)
 		}
-		if err = f.reload(ctx, r); err == nil {
-			l.reached(r.head)
+		if err := f.reload(ctx, r.log); err != nil {
+			return err
 		}
-		return err
+		l.reached(r.log.Head())
+		return nil
 	})
-	f.last, f.puller.next, f.group = l.last, f.local, group{}
 	return advise(err, pullRights)
 }
 
 // next applies the next batch, when there is one.
-func (f *liveFollower) next(ctx context.Context) (came bool, err error) {
+func (f *livePuller) next(ctx context.Context) (came bool, err error) {
 	l := f.live
 	for attempt := 0; ; attempt++ {
-		next, err := f.bucket.log.Get(ctx, l.number()+1)
+		next, err := f.bucket.Log.Get(ctx, l.number()+1)
 		if errors.Is(err, objectstore.ErrNotFound) {
 			return false, nil
 		}
 		if err == nil {
-			err = f.take(ctx, next)
+			err = f.applyOne(ctx, next)
+		}
+		if needsReload(err) {
+			err = f.locate(ctx, true)
 		}
 		if err == nil {
-			err = f.apply(ctx)
-		}
-		if err == nil {
-			l.reached(next)
 			return true, nil
 		}
-		if errors.Is(err, errReload) || errors.Is(err, errPackLost) && f.bucket.expires(ctx) {
-			if err = f.locate(ctx, true); err == nil {
-				return true, nil
-			}
-		}
-		if !objectstore.IsTransient(err) || !f.bucket.again(ctx, attempt) {
+		if !objectstore.IsTransient(err) || !f.bucket.Again(ctx, attempt) {
 			return false, advise(err, pullRights)
 		}
-		f.last, f.puller.next, f.group = l.last, f.local, group{}
-		if f.local != l.end() { // a reload has begun
+		if f.local != l.writer.End() { // a reload has begun
 			if err := f.locate(ctx, true); err != nil {
 				return false, err
 			}
@@ -216,8 +208,21 @@ func (f *liveFollower) next(ctx context.Context) (came bool, err error) {
 	}
 }
 
-// told reports that something came.
-func (f *liveFollower) told() {
+func (f *livePuller) applyOne(ctx context.Context, next *batchlog.Batch) error {
+	f.last = f.live.writer.Last
+	g := f.newGroup()
+	if err := f.gather(g, next); err != nil {
+		return err
+	}
+	if err := f.applyGroup(ctx, g); err != nil {
+		return err
+	}
+	f.live.reached(next)
+	return nil
+}
+
+// announce reports that something came.
+func (f *livePuller) announce() {
 	if f.report.Forgot {
 		f.live.freed.Store(true)
 	}
@@ -233,8 +238,8 @@ var errBetween = errors.New("the file has changes that are in no batch")
 // have one that was not committed here, or a commit that was reported as failed
 // may have taken place.
 func (l *live) locate(ctx context.Context) error {
-	err := l.bucket.besideGC(ctx, func() error {
-		r, err := l.bucket.compare(ctx, l.file)
+	err := l.bucket.BesideGC(func() error {
+		r, err := relate(ctx, l.file, l.bucket)
 		if err != nil {
 			return err
 		}
@@ -245,19 +250,20 @@ func (l *live) locate(ctx context.Context) error {
 
 // place takes note of the last batch that the file has.
 func (l *live) place(r *relation) error {
-	if l.last = r.previous; r.from == 0 {
-		l.last = r.head
+	l.writer.Last = r.Previous
+	if r.Order == lineage.Ahead {
+		l.writer.Last = r.log.Head()
 	}
-	if l.end() != r.local {
+	if l.writer.End() != r.Local {
 		return &stardust.Error{
 			Status: stardust.StatusConflict, Op: "commit", Err: errBetween,
 			Message: "a write bypassed the bucket; close the database and reopen it",
 		}
 	}
-	if l.last == nil {
+	if l.writer.Last == nil {
 		l.witness.latest.Store(nil)
 	}
-	l.reached(l.last)
+	l.reached(l.writer.Last)
 	return nil
 }
 

@@ -21,6 +21,12 @@ var (
 	ErrNotModified = errors.New("object not modified")
 	// ErrPermissionDenied: the credentials do not allow this operation.
 	ErrPermissionDenied = errors.New("permission denied")
+	// ErrLocked: a retention rule or a hold keeps an object from being overwritten or deleted,
+	// whatever the credentials. It wraps ErrPermissionDenied.
+	ErrLocked = fmt.Errorf("%w: the object is locked by a retention rule or a hold", ErrPermissionDenied)
+	// ErrArchived: the object is in an archive class, and cannot be read until it is restored. It
+	// wraps ErrPermissionDenied.
+	ErrArchived = fmt.Errorf("%w: the object is archived, and must be restored before it is read", ErrPermissionDenied)
 	// ErrUnauthenticated: the credentials are missing or wrong.
 	ErrUnauthenticated = errors.New("credentials missing or not valid")
 	// ErrUnsupported: the store cannot do this operation at all.

@@ -14,6 +14,9 @@ import (
 // MaxSize bounds the bytes of a batch. Writers make batches of a quarter of it.
 const MaxSize = 64 << 20
 
+// MinSize is the size in bytes of a batch without entries. A tombstone is smaller, also when encrypted.
+const MinSize = fixedSize + sha256.Size
+
 // Name is the ULID under which a pack is stored.
 type Name [16]byte
 

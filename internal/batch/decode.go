@@ -68,6 +68,7 @@ func decodeBody(body []byte) (*Batch, error) {
 
 func (b *Batch) entries(d *decoder) error {
 	last := byte(entryPack)
+	payload := b.Before.Payload // the last row
 	for len(d.rest) > 0 && !d.bad {
 		kind := d.byte()
 		entry := decoder{rest: d.take(d.count())}
@@ -90,7 +91,9 @@ func (b *Batch) entries(d *decoder) error {
 		case entryChunks:
 			b.chunks(&entry)
 		case entryPayload:
-			b.payload(&entry)
+			p := entry.payload(payload, b.After)
+			b.Rows.Payloads = append(b.Rows.Payloads, p)
+			payload = p.Row
 		case entryTransaction:
 			record := entry.take(len(entry.rest))
 			t, err := catalog.DecodeRecord(record)
@@ -143,23 +146,20 @@ func (p *Place) fits(size int64) bool {
 	return size <= chunk.Max && (p.Codec == Raw && p.Stored == size || p.Codec != Raw && p.Stored < size)
 }
 
-func (b *Batch) payload(d *decoder) {
-	p := replica.Payload{Row: b.Before.Payload}
-	if n := len(b.Rows.Payloads); n > 0 {
-		p.Row = b.Rows.Payloads[n-1].Row
-	}
-	p.Row += d.positive()
+// payload takes a payload that follows a row, and refers to nothing beyond a position.
+func (d *decoder) payload(after int64, end replica.Position) replica.Payload {
+	p := replica.Payload{Row: after + d.positive()}
 	d.digest(&p.Digest)
 	p.Size = d.uvarint()
 	size := int64(0)
 	for len(d.rest) > 0 && !d.bad {
 		e := replica.ChunkRef{Chunk: d.positive(), Size: d.positive()}
 		size += e.Size
-		d.bad = d.bad || e.Size > chunk.Max || e.Chunk > b.After.Chunk
+		d.bad = d.bad || e.Size > chunk.Max || e.Chunk > end.Chunk
 		p.Entries = append(p.Entries, e)
 	}
-	d.bad = d.bad || size != p.Size || p.Row > b.After.Payload
-	b.Rows.Payloads = append(b.Rows.Payloads, p)
+	d.bad = d.bad || size != p.Size || p.Row > end.Payload
+	return p
 }
 
 // check compares the parts with each other.

@@ -42,28 +42,40 @@ func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Place {
 	return p.list(d, int64(len(data)), place)
 }
 
-// AddStored is Add for a chunk of a size as another pack stores it.
-func (p *Pack) AddStored(d digest.Digest, size int64, stored []byte, codec Codec) Place {
-	if len(p.bytes) == 0 {
-		p.bytes = append(p.bytes, packMagic...)
-	}
-	place := Place{Offset: int64(len(p.bytes)), Stored: int64(len(stored)), Codec: codec}
-	p.bytes = append(p.bytes, stored...)
-	return p.list(d, size, place)
-}
-
 // PackSize returns the size in bytes of a pack of these chunks, in this order.
-func PackSize(chunks []*Chunk) int64 {
+func PackSize(chunks []Chunk) int64 {
 	offset := int64(len(packMagic))
-	footer := appendNumbers(nil, int64(len(chunks)))
-	for _, c := range chunks {
-		footer = appendNumbers(footer, c.Size, offset, c.Stored)
-		offset += c.Stored
+	var numbers []byte
+	footer := len(appendNumbers(numbers, int64(len(chunks))))
+	for i := range chunks {
+		numbers = appendNumbers(numbers[:0], chunks[i].Size, offset, chunks[i].Stored)
+		footer += len(numbers) + len(digest.Digest{}) + 1 + 4
+		offset += chunks[i].Stored
 	}
-	return offset + int64(len(footer)+len(chunks)*(len(digest.Digest{})+1+4)+trailer)
+	return offset + int64(footer+trailer)
 }
 
-// list adds the chunk that was just appended to the footer.
+// Repack makes a pack of chunks as other packs store them, and returns their places in it. fill
+// copies each chunk's stored bytes to the slice with its index.
+func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, places []Place, err error) {
+	p := Pack{bytes: append(make([]byte, 0, PackSize(chunks)), packMagic...)}
+	stored := make([][]byte, len(chunks))
+	places = make([]Place, len(chunks))
+	for i := range chunks {
+		places[i] = Place{Offset: int64(len(p.bytes)), Stored: chunks[i].Stored, Codec: chunks[i].Codec}
+		p.bytes = p.bytes[:places[i].Offset+places[i].Stored]
+		stored[i] = p.bytes[places[i].Offset:]
+	}
+	if err := fill(stored); err != nil {
+		return nil, nil, err
+	}
+	for i := range chunks {
+		p.list(chunks[i].Digest, chunks[i].Size, places[i])
+	}
+	return p.Finish(), places, nil
+}
+
+// list adds a chunk that is in place to the footer.
 func (p *Pack) list(d digest.Digest, size int64, place Place) Place {
 	p.count++
 	p.footer = append(p.footer, d[:]...)
@@ -71,7 +83,7 @@ func (p *Pack) list(d digest.Digest, size int64, place Place) Place {
 	p.footer = binary.AppendUvarint(p.footer, uint64(place.Offset))
 	p.footer = binary.AppendUvarint(p.footer, uint64(place.Stored))
 	p.footer = append(p.footer, byte(place.Codec))
-	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[place.Offset:]))
+	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[place.Offset:][:place.Stored]))
 	return place
 }
 

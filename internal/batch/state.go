@@ -1,7 +1,11 @@
 package batch
 
 import (
+	"cmp"
+	"context"
+	"iter"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -9,19 +13,25 @@ import (
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
-// State is a database's rows, in memory, and where the bytes of its chunks lie. It takes a few
-// hundred bytes for each version of a file.
+// State is a database's rows, and where the bytes of its chunks lie. It keeps 64 bytes in memory
+// for each chunk, and 16 for each payload and transaction; the rest is in a [spool.Spool]. Methods
+// that only read may be called concurrently. It implements [replica.Reader].
 type State struct {
 	Position replica.Position
 	Forget   catalog.ForgetID
-	Chunks   map[int64]*Chunk // by row, those that are Forgotten too
-	Payloads map[int64]*replica.Payload
-	Records  map[int64][]byte
 	Gaps     catalog.Gaps
 	Packs    map[Name]int64 // the sizes of those that are not retired
+
+	chunks   list[chunkRow] // the forgotten ones too
+	payloads *table
+	records  *table
+
+	// Rows of chunks name their packs by an index.
+	packNames   []Name
+	packIndexes map[Name]uint32
 }
 
-// Chunk is a chunk of a State. Its Pack is zero in the state of a file.
+// Chunk is a chunk with its place. Its Pack is zero in the state of a file.
 type Chunk struct {
 	replica.Chunk
 	Pack           Name
@@ -31,231 +41,261 @@ type Chunk struct {
 	Forgotten bool
 }
 
+// chunkRow is a Chunk in fewer bytes.
+type chunkRow struct {
+	row, offset        int64
+	digest             digest.Digest
+	size, stored, pack uint32
+	codec              Codec
+	forgotten          bool
+}
+
+func (c chunkRow) id() int64 { return c.row }
+
+func (c *chunkRow) bare() replica.Chunk {
+	return replica.Chunk{Row: c.row, Digest: c.digest, Size: int64(c.size)}
+}
+
 // NewState returns the state before the first batch.
 func NewState() *State {
-	return &State{Chunks: make(map[int64]*Chunk), Payloads: make(map[int64]*replica.Payload), Records: make(map[int64][]byte), Packs: make(map[Name]int64)}
+	return &State{Packs: make(map[Name]int64), payloads: newTable(), records: newTable(), packIndexes: make(map[Name]uint32)}
 }
 
-// Add adds rows, whose chunks have no places.
-func (s *State) Add(rows *replica.Rows) {
-	for _, c := range rows.Chunks {
-		s.Chunks[c.Row] = &Chunk{Chunk: c}
-	}
-	for _, p := range rows.Payloads {
-		s.Payloads[p.Row] = &p
-	}
-	for _, r := range rows.Records {
-		s.Records[r.ID] = r.Bytes
-	}
+// ReadState returns the rows of a file up to a position, without Forget and Gaps.
+func ReadState(ctx context.Context, file replica.Reader, at replica.Position) (*State, error) {
+	s := NewState()
+	s.Position = at
+	errChunks := replica.ChunksOf(ctx, file, 0, at.Chunk).Each(func(c *replica.Chunk) error {
+		s.chunks.add(s.compress(Chunk{Chunk: *c}))
+		return nil
+	})
+	errPayloads := replica.PayloadsOf(ctx, file, 0, at.Payload).Each(func(p *replica.Payload) error {
+		s.AddPayload(p)
+		return nil
+	})
+	errRecords := replica.RecordsOf(ctx, file, 0, at.Transaction).Each(func(r *replica.Record) error {
+		s.AddRecord(*r)
+		return nil
+	})
+	return s, cmp.Or(errChunks, errPayloads, errRecords)
 }
 
-// Rows returns all rows, but for the chunks that are forgotten.
-func (s *State) Rows() *replica.Rows {
-	rows := new(replica.Rows)
-	for _, c := range s.SortedChunks() {
-		if !c.Forgotten {
-			rows.Chunks = append(rows.Chunks, c.Chunk)
-		}
+// AddPayload adds a payload after all others.
+func (s *State) AddPayload(p *replica.Payload) { s.payloads.add(p.Row, appendPayload(nil, p, 0)) }
+
+// AddRecord adds a transaction after all others.
+func (s *State) AddRecord(r replica.Record) { s.records.add(r.ID, r.Bytes) }
+
+func (s *State) compress(c Chunk) chunkRow {
+	pack, known := s.packIndexes[c.Pack]
+	if !known {
+		pack = uint32(len(s.packNames))
+		s.packIndexes[c.Pack] = pack
+		s.packNames = append(s.packNames, c.Pack)
 	}
-	for _, row := range slices.Sorted(maps.Keys(s.Payloads)) {
-		rows.Payloads = append(rows.Payloads, *s.Payloads[row])
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.Records)) {
-		rows.Records = append(rows.Records, replica.Record{ID: id, Bytes: s.Records[id]})
-	}
-	return rows
+	return chunkRow{c.Row, c.Offset, c.Digest, uint32(c.Size), uint32(c.Stored), pack, c.Codec, c.Forgotten}
 }
 
-// SortedChunks returns the chunks, ascending.
-func (s *State) SortedChunks() []*Chunk {
-	chunks := make([]*Chunk, 0, len(s.Chunks))
-	for _, row := range slices.Sorted(maps.Keys(s.Chunks)) {
-		chunks = append(chunks, s.Chunks[row])
-	}
-	return chunks
+func (s *State) expand(c *chunkRow) Chunk {
+	return Chunk{c.bare(), s.packNames[c.pack], c.offset, int64(c.stored), c.codec, c.forgotten}
 }
 
-// Has reports whether the state has a chunk.
-func (s *State) Has(c replica.Chunk) bool {
-	own := s.Chunks[c.Row]
-	return own != nil && own.Chunk == c && !own.Forgotten
+// Chunk returns the chunk of a row, which may be forgotten.
+func (s *State) Chunk(row int64) (c Chunk, found bool) {
+	if own := s.chunks.find(row); own != nil {
+		return s.expand(own), true
+	}
+	return c, false
 }
 
-// Apply applies the next batch. If that has a Snapshot, Replace comes next. The error wraps
-// ErrCorrupt, and leaves the state unusable.
-func (s *State) Apply(b *Batch) error {
-	s.Abandon(b)
-	if r := b.Rows.Removal; r != nil {
-		if err := s.remove(r); err != nil {
-			return err
-		}
-	}
-	s.Add(&b.Rows)
-	for i, c := range b.Rows.Chunks {
-		s.Chunks[c.Row].place(b, b.Places[i])
-	}
-	s.Position, s.Forget = b.After, b.Tip.Forget
-	return s.ApplyMoves(b)
-}
+// SetChunk replaces the chunk of c's row, which the state must have.
+func (s *State) SetChunk(c Chunk) { *s.chunks.find(c.Row) = s.compress(c) }
 
-// Abandon is the part of Apply that drops the chunks of a push that did not finish.
-func (s *State) Abandon(b *Batch) {
-	if b.Abandons {
-		maps.DeleteFunc(s.Chunks, func(row int64, _ *Chunk) bool { return row > b.Before.Chunk })
-		s.Position.Chunk = min(s.Position.Chunk, b.Before.Chunk)
-	}
-}
-
-// ApplyMoves is the part of Apply that leaves the rows as they are.
-func (s *State) ApplyMoves(b *Batch) error {
-	for _, p := range b.Packs {
-		s.Packs[p.Name] = p.Size
-	}
-	for _, m := range b.Moves {
-		c := s.Chunks[m.Row]
-		if c == nil {
-			continue // it was forgotten before the base
-		}
-		if !m.fits(c.Size) {
-			return corrupt("it moves chunk %v to a place of another size", c.Digest)
-		}
-		c.place(b, m.Place)
-	}
-	for _, name := range b.Retired {
-		delete(s.Packs, name)
-	}
-	return nil
-}
-
-func (c *Chunk) place(b *Batch, at Place) {
-	c.Pack, c.Offset, c.Stored, c.Codec = b.Packs[at.Pack].Name, at.Offset, at.Stored, at.Codec
-}
-
-func (s *State) remove(r *replica.Removal) error {
-	for _, row := range r.Chunks {
-		if c := s.Chunks[row]; c != nil {
-			c.Forgotten = true
-		}
-	}
-	for _, row := range r.Payloads {
-		delete(s.Payloads, row)
-	}
-	for i := range r.Edits {
-		e := &r.Edits[i]
-		if e.Gone {
-			delete(s.Records, e.Transaction)
-			continue
-		}
-		t, err := catalog.DecodeRecord(s.Records[e.Transaction])
-		if err != nil {
-			return corrupt("it changes transaction %d, which is not there", e.Transaction)
-		}
-		t.Facts = e.Apply(t.Facts)
-		s.Records[t.ID] = catalog.AppendRecord(nil, t)
-	}
-	s.Gaps = r.Gaps
-	return nil
-}
-
-// Replace takes the rows of a file's state in place of its own. It must have all their chunks.
-func (s *State) Replace(with *State) error {
-	if with.Position != s.Position || with.Forget != s.Forget {
-		return corrupt("its snapshot ends elsewhere")
-	}
-	for row, c := range with.Chunks {
-		if own := s.Chunks[row]; own == nil || own.Chunk != c.Chunk {
-			return corrupt("its snapshot has chunk %v, which the log lacks", c.Digest)
-		}
-	}
-	for row, c := range s.Chunks {
-		c.Forgotten = with.Chunks[row] == nil
-	}
-	s.Payloads, s.Records, s.Gaps = with.Payloads, with.Records, with.Gaps
-	return nil
-}
-
-// DropForgotten drops the chunks that are forgotten, and the packs that are left without any.
-func (s *State) DropForgotten() {
-	maps.DeleteFunc(s.Chunks, func(_ int64, c *Chunk) bool { return c.Forgotten })
-	used := make(map[Name]bool, len(s.Packs))
-	for _, c := range s.Chunks {
-		used[c.Pack] = true
-	}
-	maps.DeleteFunc(s.Packs, func(name Name, _ int64) bool { return !used[name] })
-}
-
-// Check returns an error that wraps ErrCorrupt if a row refers to what is not there.
-func (s *State) Check() error {
-	for _, c := range s.Chunks {
-		if _, there := s.Packs[c.Pack]; !there && !c.Forgotten {
-			return corrupt("chunk %v lies in a pack that is retired", c.Digest)
-		}
-	}
-	published := make(map[digest.Digest]bool, len(s.Payloads))
-	for _, p := range s.Payloads {
-		published[p.Digest] = true
-		for _, e := range p.Entries {
-			if c := s.Chunks[e.Chunk]; c == nil || c.Forgotten || c.Size != e.Size {
-				return corrupt("payload %v lists chunk number %d, which is not there", p.Digest, e.Chunk)
-			}
-		}
-	}
-	for id := range s.Records {
-		for d := range s.named(id) {
-			if !published[d] {
-				return corrupt("transaction %d names payload %v, which is not there", id, d)
-			}
-		}
-	}
-	return nil
-}
-
-// named yields the payloads that a transaction names.
-func (s *State) named(id int64) func(yield func(digest.Digest) bool) {
-	return func(yield func(digest.Digest) bool) {
-		t, err := catalog.DecodeRecord(s.Records[id])
-		if err != nil {
-			return // decoders let no such record in
-		}
-		for i := range t.Facts {
-			if v := &t.Facts[i].Value; v.Kind == catalog.DigestValue && !yield(v.Digest) {
+// AllChunks yields the chunks, ascending, the forgotten ones too.
+func (s *State) AllChunks() iter.Seq[Chunk] {
+	return func(yield func(Chunk) bool) {
+		for c := range s.chunks.all() {
+			if !yield(s.expand(c)) {
 				return
 			}
 		}
 	}
 }
 
-// LastNamed returns the row of the last payload that a transaction names, or zero.
-func (s *State) LastNamed() (last int64) {
-	named := make(map[digest.Digest]bool)
-	for id := range s.Records {
-		for d := range s.named(id) {
-			named[d] = true
+// Chunks implements replica.Reader. It leaves out the forgotten ones.
+func (s *State) Chunks(ctx context.Context, after, last int64, limit int) (page []replica.Chunk, _ error) {
+	for c := range s.chunks.between(after, last) {
+		if len(page) == limit {
+			break
+		}
+		if !c.forgotten {
+			page = append(page, c.bare())
 		}
 	}
-	for row, p := range s.Payloads {
-		if named[p.Digest] {
-			last = max(last, row)
-		}
-	}
-	return last
+	return page, ctx.Err()
 }
 
-// Truncate drops the transactions after a revision, which must be readable, and the content
-// after what the others name and after a position.
-func (s *State) Truncate(revision int64, least replica.Position) {
-	maps.DeleteFunc(s.Records, func(id int64, _ []byte) bool { return id > revision })
-	end := replica.Position{Chunk: least.Chunk, Payload: max(least.Payload, s.LastNamed()), Forgets: s.Position.Forgets}
-	for id := range s.Records {
-		end.Transaction = max(end.Transaction, id)
+// Payloads implements replica.Reader.
+func (s *State) Payloads(ctx context.Context, after, last int64, limit int) (page []replica.Payload, _ error) {
+	for r := range s.payloads.index.between(after, last) {
+		if limit <= 0 {
+			break
+		}
+		data, err := s.payloads.read(r)
+		if err != nil {
+			return nil, err
+		}
+		d := decoder{rest: data}
+		p := d.payload(0, replica.Position{Chunk: largest, Payload: largest})
+		page = append(page, p)
+		limit -= 1 + len(p.Entries)
 	}
-	maps.DeleteFunc(s.Payloads, func(row int64, _ *replica.Payload) bool { return row > end.Payload })
-	for _, p := range s.Payloads {
-		for _, e := range p.Entries {
-			end.Chunk = max(end.Chunk, e.Chunk)
+	return page, ctx.Err()
+}
+
+// Records implements replica.Reader.
+func (s *State) Records(ctx context.Context, after, last int64, limit int) (page []replica.Record, _ error) {
+	for r := range s.records.index.between(after, last) {
+		if limit <= 0 {
+			break
+		}
+		data, err := s.records.read(r)
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, replica.Record{ID: r.row, Bytes: data})
+		limit -= len(data)
+	}
+	return page, ctx.Err()
+}
+
+// HasRecord reports whether the state has a transaction.
+func (s *State) HasRecord(id int64) bool { return s.records.index.find(id) != nil }
+
+// Count returns how many payloads and transactions the state has beyond a position.
+func (s *State) Count(after replica.Position) (payloads, transactions int64) {
+	p, r := &s.payloads.index, &s.records.index
+	return int64(p.size - p.after(after.Payload)), int64(r.size - r.after(after.Transaction))
+}
+
+// EachPayload calls fn with the payloads, ascending, until it fails.
+func (s *State) EachPayload(ctx context.Context, fn func(*replica.Payload) error) error {
+	return replica.PayloadsOf(ctx, s, 0, math.MaxInt64).Each(fn)
+}
+
+// EachTransaction calls fn with the transactions, ascending, until it fails.
+func (s *State) EachTransaction(ctx context.Context, fn func(*catalog.Transaction) error) error {
+	return replica.RecordsOf(ctx, s, 0, math.MaxInt64).Each(func(r *replica.Record) error {
+		t, err := catalog.DecodeRecord(r.Bytes)
+		if err != nil {
+			return err
+		}
+		return fn(t)
+	})
+}
+
+// eachNamed calls fn with each payload that a transaction names, until it fails.
+func (s *State) eachNamed(ctx context.Context, fn func(transaction int64, payload digest.Digest) error) error {
+	return s.EachTransaction(ctx, func(t *catalog.Transaction) (err error) {
+		for i := 0; i < len(t.Facts) && err == nil; i++ {
+			if v := &t.Facts[i].Value; v.Kind == catalog.DigestValue {
+				err = fn(t.ID, v.Digest)
+			}
+		}
+		return err
+	})
+}
+
+// LastNamed implements replica.Reader.
+func (s *State) LastNamed(ctx context.Context) (last int64, err error) {
+	var named digestSet
+	err = s.eachNamed(ctx, func(_ int64, d digest.Digest) error {
+		named.add(d)
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	slices.Sort(named)
+	err = s.EachPayload(ctx, func(p *replica.Payload) error {
+		if named.has(p.Digest) {
+			last = p.Row
+		}
+		return nil
+	})
+	return last, err
+}
+
+// PayloadsWhere returns a function that tells the payloads for which a condition holds.
+func (s *State) PayloadsWhere(ctx context.Context, holds func(*replica.Payload) (bool, error)) (func(digest.Digest) bool, error) {
+	set := make(digestSet, 0, s.payloads.index.size)
+	err := s.EachPayload(ctx, func(p *replica.Payload) error {
+		ok, err := holds(p)
+		if ok {
+			set.add(p.Digest)
+		}
+		return err
+	})
+	slices.Sort(set)
+	return set.has, err
+}
+
+// Check returns an error that wraps ErrCorrupt if a row refers to what is not there.
+func (s *State) Check(ctx context.Context) error {
+	for c := range s.chunks.all() {
+		if _, there := s.Packs[s.packNames[c.pack]]; !there && !c.forgotten {
+			return corrupt("chunk %v lies in a pack that is retired", c.digest)
 		}
 	}
-	end.Chunk, end.Payload = min(end.Chunk, s.Position.Chunk), min(end.Payload, s.Position.Payload)
-	maps.DeleteFunc(s.Chunks, func(row int64, _ *Chunk) bool { return row > end.Chunk })
-	s.Position, s.Gaps = end, s.Gaps.Before(end.Transaction)
+	published, err := s.PayloadsWhere(ctx, func(p *replica.Payload) (bool, error) {
+		for _, e := range p.Entries {
+			if c := s.chunks.find(e.Chunk); c == nil || c.forgotten || int64(c.size) != e.Size {
+				return false, corrupt("payload %v lists chunk number %d, which is not there", p.Digest, e.Chunk)
+			}
+		}
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.eachNamed(ctx, func(id int64, d digest.Digest) error {
+		if !published(d) {
+			return corrupt("transaction %d names payload %v, which is not there", id, d)
+		}
+		return nil
+	})
+}
+
+// PackUse is a pack and what a state has in it.
+type PackUse struct {
+	PackRef
+	Rows []int64 // of its chunks, the forgotten ones too, ascending
+}
+
+// PackUses returns the packs that are not retired, by name.
+func (s *State) PackUses() []*PackUse {
+	byName := make(map[Name]*PackUse, len(s.Packs))
+	var all []*PackUse
+	for _, name := range slices.SortedFunc(maps.Keys(s.Packs), Name.Compare) {
+		byName[name] = &PackUse{PackRef: PackRef{name, s.Packs[name]}}
+		all = append(all, byName[name])
+	}
+	for c := range s.chunks.all() {
+		if use := byName[s.packNames[c.pack]]; use != nil {
+			use.Rows = append(use.Rows, c.row)
+		}
+	}
+	return all
+}
+
+// ChunksIn returns the chunks of a pack, in the order in which they lie there.
+func (s *State) ChunksIn(use *PackUse) []Chunk {
+	chunks := make([]Chunk, 0, len(use.Rows))
+	for _, row := range use.Rows {
+		if c, found := s.Chunk(row); found {
+			chunks = append(chunks, c)
+		}
+	}
+	slices.SortFunc(chunks, func(a, b Chunk) int { return cmp.Compare(a.Offset, b.Offset) })
+	return chunks
 }

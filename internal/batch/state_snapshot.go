@@ -3,14 +3,18 @@ package batch
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
@@ -24,9 +28,10 @@ const (
 // PackListSize returns how many bytes at the beginning of a snapshot DecodePackList needs.
 func PackListSize(packs int64) int64 { return int64(stateHeader) + packs*packEntry }
 
-// Snapshot returns the object of the state after a batch, without forgotten chunks, and its
-// digest. That is of the bytes before compression, so equal states have equal digests.
-func (s *State) Snapshot(of Identity, number int64) (object []byte, sum digest.Digest, err error) {
+// WriteSnapshot writes the object of the state after a batch, without forgotten chunks, and returns
+// its digest. That is of the bytes before compression, so equal states have equal digests. If out
+// is nil, only the digest is computed.
+func (s *State) WriteSnapshot(ctx context.Context, out io.Writer, of Identity, number int64) (sum digest.Digest, err error) {
 	head := appendInt(append([]byte(stateMagic), of[:]...), number)
 	head = append(appendInt(appendPosition(head, s.Position), s.Position.Forgets), s.Forget[:]...)
 	head = appendInt(head, int64(len(s.Packs)))
@@ -34,41 +39,55 @@ func (s *State) Snapshot(of Identity, number int64) (object []byte, sum digest.D
 	for i, name := range slices.SortedFunc(maps.Keys(s.Packs), Name.Compare) {
 		head, index[name] = appendInt(append(head, name[:]...), s.Packs[name]), i
 	}
-	hash, out := sha256.New(), bytes.NewBuffer(head)
+	hash := sha256.New()
 	hash.Write(head)
+	if out == nil {
+		err = s.writeRows(ctx, hash, index)
+		return digest.Digest(hash.Sum(nil)), err
+	}
+	if _, err := out.Write(head); err != nil {
+		return sum, err
+	}
 	frame, err := NewFrame(out)
 	if err != nil {
-		return nil, sum, err
+		return sum, err
 	}
-	w := bufio.NewWriter(io.MultiWriter(frame, hash))
-	s.writeRows(w, index)
-	err = errors.Join(w.Flush(), frame.Close())
-	return out.Bytes(), digest.Digest(hash.Sum(nil)), err
+	err = errors.Join(s.writeRows(ctx, io.MultiWriter(frame, hash), index), frame.Close())
+	return digest.Digest(hash.Sum(nil)), err
 }
 
-// writeRows writes the rows as entries. w keeps any error.
-func (s *State) writeRows(w *bufio.Writer, packs map[Name]int) {
+// writeRows writes the rows as entries.
+func (s *State) writeRows(ctx context.Context, out io.Writer, packs map[Name]int) error {
+	w := bufio.NewWriter(out)
+	write := func(kind byte, content []byte) {
+		_, _ = w.Write(appendEntry(w.AvailableBuffer(), kind, content)) // Flush returns any error
+	}
 	var entry []byte
-	write := func(kind byte, content []byte) { _, _ = w.Write(appendEntry(w.AvailableBuffer(), kind, content)) }
-	rows := s.Rows()
 	row := int64(0)
-	for _, c := range rows.Chunks {
+	for c := range s.AllChunks() {
+		if c.Forgotten {
+			continue
+		}
 		entry = appendNumbers(append(appendNumbers(entry[:0], c.Row-row), c.Digest[:]...), c.Size)
-		if at := s.Chunks[c.Row]; len(packs) > 0 {
-			entry = appendPlace(entry, Place{packs[at.Pack], at.Offset, at.Stored, at.Codec})
+		if len(packs) > 0 {
+			entry = appendPlace(entry, Place{packs[c.Pack], c.Offset, c.Stored, c.Codec})
 		}
 		write(entryChunks, entry)
 		row = c.Row
 	}
 	row = 0
-	for i := range rows.Payloads {
-		write(entryPayload, appendPayload(entry[:0], &rows.Payloads[i], row))
-		row = rows.Payloads[i].Row
-	}
-	for _, r := range rows.Records {
+	errPayloads := s.EachPayload(ctx, func(p *replica.Payload) error {
+		entry = appendPayload(entry[:0], p, row)
+		write(entryPayload, entry)
+		row = p.Row
+		return nil
+	})
+	errRecords := replica.RecordsOf(ctx, s, 0, math.MaxInt64).Each(func(r *replica.Record) error {
 		write(entryTransaction, r.Bytes)
-	}
+		return nil
+	})
 	write(entryRemoval, catalog.AppendRemoval(nil, &replica.Removal{Gaps: s.Gaps}))
+	return cmp.Or(errPayloads, errRecords, w.Flush())
 }
 
 // DecodePackList returns the packs of a snapshot, given its beginning. Nothing vouches for them.
@@ -78,6 +97,20 @@ func DecodePackList(beginning []byte, of Identity, number int64) (map[Name]int64
 		return nil, err
 	}
 	return s.Packs, nil
+}
+
+// DecodeSnapshotEnd returns the position of a snapshot, given its first PackListSize(0) bytes.
+// Nothing vouches for it.
+func DecodeSnapshotEnd(beginning []byte, of Identity, number int64) (replica.Position, error) {
+	if len(beginning) < stateHeader {
+		return replica.Position{}, corrupt("no snapshot")
+	}
+	withoutPacks := appendInt(bytes.Clone(beginning[:stateHeader-8]), 0)
+	s, _, err := decodeStateHead(withoutPacks, of, number)
+	if err != nil {
+		return replica.Position{}, err
+	}
+	return s.Position, nil
 }
 
 func decodeStateHead(object []byte, of Identity, number int64) (s *State, packs []PackRef, err error) {
@@ -104,28 +137,65 @@ func decodeStateHead(object []byte, of Identity, number int64) (s *State, packs 
 	return s, packs, nil
 }
 
+// NameDigest is how many bytes of a snapshot's digest its name has.
+const NameDigest = 16
+
 // DecodeState decodes a snapshot, which must have a digest. That is compared before any row is
-// read. The error wraps ErrCorrupt or ErrNewer.
-func DecodeState(object []byte, of Identity, number int64, sum digest.Digest) (*State, error) {
-	s, packs, err := decodeStateHead(object, of, number)
+// read. If only its first NameDigest bytes are known, the others are zero. The error wraps
+// ErrCorrupt or ErrNewer, unless it is the reader's.
+func DecodeState(object *io.SectionReader, of Identity, number int64, sum digest.Digest) (*State, error) {
+	return decodeState(object, of, number, sum, func(s *State, c Chunk) error {
+		s.chunks.add(s.compress(c))
+		return nil
+	})
+}
+
+// decodeState is DecodeState that hands the chunks to a function.
+func decodeState(object *io.SectionReader, of Identity, number int64, sum digest.Digest, takeChunk func(*State, Chunk) error) (*State, error) {
+	if err := VerifySnapshot(object, sum); err != nil {
+		return nil, err
+	}
+	head, err := readStateHead(object)
 	if err != nil {
 		return nil, err
 	}
-	head := PackListSize(int64(len(packs)))
-	hash := sha256.New()
-	hash.Write(object[:head])
-	err = withFrame(object[head:], func(r io.Reader) error { _, err := io.Copy(hash, r); return err })
-	if err != nil || digest.Digest(hash.Sum(nil)) != sum {
-		return nil, corrupt("it is not the snapshot that the log names")
+	s, packs, err := decodeStateHead(head, of, number)
+	if err != nil {
+		return nil, err
 	}
-	if err := withFrame(object[head:], func(r io.Reader) error { return s.readRows(bufio.NewReader(r), packs) }); err != nil {
+	rows := rowReader{state: s, packs: packs, takeChunk: takeChunk}
+	if err := withFrame(object, head, rows.readAll); err != nil {
 		return nil, corrupt("malformed snapshot: %v", err)
 	}
 	return s, nil
 }
 
-func withFrame(frame []byte, read func(io.Reader) error) error {
-	r, err := OpenFrame(bytes.NewReader(frame))
+// VerifySnapshot is the part of DecodeState that compares the digest. A newer format would show in
+// the batch that names the snapshot, so another magic here is damage.
+func VerifySnapshot(object *io.SectionReader, sum digest.Digest) error {
+	head, err := readStateHead(object)
+	if err != nil {
+		return err
+	}
+	hash := sha256.New()
+	hash.Write(head)
+	err = withFrame(object, head, func(r io.Reader) error {
+		_, err := io.Copy(hash, r)
+		return err
+	})
+	got := digest.Digest(hash.Sum(nil))
+	if [NameDigest]byte(sum[NameDigest:]) == [NameDigest]byte{} {
+		clear(got[NameDigest:])
+	}
+	if err != nil || got != sum {
+		return corrupt("it is not the snapshot that the log names")
+	}
+	return nil
+}
+
+// withFrame calls read with the decompressed bytes that follow a snapshot's head.
+func withFrame(object *io.SectionReader, head []byte, read func(io.Reader) error) error {
+	r, err := OpenFrame(io.NewSectionReader(object, int64(len(head)), object.Size()))
 	if err != nil {
 		return err
 	}
@@ -133,80 +203,103 @@ func withFrame(frame []byte, read func(io.Reader) error) error {
 	return read(r)
 }
 
+// readStateHead returns the bytes of a snapshot before its frame.
+func readStateHead(object *io.SectionReader) ([]byte, error) {
+	head, err := io.ReadAll(io.NewSectionReader(object, 0, int64(stateHeader)))
+	if err != nil || len(head) < stateHeader {
+		return head, err
+	}
+	packs := binary.LittleEndian.Uint64(head[stateHeader-8:])
+	if packs > uint64(object.Size())/packEntry {
+		return head, nil // decoding refuses it
+	}
+	return io.ReadAll(io.NewSectionReader(object, 0, PackListSize(int64(packs))))
+}
+
 var errEntry = errors.New("bad entry")
 
-// readRows is the reverse of writeRows.
-func (s *State) readRows(r *bufio.Reader, packs []PackRef) error {
-	rows := stateRows{state: s, Batch: Batch{After: s.Position, Packs: packs}}
+// rowReader is the reverse of writeRows.
+type rowReader struct {
+	state     *State
+	packs     []PackRef
+	takeChunk func(*State, Chunk) error
+	last      replica.Position // the rows read so far
+}
+
+func (r *rowReader) readAll(frame io.Reader) error {
+	in := bufio.NewReader(frame)
 	var entry bytes.Buffer
 	for last := byte(entryChunks); last != entryRemoval; {
-		kind, err := r.ReadByte()
+		kind, err := in.ReadByte()
 		if err != nil {
 			return err
 		}
-		size, err := binary.ReadUvarint(r)
+		size, err := binary.ReadUvarint(in)
 		if err != nil {
 			return err
 		}
 		entry.Reset()
-		if _, err := io.CopyN(&entry, r, int64(min(size, largest))); err != nil {
+		if _, err := io.CopyN(&entry, in, int64(min(size, largest))); err != nil {
 			return err
 		}
 		d := decoder{rest: entry.Bytes(), bad: kind < last}
-		if rows.add(kind, &d); d.bad || len(d.rest) > 0 {
+		if err := r.add(kind, &d); err != nil {
+			return err
+		}
+		if d.bad || len(d.rest) > 0 {
 			return errEntry
 		}
 		last = kind
 	}
-	s.Add(&rows.Rows)
-	if _, err := r.ReadByte(); err != io.EOF || lastID(rows.Rows.Records) != s.Position.Transaction {
+	if _, err := in.ReadByte(); err != io.EOF || r.last.Transaction != r.state.Position.Transaction {
 		return errEntry
 	}
 	return nil
 }
 
-// stateRows collects the rows of a snapshot.
-type stateRows struct {
-	Batch
-	state *State
-	chunk int64 // the last row
-}
-
-func (r *stateRows) add(kind byte, d *decoder) {
+func (r *rowReader) add(kind byte, d *decoder) error {
 	switch kind {
 	case entryChunks:
-		c := new(Chunk)
-		r.chunk += d.positive()
-		d.digest(&c.Digest)
-		c.Row, c.Size = r.chunk, d.positive()
-		if len(r.Packs) > 0 {
-			at := d.place(r.Packs)
-			if d.bad = d.bad || !at.fits(c.Size); !d.bad {
-				c.place(&r.Batch, at)
-			}
-		}
-		r.state.Chunks[c.Row], d.bad = c, d.bad || c.Row > r.After.Chunk
+		return r.addChunk(d)
 	case entryPayload:
-		r.payload(d)
+		p := d.payload(r.last.Payload, r.state.Position)
+		r.state.AddPayload(&p)
+		r.last.Payload = p.Row
 	case entryTransaction:
-		record := bytes.Clone(d.take(len(d.rest)))
+		record := d.take(len(d.rest))
 		t, err := catalog.DecodeRecord(record)
-		if d.bad = d.bad || err != nil || t.ID <= lastID(r.Rows.Records); !d.bad {
-			r.Rows.Records = append(r.Rows.Records, replica.Record{ID: t.ID, Bytes: record})
+		if err != nil || t.ID <= r.last.Transaction {
+			return errEntry
 		}
+		r.state.AddRecord(replica.Record{ID: t.ID, Bytes: record})
+		r.last.Transaction = t.ID
 	case entryRemoval:
 		removal, err := catalog.DecodeRemoval(d.take(len(d.rest)))
-		if d.bad = d.bad || err != nil; !d.bad {
-			r.state.Gaps = removal.Gaps
+		if err != nil {
+			return errEntry
 		}
+		r.state.Gaps = removal.Gaps
 	default:
-		d.bad = true
+		return errEntry
 	}
+	return nil
 }
 
-func lastID(records []replica.Record) int64 {
-	if len(records) == 0 {
-		return 0
+func (r *rowReader) addChunk(d *decoder) error {
+	var c Chunk
+	r.last.Chunk += d.positive()
+	c.Row = r.last.Chunk
+	d.digest(&c.Digest)
+	c.Size = d.positive()
+	if len(r.packs) > 0 {
+		place := d.place(r.packs)
+		if d.bad || !place.fits(c.Size) {
+			return errEntry
+		}
+		c = c.at(r.packs, place)
 	}
-	return records[len(records)-1].ID
+	if d.bad || c.Row > r.state.Position.Chunk || c.Size > chunk.Max {
+		return errEntry
+	}
+	return r.takeChunk(r.state, c)
 }

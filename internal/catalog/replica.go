@@ -16,6 +16,17 @@ type Position struct {
 	Forgets int64
 }
 
+// Reaches reports whether a position is at or beyond another in each of its numbers.
+func (p Position) Reaches(other Position) bool {
+	return p.Transaction >= other.Transaction && p.Chunk >= other.Chunk && p.Payload >= other.Payload && p.Forgets >= other.Forgets
+}
+
+// WithoutChunks returns the numbers of a position that never go back.
+func (p Position) WithoutChunks() Position {
+	p.Chunk = 0
+	return p
+}
+
 // Position returns the tables' current position.
 func (v *View) Position() (p Position, err error) {
 	if p.Transaction, err = v.conn.number(`SELECT max(id) FROM log`); err != nil {
@@ -80,10 +91,11 @@ func (v *View) FindPayload(id int64) (p Payload, found bool, err error) {
 	return p, found, err
 }
 
-// Unnamed returns the rows of the payloads that neither a node nor a version references.
-func (v *View) Unnamed() (map[int64]bool, error) {
-	rows := make(map[int64]bool)
-	return rows, v.findUnnamed(rows)
+// LastNamed returns the row of the last payload that a node or a version references, or zero.
+func (v *View) LastNamed() (int64, error) {
+	return v.conn.number(`SELECT max(
+		coalesce((SELECT max(payload) FROM node WHERE payload IS NOT NULL), 0),
+		coalesce((SELECT max(payload) FROM version WHERE payload IS NOT NULL), 0))`)
 }
 
 // Manifest is a payload with all of its entries.
@@ -92,6 +104,19 @@ type Manifest struct {
 	Digest  digest.Digest
 	Size    int64 // in bytes
 	Entries []ChunkRef
+}
+
+// Equal reports whether two payloads have the same row, digest and chunks.
+func (m *Manifest) Equal(other *Manifest) bool {
+	return m.Row == other.Row && m.Digest == other.Digest && slices.Equal(m.Entries, other.Entries)
+}
+
+// LastChunk returns the largest row among the payload's chunks, or zero.
+func (m *Manifest) LastChunk() (row int64) {
+	for _, e := range m.Entries {
+		row = max(row, e.Chunk)
+	}
+	return row
 }
 
 // Replay adds chunks and publishes payloads under the row ids that they have elsewhere.

@@ -40,6 +40,12 @@ var rules = []rule{
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
 	{"bucketdb/internal/batchlog", []string{module + "/bucketdb/internal/crypt", "net/http"}, "the log does not know whether its store encrypts"},
 	{"bucketdb/internal/crypt", []string{module + "/bucketdb/internal/batchlog", module + "/internal/batch", module + "/internal/catalog", module + "/internal/container", "net/http"}, "objects are encrypted whatever they hold"},
+	{"bucketdb/internal/bucket", bucketParts("crypt", "lineage", "check", "collect", "lazy"), "the objects of a database know neither keys nor who uses them"},
+	{"bucketdb/internal/lineage", bucketParts("crypt", "bucket", "check", "collect", "lazy"), "a comparison knows a log by its interface, so that a file can be one"},
+	{"bucketdb/internal/check", bucketParts("crypt", "lineage", "collect", "lazy"), "a check looks at the bucket alone, and changes nothing"},
+	{"bucketdb/internal/collect", bucketParts("crypt", "lineage", "lazy"), "a GC needs no replica"},
+	{"bucketdb/internal/lazy", bucketParts("crypt", "lineage", "check", "collect"), "fetching content moves no rows"},
+	{"internal/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours"},
 	{"bucketdb/internal/damage", []string{module + "/internal/", module + "/objectstore"}, "errors depend on nothing of ours"},
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
 	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
@@ -91,11 +97,19 @@ func checkLicenses(t *testing.T, p *listed, folder string) {
 	}
 }
 
+// bucketParts returns internal packages of bucketdb.
+func bucketParts(names ...string) (packages []string) {
+	for _, name := range names {
+		packages = append(packages, module+"/bucketdb/internal/"+name)
+	}
+	return packages
+}
+
 // importsRoot reports whether the packages in a folder may import the root package, as
 // code built on the database does.
 func importsRoot(folder string) bool {
 	if applies("bucketdb/internal", folder) {
-		return false // they work on objects, not on files
+		return false // they work on objects and rows, not on open databases
 	}
 	return strings.HasPrefix(folder, "cmd/") || strings.HasPrefix(folder, "gateway") ||
 		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || strings.HasPrefix(folder, "history") || folder == ""

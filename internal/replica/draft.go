@@ -1,8 +1,8 @@
 package replica
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -52,8 +52,8 @@ func (d *DB) NewUpstreamDraft(apply commit.ApplyFunc) *Draft {
 // Add compares a chunk's bytes with its digest and stores them. It may be called
 // concurrently.
 func (t *Draft) Add(ctx context.Context, c Chunk, data []byte) error {
-	if int64(len(data)) != c.Size || sha256.Sum256(data) != c.Digest {
-		return fmt.Errorf("chunk %v of %d bytes: %w", c.Digest, c.Size, ErrMismatch)
+	if err := c.Verify(data); err != nil {
+		return err
 	}
 	_, end, err := t.db.parts.Begin(ctx)
 	if err != nil {
@@ -83,7 +83,7 @@ func (t *Draft) LeaveAll(locate Locator) { t.partial, t.locate = true, locate }
 // Add or Leave. The database must be at position after, or Apply returns ErrMoved. The
 // rows end at position to, which may be beyond the last chunk and payload if later ones
 // were removed. A payload that does not match its chunks is ErrMismatch.
-func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Rows) error {
+func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) error {
 	if err := t.verify(ctx, rows); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Rows) error
 	})
 }
 
-func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, rows *Rows) error {
+func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, rows *Pages) error {
 	tx := p.Tx()
 	at, err := tx.Position()
 	if err != nil {
@@ -120,7 +120,7 @@ func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, ro
 		return ErrMoved
 	}
 	if rows.Removal == nil {
-		return t.replay(p, to, rows)
+		return t.replay(ctx, p, to, rows)
 	}
 	payloads, chunks, err := tx.Removed(rows.Removal)
 	if err == nil {
@@ -129,23 +129,13 @@ func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, ro
 	if err != nil {
 		return err
 	}
-	return tx.Remove(ctx, rows.Removal, to, func() error { return t.replay(p, to, rows) })
+	return tx.Remove(ctx, rows.Removal, to, func() error { return t.replay(ctx, p, to, rows) })
 }
 
-func (t *Draft) replay(p *commit.Plan, to Position, rows *Rows) error {
+func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *Pages) error {
 	tx := p.Tx()
-	chunks := make([]catalog.Chunk, len(rows.Chunks))
-	for i, c := range rows.Chunks {
-		location, ok := t.records[c.Row]
-		if !ok && !t.partial {
-			return fmt.Errorf("chunk %v was not added", c.Digest)
-		}
-		if !ok {
-			location = heap.Location{Stored: c.Size}
-		}
-		chunks[i] = catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, Stored: location.Stored}
-	}
-	if err := tx.Replay(chunks, rows.Payloads); err != nil {
+	err := rows.Each(func(page *Rows) error { return cmp.Or(ctx.Err(), t.replayPage(p, page)) })
+	if err != nil {
 		return err
 	}
 	for i := range t.places {
@@ -158,7 +148,22 @@ func (t *Draft) replay(p *commit.Plan, to Position, rows *Rows) error {
 			return err
 		}
 	}
-	if err := tx.SkipTo(to); err != nil {
+	return tx.SkipTo(to)
+}
+
+func (t *Draft) replayPage(p *commit.Plan, rows *Rows) error {
+	chunks := make([]catalog.Chunk, len(rows.Chunks))
+	for i, c := range rows.Chunks {
+		location, ok := t.records[c.Row]
+		if !ok && !t.partial {
+			return fmt.Errorf("chunk %v was not added", c.Digest)
+		}
+		if !ok {
+			location = heap.Location{Stored: c.Size}
+		}
+		chunks[i] = catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, Stored: location.Stored}
+	}
+	if err := p.Tx().Replay(chunks, rows.Payloads); err != nil {
 		return err
 	}
 	for i := range rows.Records {

@@ -37,9 +37,9 @@ func (d *DB) Gaps(ctx context.Context) (catalog.Gaps, error) {
 	return ask(ctx, d, (*catalog.View).Gaps)
 }
 
-// Unnamed returns the rows of the payloads that no version of a file has.
-func (d *DB) Unnamed(ctx context.Context) (map[int64]bool, error) {
-	return ask(ctx, d, (*catalog.View).Unnamed)
+// LastNamed returns the row of the last payload that a version of a file has, or zero.
+func (d *DB) LastNamed(ctx context.Context) (int64, error) {
+	return ask(ctx, d, (*catalog.View).LastNamed)
 }
 
 // Bookmarks returns the file's bookmarks.

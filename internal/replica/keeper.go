@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"sync"
 	"time"
@@ -62,8 +61,8 @@ func (d *DB) NewKeeper(confirm Confirm, problem func(error)) *Keeper {
 // Add compares a chunk's bytes with its digest, and keeps them. c must match the
 // chunk's row. Without a Keeper the bytes are offered to the cache in memory.
 func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) error {
-	if int64(len(data)) != c.Size || sha256.Sum256(data) != c.Digest {
-		return fmt.Errorf("chunk %v of %d bytes: %w", c.Digest, c.Size, ErrMismatch)
+	if err := (Chunk{c.ID, c.Digest, c.Size}).Verify(data); err != nil {
+		return err
 	}
 	if k == nil {
 		d.parts.Payloads.Offer(c.ID, data)

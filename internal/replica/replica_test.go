@@ -94,7 +94,7 @@ func TestRowsMakeAReplica(t *testing.T) {
 	draft := other.Replica().NewDraft()
 	defer draft.Close()
 	add(t, draft, rows, data)
-	if err := draft.Apply(t.Context(), replica.Position{}, at, rows); err != nil {
+	if err := draft.Apply(t.Context(), replica.Position{}, at, rows.Pages()); err != nil {
 		t.Fatal(err)
 	}
 	gotAt, got, gotData := rowsOf(t, other)
@@ -157,7 +157,7 @@ func TestAWrongDraftChangesNothing(t *testing.T) {
 	} {
 		draft := other.Replica().NewDraft()
 		add(t, draft, rows, data)
-		if err := draft.Apply(t.Context(), test.after, at, test.rows); !errors.Is(err, test.want) {
+		if err := draft.Apply(t.Context(), test.after, at, test.rows.Pages()); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", name, err, test.want)
 		}
 		if largest == 0 {
@@ -176,7 +176,7 @@ func TestAWrongDraftChangesNothing(t *testing.T) {
 	if err := draft.Add(t.Context(), rows.Chunks[0], data[rows.Chunks[1].Row]); !errors.Is(err, replica.ErrMismatch) {
 		t.Errorf("other bytes: %v", err)
 	}
-	if err := draft.Apply(t.Context(), replica.Position{}, at, rows); err == nil {
+	if err := draft.Apply(t.Context(), replica.Position{}, at, rows.Pages()); err == nil {
 		t.Error("chunks were applied that nobody added")
 	}
 	draft.Close()
@@ -184,7 +184,7 @@ func TestAWrongDraftChangesNothing(t *testing.T) {
 	draft = other.Replica().NewDraft()
 	defer draft.Close()
 	add(t, draft, rows, data)
-	if err := draft.Apply(t.Context(), replica.Position{}, at, rows); err != nil {
+	if err := draft.Apply(t.Context(), replica.Position{}, at, rows.Pages()); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := other.Info(); err != nil || now.FileSize > largest {
@@ -286,7 +286,7 @@ func TestWhoMayOnlyReadCannotApply(t *testing.T) {
 	db := open(t, path, nil)
 	beside := open(t, path, &stardust.Options{ReadOnly: true})
 	rows := new(replica.Rows)
-	if err := beside.Replica().NewDraft().Apply(t.Context(), replica.Position{}, replica.Position{}, rows); !errors.Is(err, stardust.StatusUnavailable) {
+	if err := beside.Replica().NewDraft().Apply(t.Context(), replica.Position{}, replica.Position{}, rows.Pages()); !errors.Is(err, stardust.StatusUnavailable) {
 		t.Errorf("read-only: %v", err)
 	}
 	if err := beside.Replica().SetOrigin(t.Context(), replica.Origin{}); !errors.Is(err, stardust.StatusUnavailable) {
@@ -297,7 +297,7 @@ func TestWhoMayOnlyReadCannotApply(t *testing.T) {
 	if _, err := r.Position(t.Context()); !errors.Is(err, stardust.StatusClosed) {
 		t.Errorf("closed: %v", err)
 	}
-	if err := r.NewDraft().Apply(t.Context(), replica.Position{}, replica.Position{}, rows); !errors.Is(err, stardust.StatusClosed) {
+	if err := r.NewDraft().Apply(t.Context(), replica.Position{}, replica.Position{}, rows.Pages()); !errors.Is(err, stardust.StatusClosed) {
 		t.Errorf("closed: %v", err)
 	}
 }

@@ -13,23 +13,21 @@ import (
 
 // verify compares the payloads of rows with the bytes of their chunks, which are
 // in the draft or in the database.
-func (t *Draft) verify(ctx context.Context, rows *Rows) error {
-	fresh := make(map[int64]Chunk, len(rows.Chunks))
-	for _, c := range rows.Chunks {
-		fresh[c.Row] = c
-	}
-	for i := range rows.Payloads {
-		if err := t.verifyPayload(ctx, &rows.Payloads[i], fresh); err != nil {
-			return err
+func (t *Draft) verify(ctx context.Context, rows *Pages) error {
+	return rows.Each(func(page *Rows) error {
+		for i := range page.Payloads {
+			if err := t.verifyPayload(ctx, &page.Payloads[i], rows); err != nil {
+				return err
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
-func (t *Draft) verifyPayload(ctx context.Context, p *Payload, fresh map[int64]Chunk) error {
+func (t *Draft) verifyPayload(ctx context.Context, p *Payload, rows *Pages) error {
 	sum := sha256.New()
 	for _, e := range p.Entries {
-		c, ok := fresh[e.Chunk]
+		c, ok := rows.Chunk(e.Chunk)
 		if !ok {
 			var err error
 			if c, err = t.db.chunk(ctx, e.Chunk); err != nil {
@@ -48,7 +46,7 @@ func (t *Draft) verifyPayload(ctx context.Context, p *Payload, fresh map[int64]C
 		if t.partial {
 			continue
 		}
-		if err := t.hash(ctx, sum, c, ok); err != nil {
+		if err := t.hash(ctx, sum, c); err != nil {
 			return err
 		}
 	}
@@ -59,16 +57,16 @@ func (t *Draft) verifyPayload(ctx context.Context, p *Payload, fresh map[int64]C
 }
 
 // hash writes a chunk's verified bytes to a hash.
-func (t *Draft) hash(ctx context.Context, sum hash.Hash, c Chunk, fresh bool) error {
+func (t *Draft) hash(ctx context.Context, sum hash.Hash, c Chunk) error {
 	data, release, err := t.buffer(ctx, c.Size)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if fresh {
-		t.mu.Lock()
-		location := t.records[c.Row]
-		t.mu.Unlock()
+	t.mu.Lock()
+	location, added := t.records[c.Row]
+	t.mu.Unlock()
+	if added {
 		err = t.db.readRecord(ctx, location, c.Digest, data)
 	} else {
 		err = t.db.ReadChunk(ctx, c.Row, data)

@@ -55,8 +55,11 @@ func (s Status) Error() string { return s.String() }
 
 // The codes that match fs.ErrExist.
 const (
-	CodeNameTaken = "name_taken"
-	CodeOtherKind = "other_kind"
+	CodeNameTaken   = "name_taken"
+	CodeOtherKind   = "other_kind"
+	CodeKeyRequired = "key_required"
+	CodeForgotten   = "forgotten"
+	CodeNotLocal    = "not_local"
 )
 
 // Error is a failure with its status.

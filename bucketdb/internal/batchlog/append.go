@@ -21,6 +21,8 @@ type RetryFunc func(ctx context.Context, attempt int) bool
 // that another batch has its number. The store may have written the batch whatever it
 // answered, so unless it reported success, Append reads the batch back. After ErrUnknown
 // the batch may be in the log; after any other error it never will be. again may be nil.
+//
+// Rule 1: the PUT is create-only, so the store decides who was first.
 func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc) (bool, error) {
 	late := false // one that was sent may still arrive
 	for attempt := 0; ; attempt++ {

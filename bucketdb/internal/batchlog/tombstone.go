@@ -56,6 +56,8 @@ func (l *Log) Expire(ctx context.Context, n int64) error {
 }
 
 // PutTombstone is Expire for a batch that was read. It makes the only write without a condition.
+//
+// Rule 3: a batch is overwritten and never deleted, or a delayed PUT could land on its number.
 func (l *Log) PutTombstone(ctx context.Context, t *batch.Tombstone) error {
 	_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)
 	return err

@@ -13,7 +13,8 @@ import (
 
 // Get is objectstore.Store.Get of the plain bytes. A range needs both a start and an end,
 // or it is objectstore.ErrUnsupported. Bytes that Put did not write at that path are
-// damage.Err, from Get or from the body, which yields only authenticated blocks.
+// damage.Err, from Get or from the body, which yields only authenticated blocks. After
+// [damage.Tolerate] it yields all blocks, so that a flipped bit costs only that bit.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	var o objectstore.GetOptions
 	if options != nil {
@@ -34,7 +35,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 	if err != nil {
 		return nil, err
 	}
-	if err := s.open(result, path, asked); err != nil {
+	if err := s.open(result, path, asked, damage.Tolerated(ctx)); err != nil {
 		return nil, errors.Join(s.failed(objectstore.OpGet, path, err), closeBody(result))
 	}
 	return result, nil
@@ -49,7 +50,7 @@ func closeBody(r *objectstore.GetResult) error {
 
 // open converts the result of a request for whole blocks into the result for the
 // requested range.
-func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *objectstore.Range) error {
+func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *objectstore.Range, tolerant bool) error {
 	stored := r.Meta.Size
 	if r.Meta.Size = PlainSize(stored); r.Meta.Size < 0 {
 		return s.authenticationError(path)
@@ -63,7 +64,7 @@ func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *obj
 		return err
 	}
 	r.Body = &decrypter{
-		Closer: r.Body, sealed: r.Body, store: s, path: path,
+		Closer: r.Body, sealed: r.Body, store: s, path: path, tolerant: tolerant,
 		next: uint32(first), last: uint32(blocks(stored, sealedSize) - 1), size: stored,
 		skip: int(start - first*blockSize), left: end - start,
 	}
@@ -78,10 +79,11 @@ func (s *Store) authenticationError(path objectstore.Path) error {
 // decrypter decrypts blocks as they come.
 type decrypter struct {
 	io.Closer
-	sealed io.Reader
-	store  *Store
-	path   objectstore.Path
-	seal   *seal.Seal // of the object; nil before the first block
+	sealed   io.Reader
+	store    *Store
+	path     objectstore.Path
+	seal     *seal.Seal // of the object; nil before the first block
+	tolerant bool       // blocks are not authenticated
 
 	next, last uint32 // numbers of blocks
 	size       int64  // of the whole object, encrypted
@@ -125,15 +127,28 @@ func (b *decrypter) fill() error {
 		}
 		return b.store.failed(objectstore.OpGet, b.path, err)
 	}
-	salt, message := block[:seal.SaltSize], block[seal.SaltSize:]
+	data, err := b.open(block[:seal.SaltSize], block[seal.SaltSize:])
+	if err != nil {
+		return err
+	}
+	b.ready, b.skip = data[min(b.skip, len(data)):], 0
+	b.next++
+	return nil
+}
+
+// open decrypts the next block in place.
+func (b *decrypter) open(salt, message []byte) ([]byte, error) {
+	if b.tolerant {
+		data := message[:seal.SaltSize+len(message)-seal.Overhead]
+		b.store.cipher.At(salt).Decrypt(data, message, b.next)
+		return data, nil
+	}
 	if b.seal == nil {
 		b.seal = b.store.cipher.At(salt)
 	}
 	data, err := b.seal.Open(message[:0], message, b.next, blockContext(b.path, b.next == b.last))
 	if err != nil || string(salt) != string(b.seal.Salt()) {
-		return b.store.authenticationError(b.path)
+		return nil, b.store.authenticationError(b.path)
 	}
-	b.ready, b.skip = data[min(b.skip, len(data)):], 0
-	b.next++
-	return nil
+	return data, nil
 }

@@ -3,6 +3,7 @@
 package damage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -14,3 +15,14 @@ var Err = errors.New("the database in the bucket is damaged")
 func Errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{Err}, args...)...)
 }
+
+type tolerateKey struct{}
+
+// Tolerate returns a context in which a read returns what is left of a damaged object, and does
+// not fail. It is only for callers that compare all that they read with digests.
+func Tolerate(ctx context.Context) context.Context {
+	return context.WithValue(ctx, tolerateKey{}, true)
+}
+
+// Tolerated reports whether a context comes from Tolerate.
+func Tolerated(ctx context.Context) bool { return ctx.Value(tolerateKey{}) != nil }

@@ -1,0 +1,151 @@
+package bucket
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// ReadGenesis reads the object that begins the database, or its spare. If that is not there, it
+// returns ErrNoDatabase.
+func ReadGenesis(ctx context.Context, store objectstore.Store, path objectstore.Path) (batch.Genesis, error) {
+	data, _, err := objectstore.ReadAll(ctx, store, path)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return batch.Genesis{}, fmt.Errorf("%w: %s has no object %q", ErrNoDatabase, store, path)
+	}
+	if err != nil {
+		return batch.Genesis{}, err
+	}
+	g, err := batch.DecodeGenesis(data)
+	if err != nil {
+		return g, batchlog.DecodeError(store, path, err)
+	}
+	return g, nil
+}
+
+// Open opens the existing database, or returns ErrNoDatabase.
+func Open(ctx context.Context, store objectstore.Store) (*Bucket, error) {
+	g, err := ReadGenesis(ctx, store, GenesisPath)
+	if err != nil {
+		return nil, err
+	}
+	return OpenAs(store, g)
+}
+
+// OpenAs is Open for a caller that has the first object.
+func OpenAs(store objectstore.Store, g batch.Genesis) (*Bucket, error) {
+	if g.Encrypted() {
+		return nil, &status.Error{
+			Status: status.InvalidArgument, Code: status.CodeKeyRequired,
+			Message: fmt.Sprintf("the database in %s is encrypted; open it with bucketdb.Encrypt", store),
+		}
+	}
+	return New(store, g.Identity), nil
+}
+
+// CheckUnused returns damage if a store whose first object is missing has a log.
+func CheckUnused(ctx context.Context, store objectstore.Store) error {
+	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
+		if err != nil {
+			return err
+		}
+		if _, ok := batchlog.Number(meta.Path); ok {
+			return damage.Errorf("%s has %q but no %q: somebody deleted it", store, meta.Path, GenesisPath)
+		}
+	}
+	return nil
+}
+
+// OpenOrCreate is Open, but creates a database if there is none. It refuses a store that does not
+// honor create-only writes.
+func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error) {
+	b, err := Open(ctx, store)
+	switch {
+	case err == nil:
+		return b, b.CheckCreateOnly(ctx)
+	case !errors.Is(err, ErrNoDatabase):
+		return nil, err
+	}
+	if err := CheckUnused(ctx, store); err != nil {
+		return nil, err
+	}
+	if err := objectstore.ProbeCreate(ctx, store, ""); errors.Is(err, objectstore.ErrUnsupported) {
+		return nil, fmt.Errorf("%w; without them two writers could overwrite each other's commits. Use a store that has them, or copy a backup of the file there", err)
+	} else if err != nil {
+		return nil, err
+	}
+	var g batch.Genesis
+	_, _ = rand.Read(g.Identity[:]) // it never fails
+	err = Create(ctx, store, GenesisPath, objectstore.Bytes(g.Encode()))
+	// Whatever the response, use the stored object: an encrypted store has its own
+	// identity, and another writer may have gotten there first.
+	b, other := Open(ctx, store)
+	switch {
+	case other == nil:
+		_ = Create(ctx, store, SpareGenesisPath, b.Genesis()) // or else the next push or GC does
+		return b, nil
+	case err == nil, errors.Is(other, ErrOtherDatabase):
+		return nil, other
+	}
+	return nil, err
+}
+
+// Genesis returns the first object.
+func (b *Bucket) Genesis() objectstore.Body {
+	return objectstore.Bytes(batch.Genesis{Identity: b.Identity}.Encode())
+}
+
+// CheckCreateOnly creates an object that exists, which must be refused. A store's settings may
+// have changed since the first push. If it replaces the object, the bytes are the same.
+//
+// It begins with the spare of the first object, and so writes that if it is missing.
+func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
+	err := Create(ctx, b.Store, SpareGenesisPath, b.Genesis())
+	if err == nil || errors.Is(err, objectstore.ErrPermissionDenied) && !errors.Is(err, objectstore.ErrLocked) {
+		err = Create(ctx, b.Store, GenesisPath, b.Genesis())
+	}
+	switch {
+	case errors.Is(err, objectstore.ErrAlreadyExists), errors.Is(err, objectstore.ErrLocked):
+		return nil
+	case errors.Is(err, objectstore.ErrPermissionDenied) && b.mayCreate(ctx):
+		return nil
+	case err == nil:
+		return fmt.Errorf("%w: %s overwrote %q on a create-only write; it cannot hold a database",
+			objectstore.ErrUnsupported, b.Store, GenesisPath)
+	}
+	return err
+}
+
+// mayCreate reports whether a new object can be written. Some stores check rights before
+// conditions, and so deny a create-only write of an existing object to whoever may only create.
+func (b *Bucket) mayCreate(ctx context.Context) bool {
+	path := objectstore.Path(ProbePrefix + rand.Text())
+	if err := Create(ctx, b.Store, path, objectstore.Bytes(nil)); err != nil {
+		return false
+	}
+	_ = b.Store.Delete(ctx, path) // or else gc does
+	return true
+}
+
+// Replica is a file that may know where it came from.
+type Replica interface {
+	Origin(ctx context.Context) (o replica.Origin, found bool, err error)
+}
+
+// CheckOrigin refuses the bucket for a replica of another. Both might have the same content, which
+// comparing would show, but a wrong URL is more likely. Pushing to several buckets is normal.
+func (b *Bucket) CheckOrigin(ctx context.Context, file Replica) error {
+	o, found, err := file.Origin(ctx)
+	if err == nil && found && o.Identity != [16]byte{} && o.Identity != b.Identity {
+		err = fmt.Errorf("%w: it replicates %s, from %s, but %s holds %s", ErrOtherDatabase, batch.Identity(o.Identity), o.URL, b.Store, b.Identity)
+	}
+	return err
+}

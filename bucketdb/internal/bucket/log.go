@@ -1,0 +1,163 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/replica"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// ErrTaken says that another batch has the number of the one to be written.
+var ErrTaken = errors.New("somebody else pushed meanwhile")
+
+// Writer appends to the log, for one goroutine.
+type Writer struct {
+	*Bucket
+	// Last is the batch that the next one follows, or nil if that is the first.
+	Last *batchlog.Batch
+	// ID is in each of its batches.
+	ID batch.Nonce
+
+	now    func() time.Time
+	random io.Reader
+}
+
+// NewWriter returns a Writer that takes its times and names from a clock and a source of bytes.
+func (b *Bucket) NewWriter(now func() time.Time, random io.Reader) *Writer {
+	w := &Writer{Bucket: b, now: now, random: random}
+	_, _ = io.ReadFull(random, w.ID[:]) // it never fails
+	return w
+}
+
+// End returns the position after the last batch.
+func (w *Writer) End() replica.Position {
+	if w.Last == nil {
+		return replica.Position{}
+	}
+	return w.Last.After
+}
+
+// Next returns the batch after the last, without any content.
+func (w *Writer) Next() *batch.Batch {
+	next := &batch.Batch{Identity: w.Identity, Number: 1}
+	if w.Last != nil {
+		next = w.Last.Next()
+		next.Identity, next.Previous = w.Identity, w.Last.Sum
+	}
+	next.Writer, next.Time = w.ID, w.now().UTC().Truncate(time.Millisecond)
+	_, _ = io.ReadFull(w.random, next.Nonce[:]) // it never fails
+	return next
+}
+
+// Append writes a batch that Next began, which becomes Last. It returns ErrTaken, or the errors of
+// [batchlog.Log.Append].
+func (w *Writer) Append(ctx context.Context, b *batch.Batch) error {
+	// The log keeps the format that all releases read until a batch needs more.
+	b.Expiring = b.Expiring || b.Removes() || b.Base.Number > 0 || len(b.Moves)+len(b.Retired) > 0
+	data := b.Encode()
+	if len(data) > batch.MaxSize {
+		return fmt.Errorf("batch %d has %d bytes, more than a batch can have: a payload has too many chunks", b.Number, len(data))
+	}
+	ours, err := w.Log.Append(ctx, b.Number, data, w.Again)
+	if err != nil {
+		return err
+	}
+	if !ours {
+		return ErrTaken
+	}
+	w.Last = batchlog.NewBatch(b, data)
+	return nil
+}
+
+// NewPackName returns a name after a horizon, whatever the time is: no batch may introduce another.
+func (w *Writer) NewPackName(horizon int64) (batch.Name, error) {
+	name, err := ulid.New(max(ulid.Timestamp(w.now()), uint64(horizon)+1), w.random)
+	if err != nil {
+		err = fmt.Errorf("name a pack: %w", err)
+	}
+	return batch.Name(name), err
+}
+
+// PutPack writes a pack. Its name is random, so any object with that name is ours, and the pack
+// can be sent again.
+func (b *Bucket) PutPack(ctx context.Context, name batch.Name, data []byte) error {
+	for attempt := 0; ; attempt++ {
+		err := b.tryPack(ctx, PackPath(name), data)
+		if !objectstore.IsTransient(err) || b.Again == nil || !b.Again(ctx, attempt) {
+			return err
+		}
+	}
+}
+
+func (b *Bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte) error {
+	// A driver may repeat a request that has arrived, and a GC may then delete the pack before it is
+	// looked at. It "already exists" and is not found, so it is sent again.
+	for tries := 1; ; tries++ {
+		err := Create(ctx, b.Store, path, objectstore.Bytes(data))
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		meta, other := objectstore.Head(ctx, b.Store, path)
+		switch {
+		case other == nil && meta.Size == int64(len(data)):
+			return nil // the answer was lost
+		case other == nil:
+			return b.WrongSize(path, meta.Size, int64(len(data)))
+		case !errors.Is(other, objectstore.ErrNotFound):
+			return cmp.Or(unlessExists(err), other)
+		case !errors.Is(err, objectstore.ErrAlreadyExists) || tries == maxPackTries:
+			return err
+		}
+	}
+}
+
+// maxPackTries ends the tries at a store that always says both.
+const maxPackTries = 5
+
+func unlessExists(err error) error {
+	if errors.Is(err, objectstore.ErrAlreadyExists) {
+		return nil
+	}
+	return err
+}
+
+// Follows refuses a batch that does not follow another, which is nil for the first.
+//
+// Rule 2: every reader of the log calls this for every batch.
+func (b *Bucket) Follows(last, l *batchlog.Batch) error {
+	if last == nil {
+		last = &batchlog.Batch{Batch: new(batch.Batch)}
+	}
+	wrong := func(format string, args ...any) error {
+		return damage.Errorf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))
+	}
+	end, known := last.After, last.Number == 0 || last.Sum != digest.Digest{}
+	if l.Abandons {
+		end.Chunk = min(end.Chunk, l.Before.Chunk)
+	}
+	switch {
+	case known && l.Previous != last.Sum, l.Before != end:
+		return wrong("does not follow the batch before it: one of the two was replaced")
+	case l.Horizon < last.Horizon:
+		return wrong("moves the horizon backward")
+	case last.Expiring && !l.Expiring, last.Base.Number > 0 && l.Base != last.Base && l.Base.Number <= last.Base.Number:
+		return wrong("does not move the base forward")
+	}
+	for _, pack := range l.Packs {
+		if !pack.Name.InLog() && TimeOf(pack.Name) <= last.Horizon {
+			return wrong("names %q, which lies before the horizon and may be deleted", PackPath(pack.Name))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,337 @@
+// Package collect frees the space that a database in a bucket no longer needs.
+//
+// # The problem
+//
+// Others push, pull and collect at the same time. Any of them may stall for a year or be killed, and
+// any request may arrive late. There is no lock, and no clock can be trusted. A writer's key may be
+// stolen, and must not be able to make a GC destroy the backup at once.
+//
+// # Invariants
+//
+//   - The log says what is about to go before anything does. A GC that stalls after that can only
+//     remove what no later batch may name.
+//   - Nothing is freed that a batch younger than the grace period has given up.
+//   - A base is trusted only once its own batch is a tombstone, which only a GC can write.
+//   - Nothing is removed while something that a clone needs is missing.
+//
+// # Steps
+//
+//  1. Replay the log from the trusted base. The last batch that is old enough may become the new base.
+//  2. List the packs. Choose those to delete, and those to rewrite. A dry run ends here.
+//  3. Write the new packs and the base's snapshot. Commit the moves, the base and the horizon. If
+//     another GC's batch is in the way, begin again.
+//  4. Delete the packs.
+//  5. Write the spare snapshot of the head, and delete the older ones.
+//  6. Turn the batches up to the base into tombstones, the base's own first.
+//  7. Delete the snapshots and bundles that the base has made useless.
+//
+// A log that never forgot has no base and no waste, so only steps 4 and 5 find work.
+package collect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Repack is bucketdb.Repack.
+type Repack int
+
+// The choices of packs to rewrite.
+const (
+	RepackThin Repack = iota
+	RepackAll
+	RepackNone
+)
+
+// Options are those of bucketdb.GC, without defaults.
+type Options struct {
+	Grace    time.Duration
+	DryRun   bool
+	Workers  int
+	Repack   Repack
+	Planned  func(Report)
+	Progress func(written int64)
+	Now      func() time.Time
+	Random   io.Reader
+	PackSize int64 // in bytes
+}
+
+// Report is bucketdb.GCReport.
+type Report struct {
+	Packs, Bytes       int64
+	Young              int64
+	Named              int64
+	Snapshots, Bundles int64
+	Repacked           int64
+	Written            int64
+	Batches, LogBytes  int64
+	Stay               int64
+	Spared             int64
+	Locked             int64
+}
+
+// errOtherGC says that a plan is out of date.
+var errOtherGC = errors.New("another GC came in between")
+
+// Run collects, and adds what it does to a report.
+func Run(ctx context.Context, b *bucket.Bucket, options *Options, report *Report) error {
+	for {
+		err := b.BesideGC(func() error {
+			c := &collection{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report}
+			return c.run(ctx)
+		})
+		if !errors.Is(err, errOtherGC) {
+			return err
+		}
+	}
+}
+
+// collection is one attempt at a GC.
+type collection struct {
+	*Options
+	bucket *bucket.Bucket
+	log    *bucket.Writer
+	plan   Report
+	report *Report
+	time   time.Time // the store's; zero until it is needed
+
+	// state is that after the last batch read, with the chunks of every state from the base on.
+	state     *bucket.State
+	snapshots []bucket.Snapshot // as listed before the head was read
+	expiry
+
+	named    map[batch.Name]bool      // the packs that stay
+	garbage  map[batch.Name]int64     // sizes of the packs to delete
+	emptied  map[batch.Name]int64     // and of those to delete once they are rewritten
+	steps    []repackStep             // that empty them
+	copies   []objectstore.ObjectMeta // snapshots and bundles to delete
+	archived bool                     // a pack could not be read, and that was said
+
+	mu      sync.Mutex // guards report and what follows while objects are removed
+	refusal error      // why the store did not delete an object
+	deleted bool       // it has deleted one
+}
+
+func (c *collection) run(ctx context.Context) error {
+	defer func() { c.snapshot.Close() }()
+	if err := c.makePlan(ctx); err != nil {
+		return err
+	}
+	if c.Planned != nil {
+		c.Planned(c.plan)
+	}
+	if c.DryRun {
+		*c.report = c.plan
+		return nil
+	}
+	c.report.Young, c.report.Spared = c.plan.Young, c.plan.Spared
+	// Rule 9: packs are deleted only after the batches that retire them, and that put the others
+	// behind the horizon, are in the log.
+	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpare, c.sweep, c.deleteCopies}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return c.explainRefusal()
+}
+
+// makePlan reads the log, and works out what goes.
+func (c *collection) makePlan(ctx context.Context) (err error) {
+	if c.snapshots, err = c.bucket.Snapshots(ctx); err != nil {
+		return err
+	}
+	if c.log.Last, err = c.bucket.Head(ctx); err != nil {
+		return err
+	}
+	if err := c.bucket.CheckEnd(ctx, c.log.Last, c.snapshots); err != nil {
+		return err
+	}
+	c.state = c.bucket.Empty()
+	if c.log.Last != nil {
+		if err := c.replay(ctx, c.log.Last); err != nil {
+			return err
+		}
+	}
+	c.named = make(map[batch.Name]bool)
+	maps.Copy(c.named, c.held)
+	for name := range c.state.Packs {
+		c.named[name] = true
+	}
+	maps.DeleteFunc(c.named, func(name batch.Name, _ bool) bool { return name.InLog() })
+	c.planRepack()
+	if err := c.findGarbage(ctx); err != nil {
+		return err
+	}
+	for _, sizes := range []map[batch.Name]int64{c.garbage, c.emptied} {
+		for _, size := range sizes {
+			c.plan.Packs++
+			c.plan.Bytes += size
+		}
+	}
+	c.plan.Named += int64(len(c.named))
+	c.planSweep()
+	return c.planCopies(ctx)
+}
+
+// lastTime is the largest timestamp accepted in a pack name. It is beyond any real
+// clock, and ensures that a horizon always leaves room for later names.
+const lastTime = 1 << 47
+
+// findGarbage lists the packs, and finds those that no batch names and that are old enough.
+func (c *collection) findGarbage(ctx context.Context) error {
+	c.garbage = make(map[batch.Name]int64)
+	listed, ages := make(map[objectstore.Path]int64), make(map[batch.Name]time.Time)
+	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: bucket.PackPrefix}) {
+		if err != nil {
+			return err
+		}
+		listed[meta.Path] = meta.Size
+		name, ok := bucket.PackName(meta.Path)
+		if _, emptied := c.emptied[name]; !ok || c.named[name] || emptied {
+			continue // referenced, or not ours
+		}
+		if bucket.TimeOf(name) >= lastTime {
+			c.plan.Young++
+			continue
+		}
+		c.garbage[name], ages[name] = meta.Size, meta.LastModified
+	}
+	if err := check.RequirePacks(ctx, c.bucket, c.state.State, listed); err != nil {
+		return err
+	}
+	if len(c.garbage) == 0 || c.Grace < 0 {
+		return nil
+	}
+	now, err := c.now(ctx)
+	if err != nil {
+		return err
+	}
+	for name, modified := range ages {
+		if now.Sub(modified) < c.Grace {
+			delete(c.garbage, name)
+			c.plan.Young++
+		}
+	}
+	return nil
+}
+
+// commitPlan writes the new packs and the base.
+func (c *collection) commitPlan(ctx context.Context) error {
+	if c.snapshot != nil {
+		if err := c.bucket.PutSnapshot(ctx, c.snapshot); err != nil {
+			return err
+		}
+		c.report.Written += c.snapshot.Size
+	}
+	moves := new(batch.Batch)
+	for i, step := range c.steps {
+		if err := c.repack(ctx, step, moves); err != nil {
+			return err
+		}
+		if i == len(c.steps)-1 || len(moves.Packs) < batchPacks && len(moves.Moves) < batchMoves {
+			continue
+		}
+		if err := c.commit(ctx, moves, false); err != nil {
+			return err
+		}
+		moves = new(batch.Batch)
+	}
+	if c.snapshot == nil && len(moves.Retired) == 0 {
+		return nil
+	}
+	return c.commit(ctx, moves, true)
+}
+
+// commit writes a batch with the packs, moves and retired packs of another, after whatever others
+// write meanwhile. The last one has the new base, and a horizon for the garbage.
+func (c *collection) commit(ctx context.Context, with *batch.Batch, last bool) error {
+	slices.SortFunc(with.Moves, func(a, b batch.Move) int { return cmp.Compare(a.Row, b.Row) })
+	slices.SortFunc(with.Retired, batch.Name.Compare)
+	for {
+		b := c.log.Next()
+		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
+		if slices.ContainsFunc(b.Packs, func(p batch.PackRef) bool { return bucket.TimeOf(p.Name) <= b.Horizon }) {
+			return errOtherGC
+		}
+		if last {
+			b.Horizon = c.horizon()
+		}
+		if last && c.snapshot != nil {
+			b.Base = c.base
+		}
+		written, err := c.append(ctx, b)
+		if written {
+			c.report.Repacked += int64(len(b.Retired))
+		}
+		if written || err != nil {
+			return err
+		}
+	}
+}
+
+// commitHorizon makes sure that no later batch references a garbage pack, whatever comes in between.
+func (c *collection) commitHorizon(ctx context.Context) error {
+	for len(c.garbage) > 0 {
+		b := c.log.Next()
+		if c.horizon() == b.Horizon {
+			return nil
+		}
+		b.Horizon = c.horizon()
+		if written, err := c.append(ctx, b); written || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// horizon returns the one after which no batch can reference a pack that is garbage now.
+func (c *collection) horizon() (horizon int64) {
+	if c.log.Last != nil {
+		horizon = c.log.Last.Horizon
+	}
+	for name := range c.garbage {
+		horizon = max(horizon, bucket.TimeOf(name))
+	}
+	return horizon
+}
+
+// append writes a batch. If somebody else's came in between, it reads those, and returns false.
+func (c *collection) append(ctx context.Context, b *batch.Batch) (written bool, err error) {
+	err = c.log.Append(ctx, b)
+	if err == nil {
+		return true, c.state.Take(ctx, c.log.Last)
+	}
+	if !errors.Is(err, bucket.ErrTaken) {
+		return false, err
+	}
+	head, err := c.bucket.Head(ctx)
+	if err != nil || head == nil {
+		return false, err
+	}
+	return false, c.state.Each(ctx, head, func(l *batchlog.Batch) error {
+		if c.log.Last != nil && l.Base != c.log.Last.Base || l.Abandons || len(l.Moves)+len(l.Retired) > 0 {
+			return errOtherGC
+		}
+		c.log.Last = l
+		for _, p := range l.Packs {
+			if !p.Name.InLog() {
+				c.named[p.Name] = true
+				delete(c.garbage, p.Name)
+			}
+		}
+		return c.state.Take(ctx, l)
+	})
+}

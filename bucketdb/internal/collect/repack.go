@@ -1,0 +1,230 @@
+package collect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+const (
+	// Once the packs hold maxWaste percent more than is needed, the thinnest are rewritten until it is
+	// targetWaste. The gap keeps every GC from rewriting one.
+	maxWaste, targetWaste = 15, 5
+	// A pack is tiny at 1/tinyPart of the full size.
+	tinyPart = 8
+	// MaxTiny is how many tiny packs are left as they are. More are merged.
+	MaxTiny = 4
+	// A new pack has at most about packChunks chunks. A batch has about batchPacks new packs, or
+	// batchMoves moves.
+	packChunks, batchPacks, batchMoves = 1 << 17, 4, 1 << 17
+)
+
+// source is a pack that may be rewritten.
+type source struct {
+	*batch.PackUse
+	waste int64 // bytes that a pack of its chunks alone would save
+}
+
+// repackStep is the packs that one new pack takes the place of. Only that pack is in memory.
+type repackStep []*source
+
+// planRepack chooses the packs to rewrite, and divides them into steps.
+func (c *collection) planRepack() {
+	c.emptied = make(map[batch.Name]int64)
+	if !c.expiring {
+		return
+	}
+	var step repackStep
+	size, chunks := int64(0), 0
+	sources := c.choosePacks()
+	for i, s := range sources {
+		if !s.Name.InLog() {
+			c.emptied[s.Name] = s.Size
+			delete(c.named, s.Name)
+		}
+		step = append(step, s)
+		size += s.Size - s.waste
+		chunks += len(s.Rows)
+		if size < c.PackSize*3/4 && chunks < packChunks && i < len(sources)-1 {
+			continue
+		}
+		if chunks > 0 {
+			c.plan.Named++
+			c.plan.Written += batch.PackSize(c.chunksOf(step))
+		}
+		c.steps = append(c.steps, step)
+		step, size, chunks = nil, 0, 0
+	}
+	c.plan.Repacked = int64(len(sources))
+}
+
+// chunksOf returns the chunks of a step, in the order of its new pack.
+func (c *collection) chunksOf(step repackStep) (chunks []batch.Chunk) {
+	for _, s := range step {
+		chunks = append(chunks, c.state.ChunksIn(s.PackUse)...)
+	}
+	return chunks
+}
+
+// choosePacks returns the packs to empty, by their first chunks.
+func (c *collection) choosePacks() []*source {
+	var empty, chosen, others []*source
+	erases := c.Repack == RepackAll || c.purged && c.Repack != RepackNone
+	for _, use := range c.state.PackUses() {
+		s := &source{use, use.Size}
+		if len(use.Rows) > 0 {
+			s.waste = max(0, use.Size-batch.PackSize(c.state.ChunksIn(use)))
+		}
+		n, inLog := s.Name.LogNumber()
+		switch {
+		case len(s.Rows) == 0: // a GC that spared a forget has filled it with what the base has dropped
+			if !inLog && !c.held[s.Name] {
+				empty = append(empty, s)
+			}
+		case inLog && n <= c.base.Number: // its batch is about to become a tombstone
+			chosen = append(chosen, s)
+		case c.held[s.Name]:
+		case erases && s.waste > 0:
+			chosen = append(chosen, s)
+		case !inLog:
+			others = append(others, s)
+		}
+	}
+	if c.Repack != RepackNone {
+		chosen = append(chosen, c.thinAndTiny(others, len(chosen) > 0)...)
+	} else if c.purged && slices.ContainsFunc(others, func(s *source) bool { return s.waste > 0 }) {
+		c.bucket.Tell(errors.New("purged content may stay in packs, since none is rewritten; gc --repack all erases it"))
+	}
+	slices.SortFunc(chosen, func(a, b *source) int { return cmp.Compare(a.Rows[0], b.Rows[0]) })
+	return append(empty, chosen...)
+}
+
+// thinAndTiny returns the packs that are worth rewriting. more says that others are rewritten anyway.
+func (c *collection) thinAndTiny(packs []*source, more bool) (chosen []*source) {
+	var needed, waste int64
+	for _, s := range packs {
+		needed += s.Size - s.waste
+		waste += s.waste
+	}
+	slices.SortStableFunc(packs, func(a, b *source) int {
+		return cmp.Compare(float64(b.waste)/float64(b.Size), float64(a.waste)/float64(a.Size))
+	})
+	for thin := 100*waste > maxWaste*needed; thin && 100*waste > targetWaste*needed; packs = packs[1:] {
+		chosen = append(chosen, packs[0])
+		waste -= packs[0].waste
+	}
+	tiny := slices.DeleteFunc(packs, func(s *source) bool { return s.Size >= c.PackSize/tinyPart })
+	count := len(tiny)
+	if more || len(chosen) > 0 {
+		count++ // what is chosen may become one more
+	}
+	if count > MaxTiny {
+		chosen = append(chosen, tiny...)
+	}
+	return chosen
+}
+
+// errUnreadable says that some sources of a step cannot be read, and stay as they are.
+var errUnreadable = errors.New("packs cannot be read")
+
+// repack writes the pack of a step, and adds it to a batch with its moves and retired packs.
+func (c *collection) repack(ctx context.Context, step repackStep, b *batch.Batch) (err error) {
+	var data []byte
+	var places []batch.Place
+	chunks := c.chunksOf(step)
+	for len(chunks) > 0 {
+		data, places, err = batch.Repack(chunks, func(stored [][]byte) (err error) {
+			step, err = c.readSources(ctx, step, chunks, stored)
+			return err
+		})
+		if !errors.Is(err, errUnreadable) {
+			break
+		}
+		chunks, err = c.chunksOf(step), nil
+	}
+	for _, s := range step {
+		b.Retired = append(b.Retired, s.Name)
+	}
+	if err != nil || len(chunks) == 0 {
+		return err
+	}
+	// The name is after the garbage too, which the same batch may put behind the horizon.
+	name, err := c.log.NewPackName(c.horizon())
+	if err == nil {
+		err = c.bucket.PutPack(ctx, name, data)
+	}
+	if err != nil {
+		return err
+	}
+	for i, place := range places {
+		place.Pack = len(b.Packs)
+		b.Moves = append(b.Moves, batch.Move{Row: chunks[i].Row, Place: place})
+	}
+	b.Packs = append(b.Packs, batch.PackRef{Name: name, Size: int64(len(data))})
+	c.named[name] = true
+	c.report.Written += int64(len(data))
+	if c.Progress != nil {
+		c.Progress(c.report.Written)
+	}
+	return nil
+}
+
+// readSources copies the stored bytes of a step's chunks. Every chunk is verified on the way, since
+// its old pack is deleted. With errUnreadable it returns the sources that are left.
+func (c *collection) readSources(ctx context.Context, step repackStep, chunks []batch.Chunk, stored [][]byte) (repackStep, error) {
+	compressor, err := batch.NewCompressor()
+	if err != nil {
+		return step, err
+	}
+	defer compressor.Close()
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(c.Workers)
+	refusals := make([]error, len(step))
+	for i, s := range step {
+		request, into := bucket.Request{Pack: s.PackRef, Chunks: chunks[:len(s.Rows)]}, stored[:len(s.Rows)]
+		chunks, stored = chunks[len(s.Rows):], stored[len(s.Rows):]
+		if len(s.Rows) == 0 {
+			continue
+		}
+		group.Go(func() error {
+			err := c.bucket.Read(ctx, &request, compressor, func(chunk *batch.Chunk, bytes, data []byte) error {
+				copy(into[len(into)-len(request.Chunks)], bytes)
+				return chunk.Verify(data)
+			})
+			if errors.Is(err, objectstore.ErrArchived) && !s.Name.InLog() {
+				refusals[i], err = err, nil
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil || cmp.Or(refusals...) == nil {
+		return step, err
+	}
+	var left repackStep
+	for i, s := range step {
+		if refusals[i] == nil {
+			left = append(left, s)
+		} else {
+			c.keepArchived(s, refusals[i])
+		}
+	}
+	return left, errUnreadable
+}
+
+// keepArchived takes a pack that cannot be read out of the plan.
+func (c *collection) keepArchived(s *source, why error) {
+	delete(c.emptied, s.Name)
+	c.named[s.Name] = true
+	if !c.archived {
+		c.bucket.Tell(fmt.Errorf("archived packs keep their waste, purged content too; restore them for gc --repack all, or use --repack none: %w", why))
+	}
+	c.archived = true
+}

@@ -1,0 +1,255 @@
+// Package lazy lets a file hold only a part of its content, and reads the rest from the bucket.
+//
+// # The problem
+//
+// A partial file has all rows, but not the bytes of all chunks. Reads must find those bytes, though
+// GC moves them and tells no replica. And the file must stay within its bound without ever giving up
+// the only copy of a chunk.
+//
+// # Invariants
+//
+//   - A chunk that the file lacks has a place in its tables. The place may be out of date.
+//   - A chunk leaves the file only if the bucket has just confirmed its pack.
+//   - One request serves all readers of a chunk.
+//
+// # Steps
+//
+// A [Fetcher] reads a chunk like this:
+//
+//  1. It joins the request that is under way for the chunk, or starts one that also covers the
+//     chunks near it.
+//  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper.
+//  3. If the pack is gone, it reads the present places from the log, and tries again.
+//
+// A pull calls [LearnPlaces] for the chunks that the file has pushed, and [Fill] or [Trim] to give
+// the file the content that it should have.
+package lazy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// Keep is bucketdb.Keep. A positive one is Read with a bound in bytes.
+type Keep int64
+
+// The settings without a bound.
+const (
+	All   Keep = -1
+	Read  Keep = -2
+	Packs Keep = -3
+)
+
+// These are settings of a file; others are numbers of bytes.
+const (
+	keepRead  = "read"
+	keepPacks = "packs"
+)
+
+// Setting returns what the file stores for it.
+func (k Keep) Setting() string {
+	if k > 0 {
+		return strconv.FormatInt(int64(k), 10)
+	}
+	if k == Packs {
+		return keepPacks
+	}
+	return keepRead
+}
+
+// evictsBy returns confirm if content is to be evicted, and otherwise nil.
+func (k Keep) evictsBy(confirm replica.Confirm) replica.Confirm {
+	if k > 0 {
+		return confirm
+	}
+	return nil
+}
+
+// KeepOf returns a file's Keep setting.
+func KeepOf(ctx context.Context, file *replica.DB) (Keep, error) {
+	setting, partial, err := file.Keep(ctx)
+	if err != nil || !partial {
+		return All, err
+	}
+	if most, err := strconv.ParseInt(setting, 10, 64); err == nil && most > 0 {
+		return Keep(most), nil
+	}
+	if setting == keepPacks {
+		return Packs, nil
+	}
+	return Read, nil
+}
+
+// LearnPlaces records where the bucket has the file's chunks up to a row, unless that is known. A
+// push cannot do so, since it only reads the file.
+func LearnPlaces(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch, upTo int64) error {
+	placed, err := lastPlaced(ctx, file, b, head)
+	if err != nil || upTo <= placed {
+		return err
+	}
+	s, err := b.LoadPlaces(ctx, head, placed)
+	if err != nil {
+		return err
+	}
+	var runs []replica.Places
+	err = replica.ChunksOf(ctx, file, placed, upTo).Each(func(own *replica.Chunk) error {
+		if c, found := s.Chunk(own.Row); found && c.Chunk == *own && s.Packs[c.Pack] > 0 {
+			runs = appendPlace(runs, &c, s.Packs[c.Pack])
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return file.PutPlaces(ctx, runs)
+}
+
+// lastPlaced returns the last chunk whose place is known. That is none if its pack is gone: the
+// bucket may have been restored from an older copy and been sent the chunks again.
+func lastPlaced(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch) (int64, error) {
+	last, err := file.LastPlaced(ctx)
+	if err != nil || last == 0 || last > head.After.Chunk {
+		return last, err
+	}
+	there, err := file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: last}})
+	if err == nil {
+		err = confirm(ctx, b, there[0])
+	}
+	if errors.Is(err, replica.ErrNotThere) {
+		return 0, nil
+	}
+	return last, err
+}
+
+// PlacesOf returns the places of the chunks that requests would read. Their rows must ascend.
+func PlacesOf(requests bucket.Requests) (runs []replica.Places) {
+	for _, r := range requests {
+		for i := range r.Chunks {
+			runs = appendPlace(runs, &r.Chunks[i], r.Pack.Size)
+		}
+	}
+	return runs
+}
+
+func appendPlace(runs []replica.Places, c *batch.Chunk, packSize int64) []replica.Places {
+	if len(runs) == 0 || runs[len(runs)-1].Pack != c.Pack {
+		runs = append(runs, replica.Places{Pack: c.Pack, Size: packSize})
+	}
+	run := &runs[len(runs)-1]
+	run.Chunks = append(run.Chunks, placeOf(c))
+	return runs
+}
+
+func placeOf(c *batch.Chunk) replica.Place {
+	return replica.Place{Chunk: c.Row, Offset: c.Offset, Stored: c.Stored, Codec: byte(c.Codec)}
+}
+
+// Locator returns where a state has the chunks of a file.
+func Locator(s *batch.State) replica.Locator {
+	return func(own *catalog.Chunk) (catalog.Location, bool) {
+		c, found := s.Chunk(own.ID)
+		size, there := s.Packs[c.Pack]
+		return catalog.Location{Pack: c.Pack, Size: size, Place: placeOf(&c)}, found && there && c.Digest == own.Digest
+	}
+}
+
+// Trim evicts content until the file is within its bound.
+func Trim(ctx context.Context, file *replica.DB, b *bucket.Bucket) error {
+	confirmed := func(asking context.Context, w replica.Whereabouts) error {
+		if err := asking.Err(); err != nil {
+			return err
+		}
+		return confirm(ctx, b, w) // which ends with the caller
+	}
+	var problems []error
+	keeper := file.NewKeeper(confirmed, func(err error) {
+		if errors.Is(err, replica.ErrNotThere) {
+			b.Tell(err) // a push may follow, and mend that
+		} else {
+			problems = append(problems, err)
+		}
+	})
+	keeper.Close() // which makes room
+	return errors.Join(problems...)
+}
+
+// DownloadFunc is bucket.Bucket.Download with the caller's workers and progress.
+type DownloadFunc func(ctx context.Context, requests bucket.Requests, take bucket.TakeFunc) error
+
+// Fill fetches all that a partial file lacks, and makes it an ordinary one.
+func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download DownloadFunc) error {
+	var problems []error
+	keeper := file.NewKeeper(nil, func(err error) { problems = append(problems, err) })
+	err := b.BesideGC(func() error {
+		lost := fetchMissing(ctx, file, keeper, download)
+		if !errors.Is(lost, bucket.ErrPackLost) {
+			return lost
+		}
+		head, err := b.Head(ctx)
+		if err != nil || head == nil {
+			return lost
+		}
+		s, err := b.LoadPlaces(ctx, head, 0)
+		if err != nil {
+			return err
+		}
+		// BesideGC tries again, from where the chunks are now.
+		return cmp.Or(keeper.Flush(ctx), file.Relocate(ctx, Locator(s.State)), lost)
+	})
+	keeper.Close()
+	if err := errors.Join(append(problems, err)...); err != nil {
+		return err
+	}
+	return file.MakeWhole(ctx)
+}
+
+// fillPage is how many missing chunks are asked for at a time.
+const fillPage = 4096
+
+func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper, download DownloadFunc) error {
+	for after := int64(0); ; {
+		missing, err := file.Missing(ctx, after, fillPage)
+		if err != nil || len(missing) == 0 {
+			return err
+		}
+		after = missing[len(missing)-1].Chunk
+		there, err := file.Whereabouts(ctx, missing)
+		if err != nil {
+			return err
+		}
+		chunks, rows, sizes := make([]batch.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[batch.Name]int64)
+		for i := range there {
+			w := &there[i]
+			if w.Places == nil {
+				return damage.Errorf("the location of chunk %v is unknown", w.Chunk.Digest)
+			}
+			chunks[i] = chunkAt(w)
+			rows[w.Chunk.ID] = &w.Chunk
+			sizes[w.Places.Pack] = w.Places.Size
+		}
+		err = download(ctx, bucket.RequestsFor(chunks, sizes), func(c *batch.Chunk, _, data []byte) error {
+			return file.Add(ctx, keeper, rows[c.Row], data)
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// chunkAt returns a chunk whose place is known.
+func chunkAt(w *replica.Whereabouts) batch.Chunk {
+	at, _ := w.Places.Find(w.Chunk.ID)
+	return batch.Chunk{
+		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
+		Pack:  w.Places.Pack, Offset: at.Offset, Stored: at.Stored, Codec: batch.Codec(at.Codec),
+	}
+}

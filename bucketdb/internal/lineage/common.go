@@ -1,0 +1,201 @@
+package lineage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// behindOrDiverged decides the case in which neither side is known to have been in the other's state.
+//
+// Rule 7: the file may take the log's state only if the log has had its last commit, and has its
+// content without a name. It then loses nothing but unlisted chunks and forgets of its own.
+func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
+	rows, err := c.log.Rows(ctx)
+	if err != nil {
+		return err
+	}
+	common, err := c.lastCommon(ctx, rows)
+	if err != nil {
+		return err
+	}
+	r.Order, r.Common, r.Exact = Diverged, common.Transaction, true
+	if common.Transaction < c.local.Transaction {
+		if r.Exact, err = c.isExact(ctx, common.Transaction); err != nil {
+			return err
+		}
+		r.What, err = c.describe(ctx, rows, common.Transaction)
+		return err
+	}
+	if r.What, err = c.ownPayload(ctx, rows, common.Payload); err == nil && r.What == "" {
+		r.Order, r.Reload = Behind, true
+	}
+	return err
+}
+
+// lastCommon returns the last transaction that both sides are known to have had, and a payload up
+// to which they are known to have been equal. Each kind of proof may move the answer forward. Where
+// proof is forgotten, the answer is too early. That is safe: it can only turn "behind" into
+// "diverged", which changes nothing.
+func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (common replica.Position, err error) {
+	marked, err := c.bookmarked(ctx)
+	if err != nil {
+		return common, err
+	}
+	if marked != nil {
+		common = marked.After
+	}
+	// visit reports whether the file had a batch's last commit, and takes note if so.
+	visit := func(l *batchlog.Batch) (bool, error) {
+		had, err := c.hadCommit(ctx, l)
+		if had {
+			common.Transaction = max(common.Transaction, l.After.Transaction)
+		}
+		return had || l.After.Transaction <= common.Transaction, err
+	}
+	// The two may have parted within the first batch that the file has not had.
+	parted, err := batchlog.Search(ctx, c.log.Get, c.head, func(l *batchlog.Batch) (bool, error) {
+		had, err := visit(l)
+		return !had || l.After.Transaction >= c.local.Transaction, err
+	})
+	if err != nil {
+		return common, err
+	}
+	// If the log has had the file's last commit, this batch brought it.
+	level, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= c.local.Transaction })
+	if err != nil {
+		return common, err
+	}
+	if _, err := visit(level); err != nil {
+		return common, err
+	}
+	if was, err := c.contains(ctx, level); err != nil {
+		return common, err
+	} else if was {
+		common.Transaction = max(common.Transaction, level.After.Transaction)
+		common.Payload = max(common.Payload, level.After.Payload)
+	}
+	for _, theirs := range []replica.Reader{rows, recordsOf(level), recordsOf(parted)} {
+		own := replica.RecordsOf(ctx, c.file, common.Transaction, c.local.Transaction)
+		err := replica.Join(own, replica.RecordsOf(ctx, theirs, common.Transaction, c.local.Transaction), func(a, b *replica.Record) {
+			if a != nil && b != nil && sameCommit(a.Bytes, b.Bytes) {
+				common.Transaction = a.ID
+			}
+		})
+		if err != nil {
+			return common, err
+		}
+	}
+	return common, nil
+}
+
+// recordsOf returns the transactions of a batch, which a forget may have taken from the state.
+func recordsOf(l *batchlog.Batch) replica.Reader {
+	s := batch.NewState()
+	for _, r := range l.Rows.Records {
+		s.AddRecord(r)
+	}
+	return s
+}
+
+// sameCommit reports whether two records of one id are the same commit, of which either side may
+// have forgotten some facts. They have the same time, and no fact in which they contradict each
+// other. Clocks that stand still exist, so the time alone would not do.
+func sameCommit(a, b []byte) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
+	one, errOne := catalog.DecodeRecord(a)
+	other, errOther := catalog.DecodeRecord(b)
+	if errOne != nil || errOther != nil || !one.Time.Equal(other.Time) {
+		return false
+	}
+	type about struct {
+		entity    int64
+		attribute string
+	}
+	values := make(map[about]catalog.Value, len(one.Facts))
+	for _, f := range one.Facts {
+		values[about{f.Entity, f.Attribute}] = f.Value
+	}
+	shared := len(one.Facts) == 0 || len(other.Facts) == 0
+	for _, f := range other.Facts {
+		v, both := values[about{f.Entity, f.Attribute}]
+		if both && !v.Equal(&f.Value) {
+			return false
+		}
+		shared = shared || both
+	}
+	return shared
+}
+
+// isExact reports whether the file is known not to have pushed any commit after a common one. Such
+// a push would have written the next batch with a transaction, and ended it with a commit of the file.
+func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
+	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction > common })
+	if err != nil {
+		return false, err
+	}
+	if next.After.Transaction <= common || !c.local.Reaches(next.After.WithoutChunks()) {
+		return true, nil
+	}
+	if had, err := c.hadCommit(ctx, next); err != nil || had {
+		return false, err
+	}
+	// "Not had" counts only if the journal lists all that the file may have forgotten since.
+	removal, err := c.file.RemovalSince(ctx, next.After)
+	return removal != nil, err
+}
+
+// ownPayload describes a payload after a row that the file has without a name and the log lacks,
+// or returns "". The log has had the file's transactions, and so all before what they name.
+func (c *comparison) ownPayload(ctx context.Context, rows replica.Reader, after int64) (what string, err error) {
+	named, err := c.file.LastNamed(ctx)
+	if err != nil {
+		return "", err
+	}
+	after = max(after, named)
+	own, theirs := replica.PayloadsOf(ctx, c.file, after, c.local.Payload), replica.PayloadsOf(ctx, rows, after, c.local.Payload)
+	err = replica.Join(own, theirs, func(own, theirs *replica.Payload) {
+		if own != nil && (theirs == nil || theirs.Digest != own.Digest) {
+			what = fmt.Sprintf("only the file has payload %v, which has no name", own.Digest)
+		}
+	})
+	return what, err
+}
+
+// describe says how the two sides go on after a common transaction.
+func (c *comparison) describe(ctx context.Context, rows replica.Reader, common int64) (string, error) {
+	own, errOwn := c.file.Records(ctx, common, c.local.Transaction, 1)
+	theirs, errTheirs := rows.Records(ctx, common, c.head.After.Transaction, 1)
+	if err := cmp.Or(errOwn, errTheirs); err != nil {
+		return "", err
+	}
+	if len(own) == 0 || len(theirs) == 0 {
+		return fmt.Sprintf("the file is at revision %d, the other side at %d, and each has stored or forgotten something that the other is not known to have",
+			c.local.Transaction, c.head.After.Transaction), nil
+	}
+	return fmt.Sprintf("the file continues with %s, the other side with %s", describeCommit(own[0]), describeCommit(theirs[0])), nil
+}
+
+// describeCommit returns a transaction's number, its time, and the first name in it.
+func describeCommit(r replica.Record) string {
+	t, err := catalog.DecodeRecord(r.Bytes)
+	if err != nil {
+		return fmt.Sprintf("revision %d", r.ID)
+	}
+	text := fmt.Sprintf("revision %d of %s", r.ID, t.Time.Format(time.RFC3339))
+	for i := range t.Facts {
+		if f := &t.Facts[i]; f.Attribute == catalog.AttributeName && f.Value.Kind == catalog.Text {
+			return fmt.Sprintf("%s (%q)", text, f.Value.Bytes)
+		}
+	}
+	return text
+}

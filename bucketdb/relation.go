@@ -1,0 +1,61 @@
+package bucketdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// relation is how a file stands to a bucket from which it has not diverged.
+type relation struct {
+	*lineage.Relation
+	log *bucket.View
+}
+
+// relate compares a file with the bucket. It returns [DivergedError] if they have diverged.
+func relate(ctx context.Context, db database, b *bucket.Bucket) (*relation, error) {
+	b.Near(lineage.BookmarkOf(db, placeOf(b)).Batch)
+	for {
+		head, err := b.Head(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r := &relation{log: b.View(head)}
+		r.Relation, err = lineage.Relate(ctx, db, r.log, placeOf(b))
+		if err == nil && r.Order == lineage.Ahead {
+			return r, nil
+		}
+		// Another process may have forgotten the rows that were being compared.
+		if other := checkForgets(ctx, db, r.Local); !errors.Is(other, errOvertaken) {
+			return r, cmp.Or(err, other, divergence(r.Relation))
+		}
+	}
+}
+
+// divergence returns the error of a relation in which the two have diverged, or nil.
+func divergence(r *lineage.Relation) error {
+	if r.Order != lineage.Diverged {
+		return nil
+	}
+	return &DivergedError{Revision: r.Common, What: r.What, inexact: !r.Exact}
+}
+
+func placeOf(b *bucket.Bucket) uint64 { return lineage.PlaceOf(b.Identity[:]) }
+
+// setBookmark notes that a file has been in the state after a batch, which may be nil. A file that
+// cannot be written does not forget either, so a failure does not matter.
+func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, seen check.Inventory) {
+	if l == nil {
+		return
+	}
+	mark := replica.Bookmark{Place: placeOf(b), State: l.Summary().Fingerprint, Batch: l.Number, PackTime: seen.Time, PackSum: seen.Sum}
+	if old := lineage.BookmarkOf(db, mark.Place); seen != (check.Inventory{}) || old.State != mark.State || old.Batch != mark.Batch {
+		_ = db.SetBookmark(mark)
+	}
+}
