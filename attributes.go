@@ -194,8 +194,8 @@ func (db *DB) replacements(given *Document, file *FileAttributes) ([]commit.Chan
 }
 
 // AttributesToCopy returns what a copy of a node needs as [PutOptions.Attributes] or
-// [NewNode.Attributes]: all that were written to the node, and null for those of
-// docs/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
+// [NewNode.Attributes]: all that were written to the node but the settings of an S3 bucket, and
+// null for those of docs/attributes.md that it lacks. With linked, the copy also joins the node's hard links,
 // as a node that is restored to its own place should. The root has none. The errors are those
 // of [Tree.Attributes].
 func (v Tree) AttributesToCopy(entity int64, linked bool) (*Document, error) {

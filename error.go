@@ -77,7 +77,7 @@ const (
 	// CodeNotEncrypted: the file should be encrypted and is not.
 	CodeNotEncrypted = "not_encrypted"
 	// CodeNewerFormat: a newer Stardust wrote the file.
-	CodeNewerFormat = "newer_format"
+	CodeNewerFormat = status.CodeNewerFormat
 	// CodeLogMissing: the write-ahead log with the latest commits is missing, truncated
 	// or damaged; see Options.AcceptMissingLog.
 	CodeLogMissing = "log_missing"

@@ -122,6 +122,7 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	}
 	pinned, err := v.WithContext(inner).pin()
 	if err == nil {
+		defer v.db.engine.Pin(pinned.at)()
 		err = transfer.WriteTar(inner, exportSource{pinned}, entity, to, preserved(preserve))
 	}
 	return withOp(opExport, end(err))

@@ -15,7 +15,8 @@ import (
 // whose errors it returns.
 //
 // It changes nothing, and returns StatusInvalidArgument, for a version that is current, is a
-// directory's, is shown by a tagged revision, or began with a move.
+// directory's, is shown by a tagged revision, or began with a move; and for one whose path, or
+// that of the version before it, was changed by the move of a directory.
 func (db *DB) ForgetVersions(ctx context.Context, versions []Record) (*ForgetReport, error) {
 	report, err := db.forget(ctx, "forget_versions", ForgetOptions{}, engine.ForgetOptions{Versions: versionIDs(versions)})
 	if err != nil {

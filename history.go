@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -229,6 +230,13 @@ func (h PathHistory) Resolve(path string) (PathHistory, error) {
 		return PathHistory{}, withOp(opPathHistory, err)
 	}
 	return h, nil
+}
+
+// Of returns the part of the history in which one node had the path. What is resolved beneath it
+// is then what that node held while it was there.
+func (h PathHistory) Of(entity int64) PathHistory {
+	h.versions = slices.DeleteFunc(slices.Clone(h.versions), func(v tree.PathVersion) bool { return v.Entity != entity })
+	return h
 }
 
 // Versions returns the versions that have occupied the path, oldest first. If one's

@@ -82,6 +82,8 @@ type ImportOptions struct {
 	// EndsRun says that the import is the last thing that a [DB.Run] does, which saves that
 	// a commit of its own. Outside of one, an import is a run by itself.
 	EndsRun bool
+	// Host is the [RunOptions.Host] of the run that the import makes by itself.
+	Host string
 }
 
 // Import copies a file system's files and directories into a directory of the tree. It

@@ -8,14 +8,20 @@ import (
 
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/retain"
 )
 
 // The pace of [DB.Maintain].
 const (
-	maintainPoll    = 250 * time.Millisecond // between looks for new commits
-	maintainRest    = 4                      // times as long as it worked
-	maintainRetry   = time.Minute            // at most, while something is left or fails
-	maintainWarning = 10 * time.Minute       // between warnings
+	maintainPoll = 250 * time.Millisecond // between looks for new commits
+	// After a pass it rests so many times as long as the pass took.
+	maintainRest        = 400
+	maintainLongestRest = 10 * time.Minute // or the shortest window
+	// If the file has grown by this part since the last pass, it takes only the short rest.
+	maintainGrowth    = 8
+	maintainShortRest = 4
+	maintainRetry     = time.Minute      // at most, while something is in use or fails
+	maintainWarning   = 10 * time.Minute // between warnings
 )
 
 // MaintainOptions are the options of [DB.Maintain] and [DB.Expire]. A nil pointer means the
@@ -23,42 +29,29 @@ const (
 type MaintainOptions struct {
 	// Zone says when a day begins; nil means UTC.
 	Zone *time.Location
-	// Logger is told of Maintain's failures; nil means the database's.
+	// Logger is told what is forgotten, and of Maintain's failures; nil means the database's.
 	Logger *slog.Logger
 }
 
-// Expire applies the stored policy once, if there is one, and gives the space back. Unlike
-// [DB.Forget], it also frees what a released [Scratch] held, and keeps revisions that a
-// listing or an archive is reading. KeepWithin does not count a gap of most of a year between
-// two commits, which a wrong clock may have made.
+// Expire applies the stored policies once, if there are any, logs what went, and gives the space
+// back. Unlike [DB.Forget], it gives a policy without KeepWithin one of [UnattendedWindow]. Of the
+// runs before that window, KeepWithin keeps only those of imports that have stopped.
 //
 // With an upstream it ignores Unnamed, since other writers' uploads may be waiting for their
 // names. It returns the errors of Forget and [DB.Compact].
 func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
-	_, err := db.expire(ctx, orZero(options).Zone, 0)
+	_, err := db.newMaintenance(options).expire(ctx, 0)
 	return err
 }
 
-// expire reports whether it left something that is still in use.
-func (db *DB) expire(ctx context.Context, zone *time.Location, grace time.Duration) (left bool, err error) {
-	err = db.run(ctx, "expire", func(ctx context.Context) error {
-		o, err := db.Retention()
-		if err = cmp.Or(err, db.writable()); err != nil || o == nil {
-			return err
-		}
-		o.Zone = zone
-		if policy := o.policy(); !policy.Empty() {
-			left, err = db.engine.Expire(ctx, engine.ForgetOptions{Policy: policy, Unnamed: o.Unnamed, Grace: grace})
-		}
-		return err
-	})
-	return left, err
-}
-
-// Maintain calls [DB.Expire] whenever something may have expired, for at most a fifth of the
-// time, until ctx ends or the database is closed. Calls under way are not disturbed: a revision
-// stays for a second after the next one, and an upload has half an hour to get its name.
+// Maintain calls [DB.Expire] whenever something may have expired, until ctx ends or the database is
+// closed. Passes follow each other so slowly that they take a small part of the time, but at least
+// every ten minutes, and sooner while the file grows quickly. Calls under way are not disturbed: a
+// revision stays for a second after the next one, and an upload has half an hour to get its name.
 // Failures are logged, at most every ten minutes, and tried again.
+//
+// Meanwhile it keeps 4 MiB of the volume in reserve, so that removing, forgetting and compacting
+// work when the volume is full.
 //
 // It returns nil when it ends, and StatusUnavailable at once on a read-only database.
 func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
@@ -71,24 +64,39 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 		return withOp(op, end(db.writable()))
 	}
 	defer db.engine.Serve()()
-	o := orZero(options)
-	m := maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger)}
+	defer db.engine.Container.KeepReserve()()
+	m := db.newMaintenance(options)
+	m.announces = true
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
-		rest = max(maintainPoll, maintainRest*m.step(ctx))
+		db.engine.Container.FillReserve()
+		rest = max(maintainPoll, maintainShortRest*m.step(ctx))
 	}
 	return end(nil)
 }
 
-// maintenance is one Maintain under way.
+// maintenance is one Maintain or Expire under way.
 type maintenance struct {
-	db   *DB
-	zone *time.Location
-	log  *slog.Logger
+	db        *DB
+	zone      *time.Location
+	log       *slog.Logger
+	announces bool   // it logs each new policy
+	announced string // the last one
 
-	seen   *engine.Activity // before the last pass
-	delay  time.Duration    // until the last pass is repeated without new activity; zero means never
-	ended  time.Time        // of the last pass
-	warned time.Time
+	// Of the last pass:
+	seen   *engine.Activity // before it
+	ended  time.Time
+	stored int64         // the file's use of the disk after it, in bytes
+	rest   time.Duration // until the next may begin
+	retry  time.Duration // until it is repeated for what was in use, or failed; zero means never
+	lasts  time.Duration // until more is due without a commit; zero means never
+
+	blocked int // counts the passes in a row that a reader kept from reusing space
+	warned  time.Time
+}
+
+func (db *DB) newMaintenance(options *MaintainOptions) *maintenance {
+	o := orZero(options)
+	return &maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger).With("path", db.engine.Container.Path())}
 }
 
 // step makes a pass if one is due, and returns how long that took.
@@ -96,46 +104,109 @@ func (m *maintenance) step(ctx context.Context) time.Duration {
 	now := m.db.options.Now
 	began := now()
 	activity, err := m.db.engine.Activity(ctx)
-	if m.seen == nil || *m.seen != activity {
-		m.delay = 0
-	} else if m.delay == 0 || began.Sub(m.ended).Abs() < m.delay {
+	if !m.isDue(activity, began) {
 		return 0
 	}
-	left := false
+	var x engine.Expiry
 	if err == nil {
-		left, err = m.db.expire(ctx, m.zone, engine.Grace)
+		x, err = m.expire(ctx, engine.Grace)
 	}
-	m.seen, m.ended = &activity, now()
-	if left || err != nil {
-		m.delay = min(max(2*m.delay, engine.Grace), maintainRetry)
-	} else {
-		m.delay = 0
+	m.seen, m.ended, m.stored = &activity, now(), m.diskUse()
+	took := min(m.ended.Sub(began), time.Hour) // the clock may have jumped
+	m.plan(&x, took, err != nil)
+	switch {
+	case err != nil && ctx.Err() == nil:
+		m.warn("cannot apply the retention policy", "error", err)
+	case m.blocked > 1:
+		m.warn("forgotten content keeps its space until another process ends a read; it may be stopped")
 	}
-	if err != nil && ctx.Err() == nil {
-		m.warn(err)
-	}
-	return min(m.ended.Sub(began), time.Hour) // the clock may have jumped
+	return took
 }
 
-func (m *maintenance) warn(err error) {
+// isDue reports whether a pass may find something to do, and the rest after the last one is over.
+func (m *maintenance) isDue(activity engine.Activity, now time.Time) bool {
+	if m.seen == nil {
+		return true
+	}
+	waited := now.Sub(m.ended).Abs()
+	passed := func(d time.Duration) bool { return d > 0 && waited >= d }
+	if *m.seen == activity && !passed(m.retry) && !passed(m.lasts) {
+		return false
+	}
+	return waited >= m.rest || m.diskUse()-m.stored > m.stored/maintainGrowth
+}
+
+// plan sets when the next pass is due.
+func (m *maintenance) plan(x *engine.Expiry, took time.Duration, failed bool) {
+	m.rest, m.lasts = 0, 0
+	if x.Choice != nil {
+		m.rest = min(maintainRest*took, maintainLongestRest, x.Rules.ShortestWindow())
+		m.lasts = x.Lasts
+	}
+	if x.InUse || failed {
+		m.retry = min(max(2*m.retry, engine.Grace), maintainRetry)
+	} else {
+		m.retry = 0
+	}
+	if x.Blocked {
+		m.blocked++
+	} else {
+		m.blocked = 0
+	}
+}
+
+func (m *maintenance) diskUse() int64 {
+	_, stored, _ := m.db.engine.Container.Sizes() // without it, only time makes a pass due
+	return stored
+}
+
+// expire makes one pass.
+func (m *maintenance) expire(ctx context.Context, grace time.Duration) (x engine.Expiry, err error) {
+	err = m.db.run(ctx, "expire", func(ctx context.Context) error {
+		rules, err := m.db.storedRules()
+		if err = cmp.Or(err, m.db.writable()); err != nil || rules.Empty() {
+			return err
+		}
+		m.announce(rules)
+		x, err = m.db.engine.Expire(ctx, engine.ForgetOptions{Zone: m.zone, Unnamed: rules.Unnamed, Grace: grace})
+		return err
+	})
+	if x.Gone != nil {
+		m.report(&x)
+	}
+	return x, err
+}
+
+func (m *maintenance) announce(rules retain.Rules) {
+	text := rules.Unattended().String()
+	if m.announces && text != m.announced {
+		m.log.Info("applying the retention policy", "policy", text)
+		m.announced = text
+	}
+}
+
+// report logs what a pass forgot, if anything.
+func (m *maintenance) report(x *engine.Expiry) {
+	var gone []retain.Commit
+	for i, commit := range x.Commits {
+		if x.Reasons[i] == nil {
+			gone = append(gone, commit)
+		}
+	}
+	if len(gone)+len(x.Gone.Payloads)+len(x.Gone.Chunks) == 0 {
+		return
+	}
+	log := m.log.With("policy", x.Rules.Unattended().String(), "revisions", len(gone))
+	if len(gone) > 0 {
+		first, last := gone[0], gone[len(gone)-1]
+		log = log.With("first", first.ID, "firstTime", first.Time, "last", last.ID, "lastTime", last.Time)
+	}
+	log.Info("forgot what the retention policy does not keep", "versions", x.Gone.Versions, "payloads", len(x.Gone.Payloads), "bytes", x.Gone.ChunkBytes)
+}
+
+func (m *maintenance) warn(message string, args ...any) {
 	if m.warned.IsZero() || m.ended.Sub(m.warned).Abs() >= maintainWarning {
-		m.log.Warn("cannot apply the retention policy", "path", m.db.engine.Container.Path(), "error", err)
+		m.log.Warn(message, args...)
 		m.warned = m.ended
 	}
 }
-
-// Scratch holds payloads that are uploaded only to become part of another, such as the parts of
-// a multipart upload. No forget frees them while it holds them. After Release, or once the
-// database was closed, [DB.Expire] frees those that no file names and nobody else uploaded.
-// Its methods may be called concurrently.
-type Scratch struct{ held *engine.Scratch }
-
-// NewScratch returns a scratch that holds nothing yet.
-func (db *DB) NewScratch() Scratch { return Scratch{db.engine.NewScratch()} }
-
-// Context returns a context for [Tree.WithContext]: the scratch holds the uploads that
-// finish with it.
-func (s Scratch) Context(ctx context.Context) context.Context { return s.held.Context(ctx) }
-
-// Release ends the scratch. It may be called again.
-func (s Scratch) Release() { s.held.Release() }

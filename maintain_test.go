@@ -66,6 +66,9 @@ func (x *expiring) publish(ctx context.Context, data []byte) {
 	x.must(err)
 }
 
+// aDayLater moves the clock past the window that a running process leaves.
+func (x *expiring) aDayLater() { x.ahead.Add(int64(stardust.UnattendedWindow + time.Minute)) }
+
 func (x *expiring) expire() { x.Helper(); x.must(x.db.Expire(x.Context(), nil)) }
 
 func (x *expiring) has(data []byte) bool {
@@ -103,6 +106,7 @@ func TestExpireReusesSpaceBesideAnOpenReader(t *testing.T) {
 	defer stream.Close()
 	for i := range byte(12) {
 		x.put("f", seeded(i+1, 1<<20))
+		x.aDayLater()
 		x.expire()
 	}
 	if info, err := x.db.Info(); err != nil || info.FileSize > 6<<20 {
@@ -124,6 +128,7 @@ func TestAnUploadOutlivesTheChunksThatItFound(t *testing.T) {
 	x.must(err)
 	for i := range byte(2) {
 		x.put("f", seeded(i+1, 3<<20))
+		x.aDayLater()
 		x.expire()
 	}
 	_, err = u.Finish()
@@ -143,6 +148,7 @@ func TestExpireFreesWhatAScratchReleased(t *testing.T) {
 	}
 	x.publish(t.Context(), after)
 	x.put("f", named)
+	x.aDayLater()
 	if x.expire(); !x.has(part) || !x.has(old) {
 		t.Fatal("the parts of an upload under way were freed")
 	}
@@ -164,6 +170,7 @@ func TestExpireKeepsWhatAWalkReads(t *testing.T) {
 	for _, err := range x.db.Tree().Walk(0) {
 		x.must(err)
 		x.put("f", []byte("new"))
+		x.aDayLater()
 		if x.expire(); !x.has([]byte("old")) {
 			t.Fatal("the walk's revision expired")
 		}
@@ -183,13 +190,13 @@ func TestExpireDoubtsAClockThatIsYearsAhead(t *testing.T) {
 	}
 	x.ahead.Add(int64(2 * time.Hour))
 	x.put("f", []byte("3"))
-	if x.expire(); x.has([]byte("1")) || x.has([]byte("2")) {
-		t.Error("nothing expires after the jump")
+	if x.expire(); x.has([]byte("1")) || !x.has([]byte("2")) {
+		t.Error("nothing expires after the jump, or the state does that ended just now")
 	}
 }
 
 func TestMaintainSparesAnUploadUntilItsNameIsLate(t *testing.T) {
-	x := newExpiring(t, stardust.ForgetOptions{KeepLast: 1, Unnamed: true})
+	x := newExpiring(t, stardust.ForgetOptions{KeepWithin: time.Nanosecond, Unnamed: true})
 	x.put("f", []byte("1"))
 	x.put("f", []byte("2"))
 	log := x.maintain()
@@ -215,6 +222,7 @@ func TestAPushedFileExpiresToo(t *testing.T) {
 	x.put("f", []byte("1"))
 	x.put("f", []byte("2"))
 	x.must(bucketdb.RecordPush(x.db, "s3://bucket/db"))
+	x.aDayLater()
 	log := x.maintain()
 	x.eventually("the first version go", func() bool { return !x.has([]byte("1")) })
 	if log.String() != "" {

@@ -3,6 +3,7 @@ package stardust
 import (
 	"context"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/ignore"
 )
@@ -15,12 +16,29 @@ type PurgeReport struct {
 	Paths, OtherPaths []string
 	// Shared counts their payloads that stay, because other files have the same content.
 	Shared int64
+	// Remnants lists every payload that stays and has chunks of the purged files.
+	Remnants []Remnant
+}
+
+// Remnant is content of purged files that stays, because another payload has it too.
+type Remnant struct {
+	// Digest is that payload's.
+	Digest Digest `json:"digest"`
+	// Path is that of a file with the payload. It is empty if no file has it; then
+	// [ForgetOptions.Unnamed] frees it, unless an upload is using it.
+	Path string `json:"path,omitempty"`
+	// Revision has that file at Path. It is zero if the file is there now.
+	Revision int64 `json:"revision,omitempty"`
+	// Chunks and Bytes count what the payload has of the purged content.
+	Chunks int64 `json:"chunks"`
+	Bytes  int64 `json:"bytes"`
 }
 
 // Purge is [DB.Forget] that also removes files and directories from every revision, the
 // latest and tagged ones included. Patterns are as in .gitignore, from the root. What ever had
-// a matching path goes with all of its versions, under whatever names. Without a Keep option
-// every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
+// a matching path goes with all of its versions, under whatever names, and with the parts that
+// it was uploaded in. Such paths also leave the marks of runs and the stored policies. Without
+// a Keep option every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
 // a few hundred bytes of memory for each file that the history has.
 //
 // It changes nothing, and returns StatusNotFound, when nothing matches; and StatusInvalidArgument
@@ -41,5 +59,21 @@ func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptio
 	if report.Purge == nil {
 		return nil, withOp(op, notFound("the database is empty"))
 	}
-	return &PurgeReport{*newForgetReport(report), report.Purge.Paths, report.Purge.Others, report.Gone.Shared}, nil
+	purged := &PurgeReport{ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others, Shared: report.Gone.Shared}
+	for _, r := range report.Remnants {
+		purged.Remnants = append(purged.Remnants, Remnant(r))
+	}
+	return purged, nil
+}
+
+// LastPurge returns the revision of the latest purge, or zero if there was none. A program that
+// keeps content of the database elsewhere can tell by it that a missing node was not merely
+// removed. It returns StatusClosed after Close.
+func (db *DB) LastPurge() (revision int64, err error) {
+	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
+		note, err := v.Note(catalog.AttributePurge)
+		revision = note.Revision
+		return err
+	})
+	return revision, withOp("last_purge", err)
 }

@@ -8,23 +8,30 @@ import (
 	"github.com/stardustdb/stardust/internal/retain"
 )
 
-// ForgetOptions select the revisions that [DB.Forget] keeps: those matched by any
-// option, tagged revisions, and the latest. The rules count finished runs (see [DB.Run]) and
-// commits that stand alone, in all and for each destination; of a run they keep the last
-// revision. Each count keeps that many, or all if it is negative, and the oldest while it has
-// room. Revisions that only set or removed a tag are not counted.
+// ForgetOptions select the revisions that [DB.Forget] keeps; docs/retention.md has the rules.
+// They count finished runs (see [DB.Run]) and commits that stand alone, in the order of their
+// times: all together, and again each [Series] by itself. Of a run they keep the last revision.
+// Each count keeps that many, or all if it is negative, and the oldest while it has room.
+// Revisions that only set or removed a tag are not counted.
+//
+// A policy that is stored for a path holds there in place of these rules.
 type ForgetOptions struct {
 	KeepLast int // the newest revisions
 	// These keep the newest revision in each of the most recent hours, days, weeks
 	// (starting on Monday), months and years that have a revision.
 	KeepHourly, KeepDaily, KeepWeekly, KeepMonthly, KeepYearly int
-	// KeepWithin keeps revisions that are at most this much older than the latest one.
-	// If the latest is dated in the future, age is measured from now.
+	// KeepWithin keeps every state that was current at some moment of this much time before
+	// now. It also keeps the runs that are at most this much older than the latest one. A gap
+	// of more than 300 days, which a wrong clock may have made, does not count.
 	KeepWithin time.Duration
+	// In, if not empty, limits the rules to the runs that import or put to this path, or beneath
+	// it. All other revisions stay.
+	In string
+	// Stored applies the stored policies if no Keep option is set.
+	Stored bool
 	// Zone says when a day begins; nil means UTC.
 	Zone *time.Location
-	// Unnamed also frees the payloads that no file ever named, such as the parts of S3
-	// multipart uploads, which would keep a forgotten object's chunks. Set it only if
+	// Unnamed also frees the payloads that no file ever named. Set it only if
 	// no program finds payloads by digest alone. An upload that has finished but has
 	// no name yet is freed, too: naming it then fails with CodeUnpublished. Without
 	// any of the rules above, every revision is kept.
@@ -35,6 +42,9 @@ type ForgetOptions struct {
 	// Grace also keeps each revision until another has followed it for this long, so that
 	// reads under way in a running program can finish. It is no rule by itself.
 	Grace time.Duration
+	// Detach also makes the file forget its origin and the places that it was pushed to, so
+	// that nothing stays for their sake. A file with a part of the content keeps its origin.
+	Detach bool
 	// DryRun only reports what would be forgotten. It works on a read-only database,
 	// too.
 	DryRun bool
@@ -43,9 +53,12 @@ type ForgetOptions struct {
 func (o *ForgetOptions) policy() retain.Policy {
 	return retain.Policy{
 		Last: o.KeepLast, Hourly: o.KeepHourly, Daily: o.KeepDaily, Weekly: o.KeepWeekly,
-		Monthly: o.KeepMonthly, Yearly: o.KeepYearly, Within: o.KeepWithin, Zone: o.Zone,
+		Monthly: o.KeepMonthly, Yearly: o.KeepYearly, Within: o.KeepWithin,
 	}
 }
+
+// Rule lists the Keep options for people, as in "daily 7, within 36h".
+func (o *ForgetOptions) Rule() string { return o.policy().String() }
 
 // ForgetReport says what a forget did, or would do.
 type ForgetReport struct {
@@ -53,6 +66,8 @@ type ForgetReport struct {
 	Revisions []RetainedRevision
 	// Kept and Forgotten count the revisions kept and forgotten.
 	Kept, Forgotten int64
+	// Series lists each job, with the rule that was applied to it.
+	Series []Series
 
 	Versions     int64 // file and directory versions removed
 	Payloads     int64 // that go
@@ -68,16 +83,21 @@ type RetainedRevision struct {
 	ID   int64
 	Time time.Time
 	// Reasons are the rules that keep it: last, hourly, daily, weekly, monthly, yearly,
-	// within, oldest, recent, latest, tag and a name, unchanged if it has the tree of the kept revision
-	// before it, or all if no rule was given. It is empty if the revision is forgotten.
+	// within, oldest, recent, latest, tag and a name, being read, shared with a replica, the reason
+	// of [DB.KeepNeeded], unchanged if it has the tree of the kept revision before it, or all if no
+	// rule applies. It is empty if the revision is forgotten.
 	Reasons []string
 }
 
 // Forget permanently drops the revisions that the options do not keep. It removes the
 // file and directory versions that no kept revision shows, the payloads that only those
 // versions referenced, and their unshared chunks. Payloads that no file ever referenced
-// are kept unless Unnamed is set. The latest state and its revisions do not change, nor
-// does the content of any kept revision.
+// are kept unless Unnamed is set, or a released [Scratch] held them. The latest state and
+// its revisions do not change, nor does the content of any kept revision.
+//
+// Whatever the options say, it keeps the latest revision, tagged ones, those that a reader
+// in any process is using (see [Snapshot.Pin]), those of [DB.KeepNeeded], and the last one
+// that the file shared with each of its replicas.
 //
 // Reading a forgotten revision returns StatusNotFound and CodeForgotten.
 // [DB.Transactions] yields what is left of the log: the kept transactions, and those
@@ -102,12 +122,17 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 
 // forget adds a caller's options to the engine's, and runs it.
 func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (report *engine.ForgetReport, err error) {
-	with.Policy, with.Unnamed, with.Grace, with.DryRun = o.policy(), o.Unnamed, o.Grace, o.DryRun
+	with.Policy, with.Stored, with.Zone = o.policy(), o.Stored, o.Zone
+	with.Unnamed, with.Grace, with.Detach, with.DryRun = o.Unnamed, o.Grace, o.Detach, o.DryRun
 	if o.Revision != 0 {
 		with.Revisions = []int64{o.Revision}
 	}
-	if with.Policy.Empty() && !o.Unnamed && o.Revision == 0 && with.Purge == nil && with.Versions == nil || o.KeepWithin < 0 {
+	selects := !with.Policy.Empty() || o.Stored || o.Unnamed || o.Revision != 0 || with.Purge != nil || with.Versions != nil
+	if !selects || o.KeepWithin < 0 {
 		return nil, withOp(op, errKeepsNothing())
+	}
+	if with.In, err = o.in(); err != nil {
+		return nil, withOp(op, err)
 	}
 	err = db.run(ctx, op, func(ctx context.Context) (err error) {
 		if !o.DryRun {
@@ -121,6 +146,14 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 	return report, err
 }
 
+// in returns In in the form that runs record, or nothing.
+func (o *ForgetOptions) in() (string, error) {
+	if o.In == "" {
+		return "", nil
+	}
+	return runPath("In", o.In)
+}
+
 func errKeepsNothing() error {
 	return invalid("the options keep nothing; set KeepLast to 1 to keep only the latest revision")
 }
@@ -130,77 +163,15 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 	r := &ForgetReport{
 		Versions: gone.Versions, Payloads: int64(len(gone.Payloads)), PayloadBytes: gone.PayloadBytes,
 		Chunks: int64(len(gone.Chunks)), ChunkBytes: gone.ChunkBytes,
-		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes,
+		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series),
 	}
-	for _, revision := range from.Revisions {
-		r.Revisions = append(r.Revisions, RetainedRevision(revision))
-		if revision.Reasons != nil {
+	for i, commit := range from.Commits {
+		r.Revisions = append(r.Revisions, RetainedRevision{commit.ID, commit.Time, from.Reasons[i]})
+		if from.Reasons[i] != nil {
 			r.Kept++
 		} else {
 			r.Forgotten++
 		}
 	}
 	return r
-}
-
-// CompactOptions are the options of [DB.Compact]. A nil pointer means the zero
-// value.
-type CompactOptions struct {
-	// Progress, when not nil, is called now and then, one call at a time.
-	Progress func(CompactProgress)
-	// Quick gives space back, but does not erase the bytes of forgotten content and names that
-	// share a page with others, which takes rewriting the tables.
-	Quick bool
-}
-
-// CompactProgress says how many bytes of free space were examined. TotalBytes grows when
-// rewriting the tables frees more.
-type CompactProgress struct{ Bytes, TotalBytes int64 }
-
-// CompactReport says what a compaction did.
-type CompactReport struct {
-	// SizeBefore and SizeAfter are the file's size, StoredBefore and StoredAfter its
-	// disk usage, in bytes.
-	SizeBefore, SizeAfter     int64
-	StoredBefore, StoredAfter int64
-	// FreeBytes is the free space within the file. It is held in holes, which use no
-	// disk space, except for pieces smaller than a 4096-byte page.
-	FreeBytes int64
-	// Holes says that the file system can make holes. Where it cannot, only the
-	// end of the file was given back.
-	Holes bool
-	// Tables says that the tables were rewritten without their free pages.
-	Tables bool
-	// Waiting reports that work may be left for the next compaction: a reader was
-	// holding the log, or reading forgotten content.
-	Waiting bool
-}
-
-// Compact gives the file's free space back to the file system, while others read and
-// write. It converts tables written by older versions to the smaller format (which
-// those versions then reject as newer_format), rewrites tables with many free pages,
-// cuts free space off the end of the file, and turns the rest into holes. Chunks stay
-// where they are. Space that Forget freed in this session is given back, too, unless a
-// reader is holding the log. Unless the report says Waiting, no byte of forgotten content or
-// names is left in the file afterwards.
-//
-// Other writes wait while tables are rewritten, about a second for 100 MB, and only
-// briefly otherwise. It can be stopped and restarted at any time.
-//
-// It returns StatusConflict while the database holds writes, StatusUnavailable on
-// a read-only database, StatusIO when the disk fails or is full, StatusCanceled when
-// ctx ends first, and StatusClosed.
-func (db *DB) Compact(ctx context.Context, options *CompactOptions) (*CompactReport, error) {
-	progress := callback(orZero(options).Progress, func(p engine.CompactProgress) CompactProgress { return CompactProgress(p) })
-	var report engine.CompactReport
-	err := db.run(ctx, "compact", func(ctx context.Context) (err error) {
-		if err = db.writable(); err == nil {
-			report, err = db.engine.Compact(ctx, orZero(options).Quick, progress)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return (*CompactReport)(&report), nil
 }

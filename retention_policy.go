@@ -4,74 +4,140 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// storedPolicy is the value of tree.AttributePolicy.
-type storedPolicy struct {
-	Last    int           `json:"last,omitempty"`
-	Hourly  int           `json:"hourly,omitempty"`
-	Daily   int           `json:"daily,omitempty"`
-	Weekly  int           `json:"weekly,omitempty"`
-	Monthly int           `json:"monthly,omitempty"`
-	Yearly  int           `json:"yearly,omitempty"`
-	Within  time.Duration `json:"within,omitempty"`
-	Unnamed bool          `json:"unnamed,omitempty"`
-}
+// UnattendedWindow is the KeepWithin of a stored policy that has none, when [DB.Expire] or
+// [DB.Maintain] applies it. So the work of today can always be undone.
+const UnattendedWindow = retain.UnattendedWindow
 
 // SetRetention stores a retention policy in the history, as a tag is, so that clones and
-// backups have it. It stores the Keep options and Unnamed; nil removes the policy. It forgets
-// nothing, and makes no commit if the policy is the same.
+// backups have it. It stores the Keep options and Unnamed. With In, the policy overrides the
+// general one at and beneath that path. The policies of other paths stay. Nil removes all
+// policies. It forgets nothing, and makes no commit if nothing changes.
 //
-// It returns StatusInvalidArgument for options without a rule, and the errors of a commit.
+// It returns StatusInvalidArgument for options without a rule, or with both In and Unnamed; the
+// errors of [DB.Retention], unless the options are nil; and those of a commit.
 func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
 	const op = "set_retention"
-	var value []byte
-	if o := options; o != nil {
-		if policy := o.policy(); policy.Empty() || o.KeepWithin < 0 {
-			return withOp(op, errKeepsNothing())
-		}
-		value, _ = json.Marshal(storedPolicy{o.KeepLast, o.KeepHourly, o.KeepDaily, o.KeepWeekly, o.KeepMonthly, o.KeepYearly, o.KeepWithin, o.Unnamed}) // numbers only
+	if options == nil {
+		return withOp(op, db.storeRules(ctx, func(*catalog.View) (retain.Rules, error) { return retain.Rules{}, nil }))
 	}
-	if err := db.writable(); err != nil {
+	policy := options.policy()
+	in, err := options.in()
+	switch {
+	case err != nil:
+		return withOp(op, err)
+	case policy.Empty() || options.KeepWithin < 0:
+		return withOp(op, errKeepsNothing())
+	case in != "" && options.Unnamed:
+		return withOp(op, invalid("content without a name has no path, so only the general policy can free it"))
+	}
+	return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+		rules, err := tree.StoredRules(v)
+		if in == "" {
+			return retain.Rules{Policy: policy, Unnamed: options.Unnamed, In: rules.In}, err
+		}
+		if rules.In == nil {
+			rules.In = make(map[string]retain.Policy)
+		}
+		rules.In[in] = policy
+		return rules, err
+	}))
+}
+
+// RemoveRetention removes the policy that is stored for a path, so that the general one holds
+// there again. It returns StatusNotFound if there is none, and the errors of [DB.SetRetention].
+func (db *DB) RemoveRetention(ctx context.Context, in string) error {
+	const op = "remove_retention"
+	in, err := runPath("in", in)
+	if err != nil {
 		return withOp(op, err)
 	}
+	return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+		rules, err := tree.StoredRules(v)
+		if _, found := rules.In[in]; err == nil && !found {
+			err = tree.Refuse(tree.Missing, "no policy is stored for %s", tree.Quote(in))
+		}
+		delete(rules.In, in)
+		return rules, err
+	}))
+}
+
+// storeRules commits the rules that a function makes of the latest state.
+func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain.Rules, error)) error {
+	if err := db.writable(); err != nil {
+		return err
+	}
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		old, err := p.Tx().Attribute(catalog.Root, tree.AttributePolicy)
-		if err == nil && !bytes.Equal(old, value) {
+		rules, err := change(&p.Tx().View)
+		if err != nil {
+			return err
+		}
+		var value []byte
+		if !rules.Empty() {
+			if value, err = json.Marshal(rules); err != nil {
+				return err
+			}
+		}
+		old, err := p.Tx().Note(tree.AttributePolicy)
+		if err == nil && !bytes.Equal(old.Value, value) {
 			p.Note(tree.AttributePolicy, value)
 		}
 		return err
 	}})
-	return withOp(op, err)
+	return err
 }
 
-// Retention returns the stored policy as options for [DB.Forget], or nil if there is none.
+// Retention returns the stored general policy as options for [DB.Forget], or nil if there is none.
 // Its Zone is nil: whoever applies it says when a day begins.
 //
 // It returns StatusInvalidArgument with CodeNewerFormat for a policy with a rule that this
 // release does not know, which might keep more; and StatusClosed.
-func (db *DB) Retention() (options *ForgetOptions, err error) {
-	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
-		text, err := v.Attribute(catalog.Root, tree.AttributePolicy)
-		if err != nil || text == nil {
-			return err
-		}
-		var p storedPolicy
-		decoder := json.NewDecoder(bytes.NewReader(text))
-		decoder.DisallowUnknownFields()
-		if err := decoder.Decode(&p); err != nil {
-			return &Error{Status: StatusInvalidArgument, Code: CodeNewerFormat, Message: "the stored retention policy is of a newer release", Err: err}
-		}
-		options = &ForgetOptions{
-			KeepLast: p.Last, KeepHourly: p.Hourly, KeepDaily: p.Daily, KeepWeekly: p.Weekly,
-			KeepMonthly: p.Monthly, KeepYearly: p.Yearly, KeepWithin: p.Within, Unnamed: p.Unnamed,
-		}
-		return nil
+func (db *DB) Retention() (*ForgetOptions, error) {
+	all, err := db.Retentions()
+	if len(all) == 0 || all[0].In != "" {
+		return nil, err
+	}
+	return &all[0], nil
+}
+
+// Retentions returns all stored policies: the general one, if there is one, and then those with
+// In, by path. Its errors are those of [DB.Retention].
+func (db *DB) Retentions() (all []ForgetOptions, err error) {
+	rules, err := db.storedRules()
+	if err != nil {
+		return nil, withOp("retention", err)
+	}
+	if !rules.Policy.Empty() {
+		all = append(all, optionsOf(rules.Policy))
+		all[0].Unnamed = rules.Unnamed
+	}
+	for _, in := range slices.Sorted(maps.Keys(rules.In)) {
+		options := optionsOf(rules.In[in])
+		options.In = in
+		all = append(all, options)
+	}
+	return all, nil
+}
+
+func (db *DB) storedRules() (rules retain.Rules, err error) {
+	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
+		rules, err = tree.StoredRules(v)
+		return err
 	})
-	return options, withOp("retention", err)
+	return rules, err
+}
+
+func optionsOf(p retain.Policy) ForgetOptions {
+	return ForgetOptions{
+		KeepLast: p.Last, KeepHourly: p.Hourly, KeepDaily: p.Daily, KeepWeekly: p.Weekly,
+		KeepMonthly: p.Monthly, KeepYearly: p.Yearly, KeepWithin: p.Within,
+	}
 }

@@ -15,8 +15,8 @@ import (
 // Snapshot reads the tree as it was at one revision, whatever is written later. Since
 // history keeps every version, a snapshot holds no resources: there is nothing to
 // close, and it lasts as long as the database is open. When [DB.Forget] forgets its
-// revision, its reads fail from then on with StatusNotFound and CodeForgotten. It may
-// be used concurrently.
+// revision, its reads fail from then on with StatusNotFound and CodeForgotten;
+// [Snapshot.Pin] prevents that. It may be used concurrently.
 type Snapshot struct {
 	db       *DB
 	revision int64
@@ -201,8 +201,8 @@ func (db *DB) TagRevision(name string) (int64, error) {
 	return tag.Revision, withOp("tags", err)
 }
 
-// RevisionAt returns the last revision that was committed at or before when, according
-// to the writers' clocks. It returns StatusNotFound when there is none, and with
+// RevisionAt returns the revision with the latest time that is not after when, according
+// to the writers' clocks; of several with that time, the last. It returns StatusNotFound when there is none, and with
 // CodeForgotten when it was forgotten; the result is then one of the forgotten revisions
 // between the same two kept ones.
 func (db *DB) RevisionAt(when time.Time) (int64, error) {

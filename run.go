@@ -20,9 +20,15 @@ type RunOptions struct {
 	Command string
 	// Sources say where its files come from, for people.
 	Sources []string
-	// Destinations are the paths in the tree that it brings up to date. Retention counts the
-	// runs into each on their own. A run without any counts as a single commit does.
+	// Destinations are the directories in the tree that it brings up to date. The runs with the
+	// same Host and destination are a [Series]. A run without any counts as a single commit does.
 	Destinations []string
+	// Host names the machine; empty means its host name.
+	Host string
+	// Stepwise says that each commit leaves a whole state, as when files are removed one by one.
+	// The run then counts even if it is cut short, and takes no commit to finish. Runs of this
+	// kind that put to the same path are a Series; of each run, the first 16 paths count.
+	Stepwise bool
 	// Time, if not zero, is the time of its commits, as for a backup that was made earlier.
 	Time time.Time
 }
@@ -44,6 +50,8 @@ type Run struct {
 	Nodes   int64 `json:"nodes"`
 	Bytes   int64 `json:"bytes"`
 	Failed  int64 `json:"failed,omitempty"`
+	// Stepwise is that of [RunOptions]. Each commit of such a run is Finished.
+	Stepwise bool `json:"stepwise,omitempty"`
 }
 
 // maxRunPaths bounds a run's sources and its destinations: each of its commits repeats them.
@@ -83,18 +91,29 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 	if n := max(len(o.Sources), len(o.Destinations)); n > maxRunPaths {
 		return ctx, nil, false, invalid("a run has at most %d sources and destinations, not %d", maxRunPaths, n)
 	}
-	mark := tree.RunMark{Command: o.Command, Sources: o.Sources}
-	mark.Host, _ = os.Hostname() // it is only for people
+	mark := tree.RunMark{Command: o.Command, Sources: o.Sources, Host: o.Host, Stepwise: o.Stepwise}
+	if mark.Host == "" {
+		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
+	}
 	for _, path := range o.Destinations {
-		names, err := tree.SplitPath(path)
+		path, err := runPath("Destinations", path)
 		if err != nil {
-			return ctx, nil, false, tree.Within("Destinations", err)
+			return ctx, nil, false, err
 		}
-		mark.Destinations = append(mark.Destinations, "/"+strings.Join(names, "/"))
+		mark.Destinations = append(mark.Destinations, path)
 	}
 	mark.Destinations = slices.Compact(slices.Sorted(slices.Values(mark.Destinations)))
 	ctx, run = db.engine.Queue.NewRun(ctx, mark, o.Time)
 	return ctx, run, true, nil
+}
+
+// runPath returns the path of an option in the one form that runs and policies record.
+func runPath(option, path string) (string, error) {
+	names, err := tree.SplitPath(path)
+	if err != nil {
+		return "", tree.Within(option, err)
+	}
+	return "/" + strings.Join(names, "/"), nil
 }
 
 // importTarget returns the target of an import into a directory, and the context of its run.
@@ -108,7 +127,7 @@ func (v Tree) importTarget(ctx context.Context, command string, into int64, o *I
 			return ctx, nil, err
 		}
 	}
-	options := RunOptions{Command: command, Destinations: []string{strings.Join(names, "/")}}
+	options := RunOptions{Command: command, Host: o.Host, Destinations: []string{strings.Join(names, "/")}}
 	if o.Source != "" {
 		options.Sources = []string{o.Source}
 	}
@@ -126,7 +145,7 @@ func (t *Transaction) Run() *Run {
 		text, err := d.JSON()
 		m, bad := tree.ParseRunMark(text)
 		if cmp.Or(err, bad) == nil {
-			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed}
+			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise}
 		}
 	}
 	return nil
@@ -139,7 +158,7 @@ type FinishedRun struct {
 }
 
 // FinishedRuns returns the finished runs that were not forgotten, the oldest first. Commits
-// that stand alone are not among them. It returns StatusClosed after Close.
+// that stand alone and stepwise runs are not among them. It returns StatusClosed after Close.
 func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 	err = db.view(context.Background(), catalog.Live, true, func(v *catalog.View) error {
 		rows, err := tree.RunRows(v)
@@ -148,7 +167,7 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 			return err
 		}
 		for _, row := range rows {
-			if row.Finished && !gaps.Has(row.Revision) {
+			if row.Finished && !row.Stepwise && !gaps.Has(row.Revision) {
 				at, _, err := v.Time(row.Revision)
 				if err != nil {
 					return err

@@ -84,7 +84,7 @@ func TestARevisionIsFoundByItsTime(t *testing.T) {
 		now = day(n)
 		revisions[n] = create(t, db, `[{name d`+itoa(int64(n))+`}]`)[0].Revision
 	}
-	for _, test := range []struct{ at, want int }{{6, 6}, {9, 6}, {5, 3}, {3, 3}, {2, 2}} {
+	for _, test := range []struct{ at, want int }{{6, 6}, {9, 6}, {5, 4}, {3, 3}, {2, 2}} {
 		if got, err := db.RevisionAt(day(test.at)); err != nil || got != revisions[test.want] {
 			t.Errorf("day %d: %d, %v; want that of day %d, %d", test.at, got, err, test.want, revisions[test.want])
 		}

@@ -90,6 +90,11 @@ func (v Tree) commit(plan func(*commit.Plan) error) (int64, error) {
 	return v.db.commit(v.context(), commit.Write{Plan: plan})
 }
 
+// commitAs is commit for an operation, which may be one that gets room on a full disk.
+func (v Tree) commitAs(op string, plan func(*commit.Plan) error) (int64, error) {
+	return v.db.commit(v.context(), commit.Write{Plan: plan, Frees: op == opRemove || op == opRemoveAll})
+}
+
 // Record describes one node of the tree, as [Document.Decode] and the listing
 // calls give it.
 type Record struct {

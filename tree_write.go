@@ -218,7 +218,7 @@ func (v Tree) change(op string, entity, expected int64, check func() error, plan
 		return Record{}, withOp(op, err)
 	}
 	var n catalog.Node
-	revision, err := v.commit(func(p *commit.Plan) (err error) {
+	revision, err := v.commitAs(op, func(p *commit.Plan) (err error) {
 		n, err = plan(p)
 		return err
 	})
@@ -280,6 +280,6 @@ func (v Tree) several(op string, entities []int64, plan func(*commit.Plan) error
 	if len(entities) == 0 {
 		return nil
 	}
-	_, err := v.commit(plan)
+	_, err := v.commitAs(op, plan)
 	return withOp(op, err)
 }

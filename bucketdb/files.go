@@ -29,7 +29,7 @@ func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Re
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
-	return c.report, c.run(ctx)
+	return c.report, c.runPinned(ctx)
 }
 
 // CloneFile is [Clone] of a file rather than a bucket's database.
@@ -42,7 +42,7 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 		if err := c.checkPartial(ctx, partial); err != nil {
 			return err
 		}
-		return c.run(ctx)
+		return c.runPinned(ctx)
 	})
 }
 
@@ -51,6 +51,16 @@ type copier struct {
 	*puller
 	from fileRows
 	path string // that the target has, or will have
+}
+
+// runPinned is run while no process forgets what the source has now.
+func (c *copier) runPinned(ctx context.Context) error {
+	unpin, err := c.from.Pin(ctx)
+	if err != nil {
+		return err
+	}
+	defer unpin()
+	return c.run(ctx)
 }
 
 func (c *copier) run(ctx context.Context) error {
@@ -192,15 +202,21 @@ func (f *fileCommit) close() error {
 	return nil
 }
 
-// bookmark notes in the source what it shares with the target, if it is pushed there: a file that
-// is only read from stays as it is. See setBookmark for errors.
+// bookmark notes in the target what it shares with the source. It notes that in the source too, if
+// that is pushed there: a file that is only read from stays as it is. See setBookmark for errors.
 func (c *copier) bookmark(ctx context.Context) {
-	places, _ := c.from.Pushes().Pushes()
-	if !slices.ContainsFunc(places, func(place string) bool { return resolved(place) == resolved(c.path) }) {
+	target, err := lineage.AsLog(ctx, c.db)
+	if err != nil {
 		return
 	}
-	if target, err := lineage.AsLog(ctx, c.db); err == nil {
-		_ = c.from.SetBookmark(replica.Bookmark{Place: placeOfFile(c.path), State: target.Head().Summary().Fingerprint})
+	of := func(path string) replica.Bookmark {
+		head := target.Head()
+		return replica.Bookmark{Place: placeOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
+	}
+	_ = c.db.SetBookmark(of(c.from.Path()))
+	places, _ := c.from.Pushes().Pushes()
+	if slices.ContainsFunc(places, func(place string) bool { return resolved(place) == resolved(c.path) }) {
+		_ = c.from.SetBookmark(of(c.path))
 	}
 }
 

@@ -15,8 +15,17 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
+// forget keeps only the newest revisions. It also drops the states that the file shares with its
+// replicas, as release 812e4774 does, whose bookmarks have no revision.
 func forget(t testing.TB, db *stardust.DB, keep int) {
 	t.Helper()
+	bookmarks, err := db.Replica().Bookmarks()
+	for i := range bookmarks {
+		bookmarks[i].Revision = 0
+	}
+	if err := errors.Join(err, db.Replica().Pushes().SetBookmarks(bookmarks...)); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: keep}); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,12 @@ import (
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
 	p := newPusher(rowsOfFile(db), options.normalize())
 	p.audits = !p.options.unaudited
-	store, err := withKeysOf(ctx, store, db, p.options.Plain)
+	unpin, err := db.Replica().Pin(ctx)
+	if err != nil {
+		return p.report, err
+	}
+	defer unpin()
+	store, err = withKeysOf(ctx, store, db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
 	}

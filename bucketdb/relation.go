@@ -55,7 +55,8 @@ func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, seen check.In
 		return
 	}
 	mark := replica.Bookmark{Place: placeOf(b), State: l.Summary().Fingerprint, Batch: l.Number, PackTime: seen.Time, PackSum: seen.Sum}
-	if old := lineage.BookmarkOf(db, mark.Place); seen != (check.Inventory{}) || old.State != mark.State || old.Batch != mark.Batch {
+	mark.Revision = l.After.Transaction // a forget keeps it, as the base of a replay
+	if old := lineage.BookmarkOf(db, mark.Place); seen != (check.Inventory{}) || old.State != mark.State || old.Batch != mark.Batch || old.Revision != mark.Revision {
 		_ = db.SetBookmark(mark)
 	}
 }

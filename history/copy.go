@@ -86,6 +86,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			_, err := db.PatchContext(inRun, entity, attributes, 0)
 			return err
 		}
+		c.inRun = c.tree
 		if len(tops) == 1 && tops[0].Kind == stardust.KindFile {
 			c.tree = c.alone
 		}
@@ -101,14 +102,15 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 // copier is a copy under way.
 type copier struct {
 	source stardust.Tree
-	// tree and patch write as part of the copy's run; alone writes a copy that is one commit.
-	tree, alone stardust.Tree
-	patch       func(entity int64, attributes *stardust.Document) error
-	several     bool   // something else than the last batch may be written
-	to          string // absolute, of the present pair
-	first       bool   // it is the first pair
-	inPlace     bool   // the copy goes where the source was, and so keeps its hard links
-	options     CopyOptions
+	// inRun and patch write as part of the copy's run; alone writes a copy that is one commit.
+	// tree is the one of the two that is in use.
+	tree, inRun, alone stardust.Tree
+	patch              func(entity int64, attributes *stardust.Document) error
+	several            bool   // something else than the last batch may be written
+	to                 string // absolute, of the present pair
+	first              bool   // it is the first pair
+	inPlace            bool   // the copy goes where the source was, and so keeps its hard links
+	options            CopyOptions
 
 	batch   []stardust.NewNode
 	parents []*directory // of the walk's current node, from the one above the top
@@ -145,7 +147,9 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 	above, name := path.Split(c.to)
 	parent, err := c.tree.Resolve(above)
 	if err != nil && c.options.Parents {
-		parent, _, err = c.alone.MakeDirectories(above)
+		_ = c.updates.Wait() // they use the tree, and the caller asks again
+		c.tree, c.several = c.inRun, true
+		parent, _, err = c.tree.MakeDirectories(above)
 	}
 	if err != nil {
 		return err

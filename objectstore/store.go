@@ -3,6 +3,7 @@ package objectstore
 import (
 	"context"
 	"iter"
+	"time"
 )
 
 // A Store keeps objects under paths. Every method may be called concurrently
@@ -140,6 +141,9 @@ type VersionedStore interface {
 type ObjectVersion struct {
 	ObjectMeta
 	DeleteMarker bool
+	// Arrived is when the version came to its path, if that was after LastModified, as when a
+	// directory above it was moved. Otherwise it is zero. Lifecycle rules count from it.
+	Arrived time.Time
 }
 
 // ConditionalDeleter is an optional interface of a Store that deletes an object

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +22,8 @@ holes, which reduce disk usage but not file length (du shows this, ls does not).
 Copies made with cp or rsync --sparse keep the holes. On file systems without holes,
 only the end is freed. A backup contains no free space.
 
-It is safe to interrupt compact and run it again.`,
+It is safe to interrupt compact and run it again. It exits with 1 if a reader keeps
+it from erasing something that was forgotten.`,
 		Example: `  stardust forget photos.stardust --keep-within 90d
   stardust compact photos.stardust`,
 		Args:    arguments(1, 1),
@@ -48,6 +50,13 @@ func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error
 	if err != nil {
 		return ui.Stopped(ctx, err, "the space freed so far stays free; compact again for the rest")
 	}
+	if err := printCompacted(e, report, asJSON); err != nil || !report.Unerased {
+		return err
+	}
+	return errors.New("some forgotten content or names are not erased yet, since a reader is using the database; run compact again when it has ended")
+}
+
+func printCompacted(e *env, report *stardust.CompactReport, asJSON bool) error {
 	if asJSON {
 		return e.PrintJSON(struct {
 			SizeBefore   int64 `json:"sizeBefore"`
@@ -58,11 +67,12 @@ func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error
 			Holes        bool  `json:"holes"`
 			Tables       bool  `json:"tables"`
 			Waiting      bool  `json:"waiting"`
+			Unerased     bool  `json:"unerased,omitempty"`
 		}(*report))
 	}
 	e.Printf("The file took %s of the disk and takes %s; its length was %s and is %s.\n",
 		ui.Size(report.StoredBefore), ui.Size(report.StoredAfter), ui.Size(report.SizeBefore), ui.Size(report.SizeAfter))
-	if report.Waiting {
+	if report.Waiting && !report.Unerased {
 		e.Notice("another process is reading the database; run compact again later to shrink its tables")
 	}
 	if !report.Holes {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/retain"
 )
 
 // forget holds the flags of the command.
@@ -26,7 +26,6 @@ type forget struct {
 	save, clear bool
 	oneRevision bool // --revision is given, if only as latest
 	given       bool // a flag says what to forget, if only with a zero
-	detach      bool
 	json        bool
 	sizes
 }
@@ -37,38 +36,42 @@ func newForgetCommand(e *env) *cobra.Command {
 		Use:   "forget FILE",
 		Short: "Forget old revisions, and free the space that only they used",
 		Long: `Permanently drop all revisions that no rule keeps, and free the content that only
-they used. Rules count runs: finished commands such as an import, for each
-destination on its own. Tagged revisions and the latest revision are always kept.
+they used.
+
+Rules count runs. A run is one command, such as an import. The runs of one job are
+a series: the imports with the same host and destination, or the puts to one path.
+The rules apply to each series by itself, and also to all runs together.
 
 --keep-daily 7 keeps the newest run from each of the last seven days that have one,
 in the local time zone. Hours, weeks, months and years work the same way, and -1
-means no limit. --keep-within takes a duration such as 90min, 36h, 30d, 8w, 6mo or
-2y, counted back from the latest run.
+means no limit. --keep-within 30d keeps every state that was current in the last 30
+days. It takes a duration such as 90min, 36h, 30d, 8w, 6mo or 2y.
 
---save stores the rules in the database: forget without rules then applies them.
+The latest revision always stays. So do tagged ones, those that a reader or a share
+link needs, and the last one that the file shared with each replica.
+
+--in PATH drops only runs that import or put to PATH, or beneath it. --save stores
+the rules in the database: forget without rules then applies them, and so do serve,
+mount and watch. A rule saved with --in holds there in place of any general one.
 
 --path removes matching files from every revision, the latest included. --revision
 drops one revision. Both leave everything else, unless rules are given too.
 
-Content that no file ever referenced is kept unless --unnamed is given. Use it for a
-database served over S3, where each part of a large upload is such content. Don't
-use it if a program looks up content by digest alone.
+Content that no file ever referenced is kept unless --unnamed is given. Don't use it
+if a program looks up content by digest alone.
 
 The bytes stay in the file until compact erases them and returns the space. The next
 push passes the forget on, and gc then frees the space in the bucket. --dry-run lists
 what would be kept and forgotten.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
+  stardust forget homes.stardust --in /laptop2 --keep-daily 30 --save
   stardust forget photos.stardust --path /secrets.env`,
 		Args:    arguments(1, 1),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			cmd.Flags().Visit(func(flag *pflag.Flag) {
-				f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "revision"}, flag.Name)
-			})
-			f.oneRevision = cmd.Flags().Changed("revision")
-			if err := f.parse(); err != nil {
+			if err := f.parse(cmd.Flags()); err != nil {
 				return err
 			}
 			run := func(s *open.Session) error { return f.run(ctx, e, s) }
@@ -86,21 +89,26 @@ what would be kept and forgotten.`,
 	flags.IntVar(&f.KeepWeekly, "keep-weekly", 0, "keep the newest run of each of this many weeks")
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest run of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest run of each of this many years")
-	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep all runs within this duration of the latest")
+	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep every state that was current within this duration")
+	flags.StringVar(&f.In, "in", "", "drop only runs that import or put to this `path`, or beneath it")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
-	flags.BoolVar(&f.detach, "detach", false, "also clear the list of places that the file was pushed to")
+	flags.BoolVar(&f.Detach, "detach", false, "also forget the file's origin and the places that it was pushed to")
 	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
-	flags.BoolVar(&f.clear, "clear", false, "remove the stored policy, and forget nothing")
+	flags.BoolVar(&f.clear, "clear", false, "remove all stored policies, or that of --in, and forget nothing")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd
 }
 
 // parse completes the options.
-func (f *forget) parse() error {
+func (f *forget) parse(flags *pflag.FlagSet) error {
+	flags.Visit(func(flag *pflag.Flag) {
+		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "revision"}, flag.Name)
+	})
+	f.oneRevision = flags.Changed("revision")
 	for _, rule := range []struct {
 		flag string
 		n    int
@@ -117,32 +125,49 @@ func (f *forget) parse() error {
 		}
 	}
 	switch {
-	case f.clear && (f.hasRules() || f.save || f.paths != nil || f.oneRevision):
+	case flags.Changed("in") && f.In == "": // as from a variable that is not set
+		return ui.Usagef("--in is empty; it takes a path in the database, such as /laptop2")
+	case f.In != "" && (f.paths != nil || f.oneRevision || f.Unnamed):
+		return ui.Usagef("--in limits the --keep rules; it does not go with --path, --revision or --unnamed")
+	case f.clear && (f.hasRules() || f.Unnamed || f.save || f.paths != nil || f.oneRevision):
 		return ui.Usagef("--clear forgets nothing, so it takes no rules")
-	case f.save && (f.ForgetOptions == stardust.ForgetOptions{DryRun: f.DryRun, Unnamed: f.Unnamed}):
+	case f.save && !f.hasRules():
 		return ui.Usagef("--save needs rules, such as --keep-daily 7; --clear removes the stored ones")
+	}
+	if f.In != "" {
+		f.In = absolute(cleanPath(f.In))
 	}
 	return nil
 }
 
-func (f *forget) hasRules() bool { return f.ForgetOptions != stardust.ForgetOptions{DryRun: f.DryRun} }
+// hasRules reports whether a --keep flag keeps anything.
+func (f *forget) hasRules() bool {
+	return f.ForgetOptions != stardust.ForgetOptions{In: f.In, Unnamed: f.Unnamed, Detach: f.Detach, DryRun: f.DryRun}
+}
 
-// options returns those of the flags, or the stored policy if the flags ask for nothing.
-func (f *forget) options(db *stardust.DB) (o *stardust.ForgetOptions, err error) {
-	o = new(f.ForgetOptions)
+// options returns those of the flags, which stand for the stored policies if they ask for nothing.
+func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
+	o := new(f.ForgetOptions)
+	o.Zone = time.Local
+	selects := f.hasRules() || f.Unnamed || f.paths != nil || f.oneRevision
 	if !f.given {
-		if o, err = db.Retention(); err != nil {
+		stored, err := db.Retentions()
+		if err != nil {
 			return nil, err
 		}
+		selects = len(stored) > 0
+		o.Stored = true
+		o.Unnamed = selects && f.In == "" && stored[0].Unnamed
 	}
-	if o == nil || f.given && !f.hasRules() && f.paths == nil && !f.oneRevision {
-		return nil, ui.Usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest revision")
+	if !selects {
+		return nil, ui.Usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest run of each series")
 	}
-	o.DryRun, o.Zone = f.DryRun, time.Local
 	if !f.oneRevision {
 		return o, nil
 	}
-	if o.Revision, err = history.Resolve(db, cmp.Or(f.revision.text, history.Latest), time.Now()); err == nil && o.Revision == 0 {
+	var err error
+	o.Revision, err = history.Resolve(db, cmp.Or(f.revision.text, history.Latest), time.Now())
+	if err == nil && o.Revision == 0 {
 		err = ui.Usagef("--revision 0 is the empty tree, which has nothing to forget")
 	}
 	return o, err
@@ -154,26 +179,26 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 		if err := db.SetRetention(ctx, o); err != nil {
 			return nil, err
 		}
+		window := retain.FormatWindow(cmp.Or(o.KeepWithin, stardust.UnattendedWindow))
+		e.Notice("saved the policy %s; serve, mount and watch apply it, and keep every state of the last %s", describePolicy(e, o), window)
 	}
-	if f.paths == nil {
-		report, err := db.Forget(ctx, o)
-		if err != nil {
-			return nil, err
-		}
-		return &stardust.PurgeReport{ForgetReport: *report}, nil
+	if f.paths != nil {
+		return db.Purge(ctx, f.paths, o)
 	}
-	report, err := db.Purge(ctx, f.paths, o)
-	if err == nil && report.Shared > 0 {
-		e.Notice("%s, since other files have the same content; stardust find --digest finds those", ui.Plural(report.Shared, "payload stays", "payloads stay"))
+	report, err := db.Forget(ctx, o)
+	if err != nil {
+		return nil, err
 	}
-	return report, err
+	return &stardust.PurgeReport{ForgetReport: *report}, nil
 }
 
 func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
-	if f.clear {
-		if f.DryRun {
-			return nil
-		}
+	switch {
+	case f.clear && f.DryRun:
+		return nil
+	case f.clear && f.In != "":
+		return s.DB.RemoveRetention(ctx, f.In)
+	case f.clear:
 		return s.DB.SetRetention(ctx, nil)
 	}
 	options, err := f.options(s.DB)
@@ -184,74 +209,15 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if err != nil {
 		return ui.Stopped(ctx, err, "nothing was forgotten")
 	}
-	if f.detach && !f.DryRun {
-		if err := bucketdb.ClearPushes(s.DB); err != nil {
-			return err
+	if f.Detach {
+		if keep, err := bucketdb.Kept(ctx, s.DB); err == nil && keep != bucketdb.KeepAll {
+			e.Notice("the file keeps its origin, which has a part of its content; stardust pull --keep all fetches that")
 		}
 	}
+	f.notice(e, report)
 	if f.json {
 		return f.printJSON(e, report)
 	}
-	for _, path := range report.Paths {
-		if _, other := slices.BinarySearch(report.OtherPaths, path); other {
-			e.Println("- " + e.Name(path) + "  (another name of what matches)")
-		} else {
-			e.Println("- " + e.Name(path))
-		}
-	}
-	if f.DryRun && (f.paths == nil || report.Forgotten > 0) {
-		for _, r := range report.Revisions {
-			fate := "forget"
-			if r.Reasons != nil {
-				fate = "keep    " + e.Name(strings.Join(r.Reasons, ", "))
-			}
-			e.Printf("revision %-8d %s  %s\n", r.ID, revisionTimestamp(s, r.ID, r.Time), fate)
-		}
-	}
-	if report.Forgotten == 0 && report.Payloads+report.Chunks == 0 && report.Paths == nil {
-		e.Printf("Nothing to forget: %s kept.\n", ui.Plural(report.Kept, "revision is", "revisions are"))
-		return nil
-	}
-	verb, free, stay := "Forgot", "are free for new content", "are left"
-	if f.DryRun {
-		verb, free, stay = "Would forget", "would become free", "would be left"
-	}
-	e.Printf("%s %s of %d: %s and %s.\n", verb, ui.Plural(report.Forgotten, "revision", "revisions"), report.Forgotten+report.Kept,
-		ui.Plural(report.Versions, "earlier version", "earlier versions"), ui.Plural(report.Payloads, "payload", "payloads"))
-	e.Printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
-		f.phrase(report.LeftBytes), stay)
-	return nil
-}
-
-// forgetFate is a revision as --json prints it.
-type forgetFate struct {
-	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time"`
-	Kept     []string  `json:"kept,omitempty"`
-}
-
-func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
-	out := struct {
-		DryRun       bool         `json:"dryRun"`
-		Kept         int64        `json:"kept"`
-		Forgotten    int64        `json:"forgotten"`
-		Versions     int64        `json:"versions"`
-		Payloads     int64        `json:"payloads"`
-		PayloadBytes int64        `json:"payloadBytes"`
-		Chunks       int64        `json:"chunks"`
-		ChunkBytes   int64        `json:"chunkBytes"`
-		LeftBytes    int64        `json:"leftBytes"`
-		Revisions    []forgetFate `json:"revisions,omitempty"`
-		Paths        []string     `json:"paths,omitempty"`
-	}{
-		f.DryRun, report.Kept, report.Forgotten, report.Versions, report.Payloads, report.PayloadBytes,
-		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths,
-	}
-	for _, r := range report.Revisions {
-		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})
-	}
-	if err := e.PrintJSON(out); err != nil {
-		return fmt.Errorf("print the report: %w", err)
-	}
+	f.print(e, s, report)
 	return nil
 }

@@ -31,6 +31,7 @@ type importing struct {
 	readAll    bool
 	message    string
 	tag        string
+	host       string
 	preserve   preserve
 	time       time.Time // of the commits; zero means the present
 	detailed   bool      // exit with ui.ExitPartial
@@ -91,6 +92,7 @@ extended attributes, such as capabilities).`,
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
 	im.addFlags(cmd)
+	hostFlag(cmd, &im.host)
 	im.addSelection(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&im.delete, "delete", false, "remove anything in PATH that is not in DIR")

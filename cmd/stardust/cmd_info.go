@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,10 +27,15 @@ func newInfoCommand(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				kept := readRetention(cmd.Context(), e, s.DB)
 				if asJSON {
-					return e.PrintJSON(info)
+					return e.PrintJSON(struct {
+						stardust.Info
+						retentionInfo
+					}{info, kept})
 				}
 				printInfo(e, &info, &size)
+				kept.print(e)
 				return nil
 			})
 		},
@@ -37,6 +44,43 @@ func newInfoCommand(e *env) *cobra.Command {
 	jsonFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
+}
+
+// retentionInfo is what info says about the stored policies, and about the jobs that they apply to.
+type retentionInfo struct {
+	Policies []policyInfo      `json:"policies,omitempty"`
+	Series   []stardust.Series `json:"series,omitempty"`
+}
+
+type policyInfo struct {
+	In      string `json:"in,omitempty"`
+	Rule    string `json:"rule"`
+	Unnamed bool   `json:"unnamed,omitempty"`
+	text    string
+}
+
+// readRetention only tells of a failure, since the rest of info may help with it.
+func readRetention(ctx context.Context, e *env, db *stardust.DB) (r retentionInfo) {
+	policies, err := db.Retentions()
+	if err == nil {
+		r.Series, err = db.Series(ctx, time.Local)
+	}
+	if err != nil {
+		e.Notice("cannot list the policies and series: %s", ui.Explain(err))
+	}
+	for _, p := range policies {
+		r.Policies = append(r.Policies, policyInfo{p.In, p.Rule(), p.Unnamed, describePolicy(e, &p)})
+	}
+	return r
+}
+
+func (r *retentionInfo) print(e *env) {
+	for _, p := range r.Policies {
+		e.Printf("%-14s %s\n", "policy", p.text)
+	}
+	for i := range r.Series {
+		e.Printf("%-14s %s\n", "series", describeSeries(e, &r.Series[i]))
+	}
 }
 
 func printInfo(e *env, info *stardust.Info, size *sizes) {

@@ -111,6 +111,9 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at
 func (h *logFlags) entry(e *env, entry *history.Entry) error {
 	t, changes := &entry.Transaction, &entry.Changes
 	show := newChanges(changes.List)
+	if entry.Run != nil && entry.Run.Stepwise {
+		entry.Run = nil // its changes say all that there is to say
+	}
 	if h.json {
 		return e.PrintJSON(struct {
 			Revision int64         `json:"revision"`

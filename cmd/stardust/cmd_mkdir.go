@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,7 @@ parents are created in the same commit, and an existing directory is not an erro
 		Args:    arguments(2, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.Write(cmd.Context(), args[0], true, func(s *open.Session) error {
+			return writeAsOneRun(cmd.Context(), e, args[0], true, stardust.RunOptions{Command: "mkdir"}, func(_ context.Context, s *open.Session) error {
 				for _, path := range args[1:] {
 					if err := makeDirectory(s, cleanPath(path), parents); err != nil {
 						return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,7 @@ directory.`,
 		Args:    arguments(3, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
+			return writeAsOneRun(cmd.Context(), e, args[0], false, stardust.RunOptions{Command: "mv"}, func(_ context.Context, s *open.Session) error {
 				sources := args[1 : len(args)-1]
 				d, err := findDestination(s, args[len(args)-1], len(sources) > 1)
 				if err != nil {

@@ -24,6 +24,7 @@ type putting struct {
 	parents  bool
 	keep     bool
 	json     bool
+	host     string
 	preserve preserve
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
@@ -72,6 +73,7 @@ is stored if the command fails.`,
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
 	preserveFlag(cmd, &p.preserve, "store")
+	hostFlag(cmd, &p.host)
 	jsonFlag(cmd, &p.json)
 	return cmd
 }
@@ -92,7 +94,7 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 	if len(locals) > 1 {
 		note = "the files stored so far are kept; run the same command again to continue"
 	}
-	err := e.Write(ctx, file, true, func(s *open.Session) error {
+	err := writeAsOneRun(ctx, e, file, true, p.runOptions(), func(ctx context.Context, s *open.Session) error {
 		if p.parents {
 			if err := p.makeParents(s, to, len(locals) > 1); err != nil {
 				return err
@@ -129,6 +131,10 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 		return nil
 	})
 	return ui.Stopped(ctx, err, note)
+}
+
+func (p *putting) runOptions() stardust.RunOptions {
+	return stardust.RunOptions{Command: "put", Host: p.host}
 }
 
 // makeParents makes the directories on the way to the destination.

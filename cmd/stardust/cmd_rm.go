@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -32,7 +33,9 @@ brings back. With -r, all paths are removed in one commit.`,
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			err := e.Write(ctx, args[0], false, func(s *open.Session) error { return r.remove(s.Tree, args[1:]) })
+			err := writeAsOneRun(ctx, e, args[0], false, stardust.RunOptions{Command: "rm"}, func(_ context.Context, s *open.Session) error {
+				return r.remove(s.Tree, args[1:])
+			})
 			return ui.Stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),

@@ -19,6 +19,7 @@ func newShareCommand(e *env) *cobra.Command {
 		Long: `Create a link that lets anyone who has it read a file or directory through a server
 until it expires or that is deleted. It shows the current state, or a fixed revision
 with --at. The path must exist by now; a later file of its name is never shown.
+Once a server has seen the link, the revision of --at is not forgotten while it lasts.
 
 share --list ACCOUNTS lists the links, also those made through the server.
 share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, all.`,

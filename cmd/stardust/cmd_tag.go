@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
@@ -50,7 +51,19 @@ func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revis
 	if err != nil {
 		return err
 	}
-	return s.DB.SetTag(ctx, name, view.Revision())
+	return moveTag(ctx, e, s.DB, name, view.Revision())
+}
+
+// moveTag sets a tag, and warns if that takes it from another revision, which it kept.
+func moveTag(ctx context.Context, e *env, db *stardust.DB, name string, revision int64) error {
+	old, missing := db.TagRevision(name)
+	if err := db.SetTag(ctx, name, revision); err != nil {
+		return err
+	}
+	if missing == nil && old != revision {
+		e.Notice("the tag %s moved from revision %d to %d, and no longer keeps %d from being forgotten", ui.Quote(name), old, revision, old)
+	}
+	return nil
 }
 
 func listTags(s *open.Session, e *env, asJSON bool) error {

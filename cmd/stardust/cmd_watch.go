@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ type watching struct {
 	last     fs.FileInfo
 	revision int64
 	expiry   expiry
-	stopping context.Context //nolint:containedctx // ends with a signal, which a batch's does not
+	session  watchSession
 }
 
 func newWatchCommand(e *env) *cobra.Command {
@@ -53,7 +54,7 @@ func newWatchCommand(e *env) *cobra.Command {
 		Long: `Import the local directory DIR into the database directory PATH (the root by
 default), then keep importing changes until interrupted. Changes in quick succession
 form a batch, and each batch is one commit unless it is very large. The database is
-open only while a batch is stored, so other commands can write too. The form DIR
+open only while a batch is stored, or another command writes through watch. The form DIR
 FILE:/PATH is also accepted.
 
 With --delete, removals and renames in DIR are applied to PATH. Without it, nothing
@@ -78,6 +79,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 	w.addFlags(cmd)
 	flags.BoolVar(&w.delete, "delete", false, "remove files from PATH when they are removed from DIR")
 	w.addSelection(cmd)
+	hostFlag(cmd, &w.host)
 	flags.DurationVar(&w.quietTime, "settle", 500*time.Millisecond, "end a batch after this long without changes")
 	return cmd
 }
@@ -94,7 +96,7 @@ func (w *watching) turn(args int) {
 }
 
 func (w *watching) watch(ctx context.Context, e *env) error {
-	w.quiet, w.stopping = e.Quiet, ctx
+	w.quiet = e.Quiet
 	if err := w.check(); err != nil {
 		return err
 	}
@@ -122,9 +124,14 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 			return err
 		}
 	}
+	dismissing, dismiss := context.WithCancel(ctx)
+	defer dismiss()
+	w.session = watchSession{e: e, file: w.file, dismissing: dismissing}
 	err = watch.Run(ctx, watch.Options{
 		Dir: w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
+	dismiss()
+	err = cmp.Or(err, w.session.wait())
 	if limit, ok := errors.AsType[*watch.LimitError](err); ok {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
 	}
@@ -204,8 +211,8 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 			return nil, ui.About(ui.Quote(w.file), errors.New("the database was moved or removed; what changed since the last batch is not stored"))
 		}
 	}
-	err = e.Write(ctx, w.file, w.last == nil, func(s *open.Session) error {
-		dismiss := e.AcceptGuests(ctx, s.DB)
+	err = w.session.run(ctx, w.last == nil, func(s *open.Session) error {
+		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx)} // it may be open since an earlier batch
 		entity, err := makeTarget(s, w.into, root)
 		if err != nil {
 			return err
@@ -238,7 +245,7 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		if err == nil && (b.All || report.Revision != before.Revision()) {
 			w.say(e, report, len(again))
 		}
-		if dismiss(w.stopping); err == nil {
+		if err == nil {
 			w.expiry.apply(ctx, e, s.DB)
 		}
 		return err
@@ -267,7 +274,7 @@ func (w *watching) replaced(revision int64) (bool, error) {
 func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
 	o := &stardust.ImportOptions{
 		Workers: w.workers, Delete: w.delete, Exclude: w.exclude, SkipCaches: w.skipCaches,
-		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve), IndexDir: e.indexes,
+		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve), IndexDir: e.indexes, Host: w.host,
 	}
 	if !b.All {
 		o.Only = b.Paths

@@ -91,7 +91,7 @@ func TestAServerAppliesThePolicyThatACommandSaves(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	server := serveSocket(t, filepath.Join(dir, "db"))
-	succeeds(t, dir, "forget db --keep-last 1 --save")
+	succeeds(t, dir, "forget db --keep-within 1s --save")
 	for i := range 3 {
 		fetch(t, server, http.MethodPut, "/dav/f", fmt.Sprint("version ", i))
 	}
@@ -158,9 +158,11 @@ func TestWatchAppliesThePolicy(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	saveFiles(t, dir, map[string]string{"in/f": "first"})
-	succeeds(t, dir, "import db in")
+	succeeds(t, dir, "create db")
 	succeeds(t, dir, "forget db --keep-last 1 --save")
+	succeeds(t, dir, "import db in --time 2020-01-01")
 	saveFiles(t, dir, map[string]string{"in/f": "the second"})
+	succeeds(t, dir, "import db in --time "+time.Now().AddDate(0, 0, -2).Format(time.DateOnly))
 	p := start(t, dir, "watch", "db", "in")
 	defer kill(p)
 	waitForOnePayload(t, dir, 10)

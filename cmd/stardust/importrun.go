@@ -20,7 +20,7 @@ type importRun struct {
 }
 
 func (r *importRun) options() *stardust.RunOptions {
-	o := &stardust.RunOptions{Command: "import", Time: r.time}
+	o := &stardust.RunOptions{Command: "import", Host: r.host, Time: r.time}
 	for _, source := range r.sources {
 		o.Sources, o.Destinations = append(o.Sources, source.absolute), append(o.Destinations, source.into)
 	}
@@ -50,7 +50,7 @@ func (r *importRun) store(ctx context.Context, s *open.Session) error {
 	case r.report.Failed > 0:
 		r.e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", r.report.Revision)
 	default:
-		err = s.DB.SetTag(ctx, r.tag, r.report.Revision)
+		err = moveTag(ctx, r.e, s.DB, r.tag, r.report.Revision)
 	}
 	err = r.summarize(ctx, r.e, "Imported", r.where(), &r.report, err)
 	if !r.json && err == nil && r.report.Failed == 0 {

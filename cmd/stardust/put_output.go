@@ -21,7 +21,7 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 	if _, err := exec.LookPath(words[0]); err != nil { // before a database is made for nothing
 		return fmt.Errorf("%s: no such command", ui.Quote(words[0]))
 	}
-	err := e.Write(ctx, file, true, func(s *open.Session) error {
+	err := writeAsOneRun(ctx, e, file, true, p.runOptions(), func(ctx context.Context, s *open.Session) error {
 		if p.parents {
 			if err := p.makeParents(s, to, false); err != nil {
 				return err

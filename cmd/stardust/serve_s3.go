@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/gateway/server"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -32,13 +33,15 @@ func s3Handler(e *env, databases map[string]*stardust.DB, f *databaseServeFlags,
 		}
 		return people == nil || people.Allows(a.AccessKey, keys[a.AccessKey], accessedPath(a, single != nil), a.Write, e.Now())
 	}
-	if people != nil {
-		options.Context = func(ctx context.Context, access string) context.Context {
-			if _, g, ok := people.Key(access, e.Now()); ok {
-				return grant.With(ctx, g)
-			}
-			return ctx // Authorize refuses it
+	options.Context = func(ctx context.Context, access string) context.Context {
+		server.LogAs(ctx, access)
+		if people == nil {
+			return ctx
 		}
+		if _, g, ok := people.Key(access, e.Now()); ok {
+			return grant.With(ctx, g)
+		}
+		return ctx // Authorize refuses it
 	}
 	if single != nil {
 		return dbstore.NewHandler(single, options)

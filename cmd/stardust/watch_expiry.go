@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -17,23 +16,19 @@ const (
 
 // expiry applies the stored policy after the batches of watch, which has the database open
 // only for those.
-type expiry struct {
-	next, nextWarning time.Time
-	attached          bool // that was said
-}
+type expiry struct{ next, nextWarning time.Time }
 
 func (x *expiry) apply(ctx context.Context, e *env, db *stardust.DB) {
 	began := e.Now()
 	if began.Before(x.next) {
 		return
 	}
-	err := db.Expire(ctx, &stardust.MaintainOptions{Zone: time.Local})
+	err := db.Expire(ctx, &stardust.MaintainOptions{Zone: time.Local, Logger: e.ServiceLogger()})
 	now := e.Now()
 	x.next = now.Add(expiryRest * now.Sub(began))
-	attached := errors.Is(err, stardust.StatusConflict)
-	if err == nil || ctx.Err() != nil || attached && x.attached || now.Before(x.nextWarning) {
+	if err == nil || ctx.Err() != nil || now.Before(x.nextWarning) {
 		return
 	}
 	e.ServiceLogger().Warn("the retention policy is not applied", "reason", ui.Explain(err))
-	x.attached, x.nextWarning = attached, now.Add(expiryWarning)
+	x.nextWarning = now.Add(expiryWarning)
 }

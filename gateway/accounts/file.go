@@ -105,11 +105,23 @@ func (f *File) current(now time.Time) *content {
 		return f.content
 	}
 	f.looked = now
+	f.reread()
+	return f.content
+}
+
+// Refresh reads the file again if it has changed. Other methods do that at most once a second.
+func (f *File) Refresh() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.reread()
+}
+
+// reread is Refresh while f.mu is held.
+func (f *File) reread() {
 	info, err := os.Stat(f.path)
 	if err == nil && (f.info == nil || !os.SameFile(info, f.info) || !info.ModTime().Equal(f.info.ModTime()) || info.Size() != f.info.Size()) {
 		_ = f.read() // an editor may be writing it: try again in a second
 	}
-	return f.content
 }
 
 // Users returns the users, by name.

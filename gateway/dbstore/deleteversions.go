@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -14,40 +13,42 @@ import (
 
 var _ objectstore.VersionDeleter = (*Store)(nil)
 
-// DeleteVersions implements objectstore.VersionDeleter, with [stardust.DB.ForgetVersions], and
-// gives the space back. A call costs about as much as a forget, however many versions it names.
+// DeleteVersions implements objectstore.VersionDeleter. It only hides the versions from this
+// package, in one commit: every revision still shows what it showed, and the space comes back when
+// the database's owner forgets them. If the latest version is among them, the one before returns by
+// a commit of its own.
 //
-// A version that a tag shows, or that another program moved to its key, is refused with
-// ErrPermissionDenied. A delete marker
-// goes only as the latest version, or with the version before it.
+// A delete marker goes only as the latest version, or with the version before it.
 func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Path][]string) map[objectstore.Path]error {
 	failures := make(map[objectstore.Path]error)
-	going := make(map[objectstore.Path][]stardust.Record)
+	var marks []stardust.VersionMark
+	var marked []objectstore.Path
 	s.retiring.Lock()
 	defer s.retiring.Unlock()
 	for path, ids := range versions {
-		var err error
-		if going[path], err = s.retire(ctx, path, ids); err != nil {
+		records, err := s.retire(ctx, path, ids)
+		if err != nil {
 			failures[path] = s.fail(objectstore.OpDelete, path, err)
-			delete(going, path)
+			continue
 		}
+		for _, record := range records {
+			marks = append(marks, s.deletion(path, record))
+		}
+		marked = append(marked, path)
 	}
-	all := slices.Concat(slices.Collect(maps.Values(going))...)
-	if len(all) == 0 {
+	if len(marks) == 0 {
 		return failures
 	}
-	report, err := s.db.ForgetVersions(ctx, all)
-	if err != nil {
-		for path := range going {
+	// The objects have changed already, so this is done even if the client has gone.
+	if err := s.db.MarkVersions(context.WithoutCancel(ctx), marks, "hid versions that were deleted over S3"); err != nil {
+		for _, path := range marked {
 			failures[path] = s.fail(objectstore.OpDelete, path, err)
 		}
-	} else if report.Chunks > 0 {
-		_, _ = s.db.Compact(ctx, &stardust.CompactOptions{Quick: true}) // or the next one gives the space back
 	}
 	return failures
 }
 
-// retire makes the newest version that stays the current one, and returns the records to forget.
+// retire makes the newest version that stays the current one, and returns the records to hide.
 func (s *Store) retire(ctx context.Context, path objectstore.Path, ids []string) ([]stardust.Record, error) {
 	if err := check(ctx, path); err != nil {
 		return nil, err
@@ -81,7 +82,7 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 	} else if err != nil {
 		return nil, err
 	}
-	all, err := s.versionsOf(now, path, history)
+	all, err := s.allVersions(now, path, history)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
@@ -100,14 +101,6 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 	if !all[0].DeleteMarker {
 		current = all[0].record
 	}
-	if err := s.db.CheckForgetVersions(ctx, slices.DeleteFunc(slices.Clone(going), func(r stardust.Record) bool { return r == current })); err != nil {
-		return nil, errDenied(err)
-	}
-	if current.Entity != 0 && top != 0 {
-		if err := s.checkCurrent(current); err != nil {
-			return nil, err
-		}
-	}
 	live := s.db.Tree().WithContext(ctx)
 	switch {
 	case returns:
@@ -118,32 +111,6 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 		}
 	}
 	return going, err
-}
-
-// checkCurrent is CheckForgetVersions for a current version, before a commit ends it.
-func (s *Store) checkCurrent(current stardust.Record) error {
-	tags, err := s.db.Tags()
-	if err != nil {
-		return err
-	}
-	own, err := s.db.Tree().History(current.Entity)
-	if err != nil {
-		return err
-	}
-	if n := len(own); n > 1 && (own[n-2].Parent != current.Parent || own[n-2].Name != current.Name) {
-		return errDenied(errors.New("the version began with a move"))
-	}
-	if slices.ContainsFunc(tags, func(t stardust.Tag) bool { return t.Revision >= current.Revision }) {
-		return errDenied(errors.New("the version is kept by a tag"))
-	}
-	return nil
-}
-
-func errDenied(why error) error {
-	if own, ok := errors.AsType[*stardust.Error](why); ok && own.Status != stardust.StatusInvalidArgument {
-		return why
-	}
-	return fmt.Errorf("%w: %s", objectstore.ErrPermissionDenied, why.Error())
 }
 
 // bringBack writes an earlier version as the current one, with its id, time and ETag.

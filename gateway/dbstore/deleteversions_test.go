@@ -2,13 +2,16 @@ package dbstore_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -16,9 +19,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/history"
 )
 
 func deleteVersion(t *testing.T, c *awss3.Client, key, id string) error {
@@ -68,6 +71,9 @@ func TestVersionsAreDeletedOneByOne(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if _, err := c.GetObject(t.Context(), &awss3.GetObjectInput{Bucket: aws.String("data"), Key: aws.String("d/k"), VersionId: &going}); codeOf(err) != "NoSuchVersion" {
+				t.Fatalf("seed %d: the deleted version %s gives %v", seed, going, err)
+			}
 			var want []string
 			for j, v := range left {
 				want = append(want, fmt.Sprint("d/k version ", v.id, " ", j == 0))
@@ -77,7 +83,7 @@ func TestVersionsAreDeletedOneByOne(t *testing.T) {
 					t.Fatalf("seed %d: version %s is %q, %v", seed, v.id, got, err)
 				}
 			}
-			if got, info := listVersions(t, c, "", "", 1), checkWhole(t, db); !slices.Equal(got, want) || info.Payloads != int64(len(left)) {
+			if got, info := listVersions(t, c, "", "", 1), checkWhole(t, db); !slices.Equal(got, want) || info.Payloads != 5 {
 				t.Fatalf("seed %d, without %s: %d payloads and\n%q\nwant\n%q", seed, going, info.Payloads, got, want)
 			}
 		}
@@ -94,6 +100,7 @@ func TestAVersionedBucketIsEmptiedAndDeleted(t *testing.T) {
 			deleteKey(t, c, fmt.Sprint("a/b/", i%3), false)
 		}
 	}
+	before := checkWhole(t, db)
 	var all types.Delete
 	for _, line := range listVersions(t, c, "", "", 1000) {
 		words := strings.Fields(line)
@@ -103,37 +110,164 @@ func TestAVersionedBucketIsEmptiedAndDeleted(t *testing.T) {
 	if err != nil || len(out.Deleted) != 15 || len(out.Errors) > 0 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if left, info := listVersions(t, c, "", "", 1000), checkWhole(t, db); left != nil || info.StoredBytes != 0 {
-		t.Errorf("%d bytes and %q are left", info.StoredBytes, left)
+	if left := listVersions(t, c, "", "", 1000); left != nil {
+		t.Errorf("%q are left", left)
+	}
+	if got := contentAt(t, db, before.LastRevision, "data/a/b/1"); got != "10" || checkWhole(t, db).StoredBytes != before.StoredBytes {
+		t.Errorf("the owner reads %q in the past, or content was freed", got)
 	}
 	if _, err := c.DeleteBucket(t.Context(), &awss3.DeleteBucketInput{Bucket: aws.String("data")}); err != nil {
 		t.Error(err)
 	}
+	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if left, marks := checkWhole(t, db).StoredBytes, countMarks(t, db); left != 0 || marks != 0 {
+		t.Errorf("the owner's forget leaves %d bytes and %d marks", left, marks)
+	}
 }
 
-func TestTagsKeepVersionsAndPushesDoNot(t *testing.T) {
+func contentAt(t *testing.T, db *stardust.DB, revision int64, path string) string {
+	t.Helper()
+	then, err := db.AsOf(revision)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := fs.ReadFile(then.Tree().FS(), path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+func countMarks(t *testing.T, db *stardust.DB) (marks int) {
+	t.Helper()
+	for transaction, err := range db.Transactions(0) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, fact := range transaction.Facts {
+			if strings.HasPrefix(fact.Attribute, "stardust/version/") {
+				marks++
+			}
+		}
+	}
+	return marks
+}
+
+// move moves a node that is at a path into a directory, under a name.
+func move(t *testing.T, db *stardust.DB, from, directory, name string) {
+	t.Helper()
+	node, err := db.Tree().Resolve(from)
+	parent, missing := db.Tree().Resolve(directory)
+	if err := errors.Join(err, missing); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := db.Tree().Move(node.Entity, parent.Entity, name, 0, false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestADeletedVersionIsHiddenAtItsKeyAlone(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	c := serve(t, db, s3.Options{})
-	untagged, tagged := *put(t, c, "k", "one").VersionId, *put(t, c, "k", "two").VersionId
+	id := *put(t, c, "inbox/k", "one").VersionId
 	if err := db.SetTag(t.Context(), "keep", checkWhole(t, db).LastRevision); err != nil {
 		t.Fatal(err)
 	}
-	refused := func(what, id string) {
-		t.Helper()
-		before := listVersions(t, c, "", "", 1)
-		if err := deleteVersion(t, c, "k", id); codeOf(err) != "AccessDenied" || !slices.Equal(before, listVersions(t, c, "", "", 1)) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	refused("current and tagged", tagged)
-	put(t, c, "k", "three")
-	refused("tagged", tagged)
-	if err := bucketdb.RecordPush(db, "s3://elsewhere"); err != nil {
+	move(t, db, "data/inbox", "data", "archive")
+	if err := deleteVersion(t, c, "inbox/k", id); err != nil {
 		t.Fatal(err)
 	}
-	if err := deleteVersion(t, c, "k", untagged); err != nil {
-		t.Errorf("pushed: %v", err)
+	if got := listVersions(t, c, "", "", 1); !slices.Equal(got, []string{"archive/k version " + id + " true"}) {
+		t.Errorf("after the deletion at the old key: %q", got)
+	}
+	move(t, db, "data/archive", "data", "inbox")
+	if got := listVersions(t, c, "inbox/", "", 1); !slices.Equal(got, []string{"inbox/k version " + id + " true"}) {
+		t.Errorf("after its directory came back: %q", got)
+	}
+}
+
+func TestADeletedMarkerStaysDeleted(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	first, second := *put(t, c, "k", "one").VersionId, *put(t, c, "k", "two").VersionId
+	unmarked := deleteVersion(t, c, "k", deleteKey(t, c, "k", false))
+	third := *put(t, c, "k", "three").VersionId
+	if err := errors.Join(unmarked, deleteVersion(t, c, "k", second)); err != nil {
+		t.Fatal(err)
+	}
+	if got := listVersions(t, c, "", "", 1); !slices.Equal(got, []string{"k version " + third + " true", "k version " + first + " false"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestABucketsSettingsStayBehind(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	c := serve(t, db, s3.Options{})
+	hasRule := func(bucket string) bool {
+		_, err := c.GetBucketLifecycleConfiguration(t.Context(), &awss3.GetBucketLifecycleConfigurationInput{Bucket: &bucket})
+		return codeOf(err) != "NoSuchLifecycleConfiguration"
+	}
+	setRule := func() int64 {
+		rule := types.LifecycleRule{Status: "Enabled", Filter: &types.LifecycleRuleFilter{}, Expiration: &types.LifecycleExpiration{Days: aws.Int32(1)}}
+		_, err := c.PutBucketLifecycleConfiguration(t.Context(), &awss3.PutBucketLifecycleConfigurationInput{
+			Bucket: aws.String("data"), LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{rule}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return checkWhole(t, db).LastRevision
+	}
+	withRule := setRule()
+	if _, err := history.Copy(t.Context(), db, db.Tree(), "data", "copy", nil); err != nil || hasRule("copy") || !hasRule("data") {
+		t.Errorf("the copy has the rule, or the original has lost it: %v", err)
+	}
+	_, removed := c.DeleteBucketLifecycle(t.Context(), &awss3.DeleteBucketLifecycleInput{Bucket: aws.String("data")})
+	if _, err := history.Restore(t.Context(), db, withRule, "data", "data"); errors.Join(removed, err) != nil || hasRule("data") {
+		t.Errorf("a restore brought the rule back: %v, %v", removed, err)
+	}
+	setRule()
+	move(t, db, "data", "", "moved")
+	if hasRule("moved") {
+		t.Error("the rule moved with its directory")
+	}
+}
+
+func TestAVersionsAgeCountsFromItsArrival(t *testing.T) {
+	db := openDB(t)
+	makeBucket(t, db, "data")
+	old := &stardust.RunOptions{Time: time.Now().AddDate(0, 0, -100)}
+	err := db.Run(t.Context(), old, func(ctx context.Context) error {
+		files := fstest.MapFS{"data/project/report": {}, "data/trash/old": {}}
+		_, err := db.Tree().Import(ctx, files, 0, nil)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	move(t, db, "data/project", "data/trash", "project")
+	handler, err := dbstore.NewHandler(db, s3.Options{Credentials: map[string]string{"access": "secret"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer handler.Close(context.Background())
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	rule := types.LifecycleRule{Status: "Enabled", Filter: &types.LifecycleRuleFilter{Prefix: aws.String("trash/")}, Expiration: &types.LifecycleExpiration{Days: aws.Int32(30)}}
+	_, err = client(server.URL, "access").PutBucketLifecycleConfiguration(t.Context(), &awss3.PutBucketLifecycleConfigurationInput{
+		Bucket: aws.String("data"), LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{rule}},
+	})
+	if err := errors.Join(err, handler.Expire(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	_, moved := db.Tree().Resolve("data/trash/project/report")
+	_, stayed := db.Tree().Resolve("data/trash/old")
+	if moved != nil || stayed == nil {
+		t.Errorf("what was moved there today: %v; what lay there for 100 days: %v", moved, stayed)
 	}
 }
 
@@ -198,8 +332,8 @@ func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
 	expire(1, "file version,file version,file version,file version,log version")
 	expire(3, "file version,file version,log version")
 	expire(10, "file version,file version,log marker,log version")
-	if info := checkWhole(t, db); info.Payloads != 3 {
-		t.Errorf("%d payloads", info.Payloads)
+	if info := checkWhole(t, db); info.Payloads != 5 {
+		t.Errorf("a rule has erased history: %d payloads", info.Payloads)
 	}
 	if _, err := c.DeleteBucketLifecycle(t.Context(), &awss3.DeleteBucketLifecycleInput{Bucket: bucket}); err != nil {
 		t.Fatal(err)

@@ -17,8 +17,9 @@
 // is its MD5, that of parts is made of theirs, and a copy has its original's. What other
 // programs wrote has one that begins with the digest and ends in the revision.
 // Versions come from the history: Get takes a version's
-// id, even after the object was replaced or deleted. If the context has a grant whose root
-// lies within the store, they are those of the directory that is there now.
+// id, even after the object was replaced or deleted. Deleting a version only hides it. If the
+// context has a grant with a root, the versions are those of the directory that is there now,
+// from the time that it was there.
 //
 // Parts of a multipart upload are payloads that no file names; completing it
 // reads them into one payload, which shares their stored chunks. Uploads in

@@ -66,7 +66,7 @@ func TestAPutHasItsMD5AndTagsChangeNoETag(t *testing.T) {
 	}
 }
 
-func TestContentFromAnotherProgramHasNoOldMD5(t *testing.T) {
+func TestContentFromAnotherProgramHasNoOldMD5OrMetadata(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	tree, c := db.Tree(), serve(t, db, s3.Options{})
@@ -78,14 +78,14 @@ func TestContentFromAnotherProgramHasNoOldMD5(t *testing.T) {
 	} {
 		old, stored := c.PutObject(t.Context(), &awss3.PutObjectInput{
 			Bucket: new("data"), Key: &key, Body: strings.NewReader("old"),
-			Metadata: map[string]string{"md5chksum": "of rclone", "s3cmd-attrs": "md5:of s3cmd", "other": "stays"},
+			Metadata: map[string]string{"md5chksum": "of rclone", "s3cmd-attrs": "md5:of s3cmd", "any-time": "of another client"},
 		})
 		_, written := write()
 		head, err := c.HeadObject(t.Context(), &awss3.HeadObjectInput{Bucket: new("data"), Key: &key})
 		if err := errors.Join(stored, written, err); err != nil {
 			t.Fatal(err)
 		}
-		if got := etag(t, c, key); !strings.Contains(got, "-") || len(head.Metadata) != 1 {
+		if got := etag(t, c, key); !strings.Contains(got, "-") || len(head.Metadata) != 0 {
 			t.Errorf("%s: %s, %v", key, got, head.Metadata)
 		}
 		if got := get(t, c, &awss3.GetObjectInput{Bucket: new("data"), Key: &key, VersionId: old.VersionId, IfMatch: new(md5ETag("old"))}); got != "old" {

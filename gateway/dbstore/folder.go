@@ -198,7 +198,7 @@ func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool
 	if had, err := hasChildren(first.Tree(), directory); had || err != nil { // in doubt it stays
 		return had
 	}
-	// The child's version may have been deleted. Its id, the next one, is then missing in that commit.
+	// The child's version may have been forgotten. Its id, the next one, is then missing in that commit.
 	_, err = first.Tree().Get(directory.Entity + 1)
 	return directory.Entity+1 < directory.Revision && errors.Is(err, stardust.StatusNotFound)
 }

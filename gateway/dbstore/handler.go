@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/s3"
+	fileattributes "github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -38,7 +39,7 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	b := &buckets{db: db, now: options.Now}
 	options.OpenBucket, options.ListBuckets = b.open, b.list
 	options.CreateBucket, options.DeleteBucket = b.create, b.remove
-	cors, lifecycle := setting{b, attributeCORS}, setting{b, attributeLifecycle}
+	cors, lifecycle := setting{b, fileattributes.NameCORS}, setting{b, fileattributes.NameLifecycle}
 	options.LoadCORS, options.SaveCORS = cors.load, cors.save
 	options.LoadLifecycle, options.SaveLifecycle = lifecycle.load, lifecycle.save
 	options.Versioned = true // history keeps them

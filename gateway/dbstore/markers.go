@@ -5,11 +5,12 @@ import (
 	"errors"
 
 	"github.com/stardustdb/stardust"
+	fileattributes "github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // attributeVersioning is true for a bucket's directory once a client has enabled versioning.
-const attributeVersioning = "object-store/versioning"
+const attributeVersioning = fileattributes.NameVersioning
 
 // DeleteMarker implements s3.MarkerStore.
 func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id string, err error) {
@@ -26,16 +27,13 @@ func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id str
 	} else if err != nil {
 		return "", s.fail(objectstore.OpVersions, path, err)
 	}
-	var ended int64
-	for _, v := range history.Versions() {
-		if v.Record.Kind == stardust.KindFile {
-			ended = v.Until
+	for v, err := range s.versionsOf(tree, path, history) {
+		if err != nil || !v.DeleteMarker {
+			return "", s.fail(objectstore.OpVersions, path, err)
 		}
+		return v.Version, nil
 	}
-	if ended == 0 {
-		return "", nil
-	}
-	return versionOf(stardust.Record{Revision: ended}), nil
+	return "", nil
 }
 
 // EnableVersioning implements s3.MarkerStore. The database's root has no attributes to note it in.

@@ -7,15 +7,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// The attributes of a bucket's directory that keep its configurations, as XML.
-const (
-	attributeCORS      = "object-store/cors"
-	attributeLifecycle = "object-store/lifecycle"
-)
-
 const opSetting = "configuration of a bucket"
 
-// setting is one of those attributes.
+// setting is an attribute of a bucket's directory that keeps a configuration, as XML.
 type setting struct {
 	*buckets
 	attribute string

@@ -54,6 +54,9 @@ func (f *file) save(request context.Context) error {
 	if f.view.ending.Load() && f.onlyLengthened() {
 		return errLengthened
 	}
+	if f.dropIfPurged() {
+		return errPurged
+	}
 	digest, base, err := f.publish(request)
 	if !f.unsaved() { // it was removed meanwhile
 		if base != nil {

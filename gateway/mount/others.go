@@ -19,6 +19,29 @@ import (
 // errConflict says that a file was committed, but not under its name.
 var errConflict = fmt.Errorf("another writer changed the file, so this version is kept under another name: %w", syscall.ESTALE)
 
+// errPurged says that a file's writes were dropped, since they would bring purged content back.
+var errPurged = fmt.Errorf("the file was purged while it was open: %w", syscall.ESTALE)
+
+// dropIfPurged treats a file as unlinked if a purge has taken it, and reports whether it has. The
+// caller holds f.mu.
+func (f *file) dropIfPurged() bool {
+	entity := f.who.entity.Load()
+	if entity == 0 {
+		return false
+	}
+	if purge, err := f.view.db.LastPurge(); err != nil || purge <= f.meta.revision {
+		return false
+	}
+	if _, err := f.view.lastVersion(entity); !errors.Is(err, stardust.StatusNotFound) {
+		return false
+	}
+	f.view.log.Error("a file was purged while it was open; what is written to it is dropped", "entity", entity)
+	f.detach()
+	f.meta.removed = true
+	f.aside.Store(true) // so that no close succeeds
+	return true
+}
+
 // current returns the state of an entity that is open, or nil. If another writer has replaced
 // its content or removed it, the state is detached first, unless it has writes of its own.
 func (v *view) current(entity int64) *file {
@@ -100,6 +123,8 @@ func (f *file) update(digest *stardust.Digest) error {
 			return err
 		case digest == nil || f.who.unlinked.Load():
 			return nil // nothing is to be kept of a file that is gone
+		case f.dropIfPurged():
+			return errPurged
 		}
 		last, _ := f.view.lastVersion(entity) // if that is forgotten, the root will do
 		return f.keepAside(digest, last.Record.Parent, last.Record.Name)

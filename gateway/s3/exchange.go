@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/gateway/internal/unread"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
@@ -88,7 +89,8 @@ func (x *exchange) serve() error {
 func (x *exchange) authorize() error {
 	read := x.r.Method == http.MethodGet || x.r.Method == http.MethodHead
 	key := x.key
-	if key == "" && read {
+	// A bucket's settings are about all of it, whatever prefix the request names.
+	if key == "" && (strings.HasPrefix(x.operation, "List") || x.operation == "HeadBucket") {
 		key = x.query.Get("prefix")
 	}
 	if x.key == "" && x.r.Method == http.MethodPost && x.query.Has("delete") {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -42,6 +43,24 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	default:
 		s.refuse(w, r, http.StatusNotFound, "", "there is nothing at this path")
 	}
+}
+
+// keepLinked keeps the revisions that links show from being forgotten, and goes on doing so for
+// new links until ctx ends.
+func (s *Site) keepLinked(ctx context.Context) {
+	if s.options.Accounts == nil {
+		return
+	}
+	needs := func() (list []stardust.Need) {
+		s.options.Accounts.Refresh() // a link may have been made just now, by another process
+		for _, link := range s.options.Accounts.Links(s.options.Now()) {
+			if link.At != 0 && link.Database == s.options.Name {
+				list = append(list, stardust.Need{Revision: link.At, Until: link.Expires})
+			}
+		}
+		return list
+	}
+	_ = s.db.KeepNeeded(ctx, "share link", needs) // fails only if the database is closed already
 }
 
 // linkGrant returns what the text of a link grants, or nil.
@@ -145,6 +164,15 @@ func (l *linkRevisions) at(db *stardust.DB, made time.Time) (int64, error) {
 	revision, err := db.RevisionAt(made)
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return 0, err
+	}
+	for later, err := range db.Transactions(revision + 1) { // they may be dated earlier
+		if err != nil {
+			return 0, err
+		}
+		if later.Time.After(made) {
+			break
+		}
+		revision = later.ID
 	}
 	if revision >= latest.Revision() {
 		return revision, nil // a replica that is behind may yet get commits from before the link

@@ -29,6 +29,10 @@ func noteOf(ctx context.Context) *note {
 	return new(note)
 }
 
+// LogAs names the sender in the log line of the request that a context belongs to. It is for the
+// S3 handler, which authenticates its requests itself: call it from that handler's goroutine.
+func LogAs(ctx context.Context, user string) { noteOf(ctx).user = user }
+
 // counted counts what is sent and stops sending to a client that has stopped reading.
 type counted struct {
 	http.ResponseWriter

@@ -119,6 +119,12 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 			return fmt.Errorf("serving on %v: %w", listener.Addr(), err)
 		})
 	}
+	for _, site := range s.sites {
+		serving.Go(func() error {
+			site.keepLinked(ended)
+			return nil
+		})
+	}
 	serving.Go(func() error {
 		s.sweep(ended)
 		return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -151,13 +152,13 @@ func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
 	if node == nil {
 		return nil, nil
 	}
-	all, err := tree.AttributesToCopy(node.Entity, true)
+	all, err := tree.Attributes(node.Entity)
 	if err != nil {
 		return nil, err
 	}
 	text, err := all.JSON()
 	m := membersOf(text)
-	maps.DeleteFunc(m, func(_ string, value json.RawMessage) bool { return string(value) == "null" })
+	maps.DeleteFunc(m, func(name string, _ json.RawMessage) bool { return strings.HasPrefix(name, "stardust/object/") })
 	return m, err
 }
 

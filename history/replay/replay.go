@@ -100,6 +100,7 @@ var errUnfinished = errors.New("the run was cut short")
 func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
 	was := last.Run()
 	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
+	options.Host, options.Stepwise = was.Host, was.Stepwise
 	err := r.to.Run(ctx, options, func(ctx context.Context) error {
 		for t, err := range r.from.Transactions(first) {
 			if err == nil {

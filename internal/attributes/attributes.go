@@ -38,13 +38,33 @@ type Part struct {
 }
 
 // OfContent returns the members that hold for one content only. rclone and s3cmd keep an MD5
-// in the last two.
+// and a time in the last three.
 func OfContent() []Part {
 	return []Part{
 		{NameHTTP, []string{"contentEncoding"}},
-		{NameETag, []string{"size", "version", "time"}},
-		{NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts", "stardust-s3-part-checksums", "md5chksum", "s3cmd-attrs"}},
+		{NameETag, []string{"size", "version", "time", "write"}},
+		{NameMetadata, []string{"stardust-s3-checksum", "stardust-s3-parts", "stardust-s3-part-checksums", "md5chksum", "mtime", "s3cmd-attrs"}},
 	}
+}
+
+// WrittenOverS3 reports whether a value of NameETag says that an S3 client stored the file's present
+// content, and so its NameMetadata. New content removes the members that say so.
+func WrittenOverS3(etag []byte) bool {
+	var members struct{ Write, Version string }
+	return json.Unmarshal(etag, &members) == nil && members.Write+members.Version != ""
+}
+
+// The settings of an S3 bucket are attributes of its directory.
+const (
+	NameCORS       = "object-store/cors"
+	NameLifecycle  = "object-store/lifecycle"
+	NameVersioning = "object-store/versioning"
+)
+
+// IsBucketSetting reports whether an attribute is one of those. They are not content: no copy,
+// restore or move carries them, or an expiry rule would empty a directory that nobody gave it to.
+func IsBucketSetting(name string) bool {
+	return name == NameCORS || name == NameLifecycle || name == NameVersioning
 }
 
 // SharedNames returns the attributes of reserved names that may be patched.

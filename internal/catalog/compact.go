@@ -37,7 +37,7 @@ func (t *Tx) shorten() error {
 
 // Vacuum rewrites the tables without their free pages, when these are many or, with erase,
 // when they may have bytes of forgotten rows, and reports whether it did. Nothing else is written meanwhile; reads go on. It
-// needs temporary disk space of the tables' size.
+// needs temporary disk space of the tables' size, and refuses tables that are damaged.
 func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error) {
 	got, err := c.borrow(ctx, c.writer, false)
 	if err != nil {
@@ -56,6 +56,10 @@ func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error)
 	if err != nil || free*vacuumPart < all && (forgot == "" || !erase) {
 		return false, err
 	}
+	// It would drop the pages that one which is out of date no longer leads to, and a salvage needs.
+	if err := (&View{got, Live}).FirstProblem(ctx); err != nil {
+		return false, err
+	}
 	before := got.sq.SetInterrupt(ctx)
 	defer got.sq.SetInterrupt(before)
 	// Otherwise temporary tables are in memory.
@@ -72,6 +76,22 @@ func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error)
 		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingForgot, "") })
 	}
 	return err == nil, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
+}
+
+// HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.
+func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
+	err = c.ReadOne(ctx, Live, func(v *View) error {
+		value, err := v.Setting(settingForgot)
+		holds = value != ""
+		return err
+	})
+	return holds, err
+}
+
+// NoteForgotten makes HoldsForgotten true again, for a Vacuum whose pages could not yet replace
+// the old ones in the file.
+func (c *Catalog) NoteForgotten(ctx context.Context) error {
+	return c.Write(ctx, func(t *Tx) error { return t.SetSetting(settingForgot, "yes") })
 }
 
 // Settle brings all that was committed into the main database, so that nothing is in

@@ -2,11 +2,25 @@ package catalog
 
 import (
 	"cmp"
+	"maps"
 	"slices"
-	"time"
-
-	"github.com/ncruces/go-sqlite3"
 )
+
+// Forgetting takes from the tables what no kept revision shows. It must cost what goes, not what
+// stays, and must free nothing on the word of a damaged row.
+//
+// Invariants:
+//
+//   - Every kept revision reads as it did, except for what Also names.
+//   - A payload stays while a node or a kept version references it, and a chunk while a payload has it.
+//
+// Steps:
+//
+//  1. Extend the gaps over the revisions that go (findGaps).
+//  2. Find the versions that no kept revision shows (findVersions). Each was ended by a
+//     transaction between a revision that goes and the next kept one, so only those are read.
+//  3. Find their payloads and chunks that nothing else uses (forget_content.go).
+//  4. Remove the rows (forget_rows.go), and rewrite the transactions that wrote them (forget_log.go).
 
 // Forgetting lists what is removed when all revisions but some are forgotten: the
 // versions that no kept revision shows, the payloads that only these versions
@@ -20,12 +34,18 @@ type Forgetting struct {
 	Transactions int64   // removed entirely
 	Shared       int64   // payloads of purged files that other files keep
 	Spared       []int64 // rows of the payloads that stay only for Exceptions.Spare
+	// Keepers has the payloads that stay and have chunks of purged files, by row, with those chunks.
+	Keepers map[int64]map[int64]bool
 
 	keep     []int64 // ascending
-	gaps     Gaps    // as they will be
-	affected map[int64]bool
+	dropped  []int64 // the revisions that go, ascending
+	gaps     Gaps    // as they will be; nil if they do not change
 	also     Also
-	ofPurged map[int64]bool // their payloads
+	versions []VersionID    // that go, ascending
+	affected map[int64]bool // their entities
+	ofPurged map[int64]bool // the payloads of purged files
+	// edited has, for each transaction whose facts may change, the entities concerned.
+	edited map[int64]map[int64]bool
 	// changes has the attribute facts of the entities with many rows, by transaction.
 	changes map[int64]map[int64][]Fact
 }
@@ -33,7 +53,8 @@ type Forgetting struct {
 // Exceptions change what a forget does with payloads that no kept version references.
 type Exceptions struct {
 	Unnamed bool    // those that no file ever referenced go
-	Release []int64 // as do these rows
+	Loose   bool    // so do the chunks that no payload has, as of unfinished uploads and pushes
+	Release []int64 // these rows go too
 	// Spare, if not nil, selects rows that stay all the same, unless a purged file had them.
 	Spare func(payload int64) bool
 }
@@ -48,17 +69,27 @@ type Also struct {
 	Entities map[int64]bool
 	// Versions are earlier ones of files. The version before each, if any, has the same place.
 	Versions map[VersionID]bool
+	// Notes get other values.
+	Notes map[NoteID][]byte
 }
 
 // VersionID names a version of a node.
 type VersionID struct{ Entity, Revision int64 }
 
 // rewrites reports whether kept revisions change.
-func (a *Also) rewrites() bool { return len(a.Entities)+len(a.Versions) > 0 }
+func (a *Also) rewrites() bool { return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0 }
 
 // stays reports whether an entity's version for the range [from, until) is kept.
 func (f *Forgetting) stays(entity, from, until int64) bool {
 	return !f.also.Entities[entity] && !f.also.Versions[VersionID{entity, from}] && f.keeps(from, until)
+}
+
+// removes reports whether a version is among those that go.
+func (f *Forgetting) removes(id VersionID) bool {
+	_, found := slices.BinarySearchFunc(f.versions, id, func(a, b VersionID) int {
+		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Revision, b.Revision))
+	})
+	return found
 }
 
 // keeps reports whether a kept revision is in the range [from, until).
@@ -71,53 +102,24 @@ func (f *Forgetting) keeps(from, until int64) bool {
 // ascending, each a transaction's and readable, the last one among them. It fails while rows that
 // say what is in use are damaged.
 func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, affected: make(map[int64]bool), also: also, ofPurged: make(map[int64]bool), changes: make(map[int64]map[int64][]Fact)}
+	f := &Forgetting{
+		keep: keep, also: also, affected: make(map[int64]bool), ofPurged: make(map[int64]bool),
+		edited: make(map[int64]map[int64]bool), changes: make(map[int64]map[int64][]Fact),
+	}
+	if len(keep) == 0 { // nothing was ever committed
+		f.keep = []int64{0}
+	}
 	if err := v.findGaps(f); err != nil {
-		return f, err
+		return nil, err
 	}
 	candidates := make(map[int64]bool) // payloads
-	if f.gaps != nil || also.rewrites() {
-		if err := v.findVersions(f, candidates); err != nil {
-			return nil, err
-		}
+	if err := v.findVersions(f, candidates); err != nil {
+		return nil, err
 	}
-	for entity := range also.Entities {
-		n, live, err := v.Node(entity)
-		if err != nil {
-			return nil, err
-		}
-		if f.affected[entity] = true; live {
-			f.Versions++
-		}
-		if n.File {
-			candidates[n.Payload], f.ofPurged[n.Payload] = true, true
-		}
+	if err := v.findContent(f, candidates, except); err != nil {
+		return nil, err
 	}
-	for _, id := range except.Release {
-		candidates[id] = true
-	}
-	if except.Unnamed {
-		if err := v.findUnnamed(candidates); err != nil {
-			return nil, err
-		}
-	}
-	for id := range candidates {
-		named, err := v.namedStill(f, id)
-		if err != nil {
-			return nil, err
-		}
-		if named {
-			delete(candidates, id)
-		}
-		if named && f.ofPurged[id] {
-			f.Shared++
-		}
-		if !named && !f.ofPurged[id] && except.Spare != nil && except.Spare(id) {
-			delete(candidates, id)
-			f.Spared = append(f.Spared, id)
-		}
-	}
-	return f, v.findPayloads(f, candidates, except.Unnamed)
+	return f, nil
 }
 
 // findGaps joins the existing gaps with the transactions that are not kept.
@@ -128,157 +130,111 @@ func (v *View) findGaps(f *Forgetting) error {
 		return err
 	}
 	starts := slices.Clone(old)
-	err = v.Times(func(id int64, at time.Time) bool {
-		if _, kept := slices.BinarySearch(f.keep, id); !kept {
-			starts = append(starts, gap{id, id, at})
+	err = v.readableHeads(old, func(h *recordHead) {
+		if _, kept := slices.BinarySearch(f.keep, h.id); !kept {
+			starts = append(starts, gap{h.id, h.id, h.at})
+			f.dropped = append(f.dropped, h.id)
 		}
-		return true
 	})
-	if err != nil {
+	if err != nil || f.dropped == nil {
 		return err
 	}
-	slices.SortStableFunc(starts, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
-	var gaps Gaps
+	slices.Sort(f.dropped)
+	slices.SortFunc(starts, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
 	for _, s := range starts {
 		i, _ := slices.BinarySearch(f.keep, s.first)
 		if i == len(f.keep) {
 			return corrupt("revision %d is later than the last one", s.first)
 		}
 		s.last = f.keep[i] - 1
-		if n := len(gaps); n == 0 || gaps[n-1].last != s.last {
-			gaps = append(gaps, s)
+		if n := len(f.gaps); n == 0 || f.gaps[n-1].last != s.last {
+			f.gaps = append(f.gaps, s)
 		}
-	}
-	if !slices.Equal(gaps, old) {
-		f.gaps = gaps
 	}
 	return nil
 }
 
-// findVersions finds the versions to remove, their nodes, and the payloads they
-// reference.
+// findVersions finds the versions to remove, their nodes, and the payloads they reference.
 func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
-	err := v.conn.query(`SELECT `+versionColumns+versionJoin+`ORDER BY n.entity, n.revision`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			var old Version
-			if err := scanVersion(s, &old); err != nil {
-				return false, err
-			}
-			if f.stays(old.Entity, old.Revision, old.Until) {
-				return true, nil
-			}
-			f.Versions++
-			f.affected[old.Entity] = true
-			if old.File {
-				payloads[old.Payload] = true
-			}
-			if old.File && f.also.Entities[old.Entity] {
-				f.ofPurged[old.Payload] = true
-			}
-			return true, nil
-		})
+	entities, err := v.changedAfterDropped(f)
 	if err != nil {
 		return err
 	}
-	return v.conn.query(`SELECT revision, until FROM attribute WHERE entity = 0`, func(s *sqlite3.Stmt) (bool, error) {
-		if !f.keeps(s.ColumnInt64(0), longUntil(s.ColumnInt64(1))) {
-			f.affected[Root] = true
-			return false, nil
-		}
-		return true, nil
-	})
-}
-
-// findUnnamed adds the payloads that neither a node nor a version references. It reads
-// the tables themselves, and namedStill reads their indexes: content is removed only if
-// both agree.
-func (v *View) findUnnamed(payloads map[int64]bool) error {
-	return v.conn.query(`SELECT id FROM payload
-		EXCEPT SELECT payload FROM node NOT INDEXED EXCEPT SELECT payload FROM version NOT INDEXED`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			payloads[s.ColumnInt64(0)] = true
-			return true, nil
-		})
-}
-
-// namedStill reports whether a node or a kept version references a payload.
-func (v *View) namedStill(f *Forgetting, payload int64) (named bool, err error) {
-	err = v.conn.query(`SELECT entity FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = !f.also.Entities[s.ColumnInt64(0)]
-		return !named, nil
-	}, payload)
-	if err != nil || named {
-		return named, err
+	maps.Copy(entities, f.also.Entities)
+	for id := range f.also.Versions {
+		entities[id.Entity] = true
 	}
-	err = v.conn.query(`SELECT entity, revision, until FROM version WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
-		named = f.stays(s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnInt64(2))
-		return !named, nil
-	}, payload)
-	return named, err
-}
-
-// findPayloads lists the payloads to remove, and those of their chunks that no other
-// payload has. With loose, the chunks of unfinished uploads and pushes, which none has, go too.
-func (v *View) findPayloads(f *Forgetting, going map[int64]bool, loose bool) error {
-	if len(going) == 0 && !loose {
-		return nil
-	}
-	chunks := make(map[int64]bool)
-	if loose {
-		if err := v.Chunks(0, func(c *Chunk) bool { chunks[c.ID] = true; return true }); err != nil {
+	for _, entity := range slices.Sorted(maps.Keys(entities)) {
+		all, err := v.wholeHistory(entity, f.keep[len(f.keep)-1])
+		if err != nil {
 			return err
 		}
-	}
-	var staying []Payload
-	err := v.Payloads(0, func(p *Payload) bool {
-		if going[p.ID] {
-			f.Payloads = append(f.Payloads, *p)
-			f.PayloadBytes += p.Size
-		} else {
-			staying = append(staying, *p)
+		for _, one := range all {
+			if f.stays(entity, one.Revision, cmp.Or(one.Until, Live)) {
+				continue
+			}
+			f.versions = append(f.versions, VersionID{entity, one.Revision})
+			f.affected[entity] = true
+			f.edit(entity, one.Revision, one.Until)
+			if one.File {
+				payloads[one.Payload] = true
+			}
+			if one.File && f.also.Entities[entity] {
+				f.ofPurged[one.Payload] = true
+			}
 		}
+	}
+	f.Versions = int64(len(f.versions))
+	return nil
+}
+
+// changedAfterDropped returns the nodes that were changed or removed between a revision that goes
+// and the next kept one.
+func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
+	entities := make(map[int64]bool)
+	read := int64(0) // the last transaction that was
+	for _, dropped := range f.dropped {
+		if dropped < read {
+			continue
+		}
+		read = dropped
+		next := f.gaps.KeptFrom(dropped)
+		err := v.Transactions(dropped+1, func(t *Transaction) bool {
+			for i := range t.Facts {
+				// A higher id was new in this transaction, which so ended no version of it.
+				if entity := t.Facts[i].Entity; entity != Root && entity < read {
+					entities[entity] = true
+				}
+			}
+			read = t.ID
+			return t.ID < next
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return entities, nil
+}
+
+// wholeHistory returns the versions of a node, the oldest first. It refuses versions that do not
+// follow each other, or reach beyond the last revision, as a page that is out of date leaves them.
+func (v *View) wholeHistory(entity, last int64) (all []Version, err error) {
+	err = v.History(entity, func(one *Version) bool {
+		all = append(all, *one)
 		return true
 	})
-	for i := range f.Payloads {
-		if err == nil {
-			err = v.eachEntry(&f.Payloads[i], func(chunk int64) { chunks[chunk] = true })
-		}
-	}
-	for i := range staying {
-		if err == nil {
-			err = v.eachEntry(&staying[i], func(chunk int64) { delete(chunks, chunk) })
-		}
-	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for id := range chunks {
-		c, err := v.Chunk(id)
-		if err != nil {
-			return err
+	for i, one := range all {
+		leads := one.Removed || one.Until == 0
+		if i+1 < len(all) {
+			next := all[i+1].Revision
+			leads = one.Until == next || one.Removed && one.Until < next
 		}
-		f.Chunks = append(f.Chunks, c)
-		f.ChunkBytes += c.Kept()
-	}
-	slices.SortFunc(f.Chunks, func(a, b Chunk) int { return cmp.Compare(a.ID, b.ID) })
-	return nil
-}
-
-// eachEntry calls fn with the row of every chunk of a payload.
-func (v *View) eachEntry(p *Payload, fn func(chunk int64)) error {
-	if p.Chunks == 1 && p.Chunk != 0 {
-		fn(p.Chunk)
-		return nil
-	}
-	for at := int64(0); at < p.Size; {
-		segment, err := v.Segment(p, at)
-		if err != nil {
-			return err
+		if !leads || max(one.Revision, one.Until) > last {
+			return nil, corrupt("version %d of node %d does not lead to the next", one.Revision, entity)
 		}
-		for _, e := range segment.Entries {
-			fn(e.Chunk)
-		}
-		at = segment.End()
 	}
-	return nil
+	return all, nil
 }

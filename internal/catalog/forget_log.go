@@ -2,15 +2,39 @@ package catalog
 
 import (
 	"crypto/sha256"
+	"maps"
 	"slices"
 
 	"github.com/ncruces/go-sqlite3"
 )
 
-// rewriteLog reduces every transaction to the facts that led to a kept version. The
+// edit notes that what some transactions say about an entity may change.
+func (f *Forgetting) edit(entity int64, transactions ...int64) {
+	for _, id := range transactions {
+		if id != 0 && id != forever { // the ends of what is current
+			addTo(f.edited, id, entity)
+		}
+	}
+}
+
+// rewriteLog reduces the transactions to the facts that led to a kept version. The
 // node, version and attribute rows are already in their final state.
 func (t *Tx) rewriteLog(f *Forgetting, c *changes) error {
-	return t.eachTransaction(func(tr *Transaction) error { return t.rewrite(f, tr, c) })
+	for _, id := range sortedSet(slices.AppendSeq(slices.Clone(f.dropped), maps.Keys(f.edited))) {
+		var found *Transaction
+		only := View{t.conn, id}
+		err := only.Transactions(id, func(tr *Transaction) bool {
+			found = tr
+			return false
+		})
+		if err == nil && found != nil {
+			err = t.rewrite(f, found, c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // eachTransaction calls fn with every transaction, in order. fn may write.
@@ -44,7 +68,7 @@ func (t *Tx) rewrite(f *Forgetting, tr *Transaction, c *changes) error {
 	var facts []Fact
 	var edited []int64
 	for group := range byEntity(tr.Facts) {
-		if entity := group[0].Entity; f.affected[entity] {
+		if entity := group[0].Entity; f.edited[tr.ID][entity] {
 			left, err := t.factsOf(f, entity, tr.ID)
 			if err != nil {
 				return err

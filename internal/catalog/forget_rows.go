@@ -50,17 +50,17 @@ func (t *Tx) forget(f *Forgetting, c *changes) error {
 	}
 	for _, entity := range slices.Sorted(maps.Keys(f.affected)) {
 		var err error
-		switch {
-		case entity == Root:
-			err = t.forgetNotes(f)
-		case f.also.Entities[entity]:
+		if f.also.Entities[entity] {
 			err = t.purge(entity)
-		default:
+		} else {
 			err = t.forgetVersions(f, entity)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	if err := t.forgetNotes(f); err != nil {
+		return err
 	}
 	if err := t.rewriteLog(f, c); err != nil {
 		return err
@@ -220,33 +220,6 @@ func (t *Tx) forgetAttributes(entity int64, starts []int64, versions int) error 
 		if err := t.moveAttribute(entity, &a, &moved); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// forgetNotes removes the forgotten notes about the database as a whole. Each kept note
-// extends to the next kept one, if no other value came in between.
-func (t *Tx) forgetNotes(f *Forgetting) error {
-	all, err := t.attributes(Root)
-	if err != nil {
-		return err
-	}
-	var next AttributeRow // the next kept note
-	for _, a := range slices.Backward(all) {
-		if !f.keeps(a.Revision, a.Until) {
-			if err := t.dropAttribute(Root, &a); err != nil {
-				return err
-			}
-			continue
-		}
-		moved := a
-		if next.Name == a.Name && !f.keeps(a.Until, next.Revision) {
-			moved.Until = next.Revision
-		}
-		if err := t.moveAttribute(Root, &a, &moved); err != nil {
-			return err
-		}
-		next = moved
 	}
 	return nil
 }

@@ -157,12 +157,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = v.heads(func(h *recordHead) bool {
-		if !all.Has(h.id) {
-			list = append(list, Revision{h.id, h.at, h.about})
-		}
-		return true
-	})
+	err = v.readableHeads(all, func(h *recordHead) { list = append(list, Revision{h.id, h.at, h.about}) })
 	for i := range list {
 		r := &list[i] // so far at most its first fact is known
 		if r.Same = r.Same && i+1 < len(list); err != nil || !r.Same {
@@ -176,6 +171,23 @@ func (v *View) Revisions() (list []Revision, err error) {
 		})
 	}
 	return list, err
+}
+
+// readableHeads calls fn with the heads of the transactions outside of the gaps, the last one
+// first. It does not read the others.
+func (v *View) readableHeads(gaps Gaps, fn func(*recordHead)) error {
+	yield := func(h *recordHead) bool {
+		fn(h)
+		return true
+	}
+	last := v.at
+	for _, g := range slices.Backward(gaps) {
+		if err := v.headsBetween(g.last+1, last, yield); err != nil {
+			return err
+		}
+		last = min(last, g.first-1)
+	}
+	return v.headsBetween(0, last, yield)
 }
 
 // Has reports whether a revision was forgotten. The ranges are in order.
@@ -213,34 +225,25 @@ func (g Gaps) Fit(transactions []int64) Gaps {
 	return fit
 }
 
-// RevisionAt returns the last revision that was committed at or before a time, by the
-// writers' clocks, and whether there is one. The error is a *ForgottenError when that
-// revision was forgotten.
+// RevisionAt returns the revision with the latest time that is not after a given one, by the
+// writers' clocks, and whether there is one. Of several with that time it returns the last. The
+// error is a *ForgottenError when that revision was forgotten.
 func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error) {
-	all, err := v.Gaps()
+	gaps, err := v.Gaps()
 	if err != nil {
 		return 0, false, err
 	}
-	err = v.Times(func(id int64, at time.Time) bool {
-		// Some transactions of a later gap are no longer in the log.
-		for n := len(all); n > 0 && all[n-1].first > id; n-- {
-			if !all[n-1].time.After(when) {
-				revision = all[n-1].first
-				return false
-			}
-			all = all[:n-1]
+	var best time.Time
+	consider := func(id int64, at time.Time) bool {
+		if !at.After(when) && (revision == 0 || cmp.Or(at.Compare(best), cmp.Compare(id, revision)) > 0) {
+			revision, best = id, at
 		}
-		if found = !at.After(when); found {
-			revision = id
-		}
-		return !found
-	})
-	for n := len(all); err == nil && !found && revision == 0 && n > 0; n-- { // before the first that is left
-		if !all[n-1].time.After(when) {
-			revision = all[n-1].first
-		}
+		return true
 	}
-	if err != nil || revision == 0 {
+	for _, g := range gaps { // their first transactions may no longer be in the log
+		consider(g.first, g.time)
+	}
+	if err := v.Times(consider); err != nil || revision == 0 {
 		return 0, false, err
 	}
 	return revision, true, v.Readable(revision)

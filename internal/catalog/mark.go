@@ -56,9 +56,12 @@ type recordHead struct {
 
 // heads calls fn with the heads of the log's records, the last one first, until fn
 // returns false.
-func (v *View) heads(fn func(*recordHead) bool) error {
+func (v *View) heads(fn func(*recordHead) bool) error { return v.headsBetween(0, v.at, fn) }
+
+// headsBetween is heads for the transactions from first to last.
+func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error {
 	const header int64 = 48 // more than what comes before the first fact's attribute
-	return v.conn.query(`SELECT id, substr(record, 1, ?1) FROM log WHERE id <= ?2 ORDER BY id DESC`,
+	return v.conn.query(`SELECT id, substr(record, 1, ?1) FROM log WHERE id BETWEEN ?2 AND ?3 ORDER BY id DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
 			version, id := d.byte(), int64(d.uvarint())
@@ -68,7 +71,7 @@ func (v *View) heads(fn func(*recordHead) bool) error {
 			}
 			about := isPacked(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
 			return fn(&recordHead{id, time.Unix(0, at), about}), nil
-		}, header, v.at)
+		}, header, first, last)
 }
 
 // TouchedAfter reports whether a transaction after a revision is about a node,

@@ -197,3 +197,15 @@ func (t *Tx) SetOrigin(o Origin) error {
 	return t.conn.exec(`INSERT OR REPLACE INTO origin(id, url, identity, crc) VALUES(1, ?, ?, ?)`,
 		[]byte(o.URL), o.Identity[:], o.sum().sum())
 }
+
+// RemoveOrigin removes the record of which database the tables replicate. A partial file keeps it,
+// since some of its content is only there.
+func (t *Tx) RemoveOrigin() error {
+	if partial, err := t.IsPartial(); err != nil || partial {
+		return err
+	}
+	if there, err := t.hasTable(`origin`); err != nil || !there {
+		return err
+	}
+	return t.conn.exec(`DELETE FROM origin`)
+}

@@ -58,3 +58,26 @@ func (t *Tx) SetSetting(name, value string) error {
 	return t.conn.exec(`INSERT OR REPLACE INTO setting(name, value, crc) VALUES(?, ?, ?)`,
 		[]byte(name), []byte(value), settingSum([]byte(name), []byte(value)).sum())
 }
+
+// RemoveSetting removes a setting, if the file has it.
+func (t *Tx) RemoveSetting(name string) error {
+	if there, err := t.hasTable(`setting`); err != nil || !there {
+		return err
+	}
+	return t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(name))
+}
+
+// Settings calls fn with the settings whose names have a prefix of ASCII, without that prefix.
+// It ends at fn's first error.
+func (v *View) Settings(prefix string, fn func(name, value string) error) error {
+	if there, err := v.hasTable(`setting`); err != nil || !there {
+		return err
+	}
+	return v.conn.query(`SELECT name, value, crc FROM setting WHERE name >= ? AND name < ?`, func(s *sqlite3.Stmt) (bool, error) {
+		name, value := bytes.Clone(s.ColumnRawBlob(0)), s.ColumnRawBlob(1)
+		if settingSum(name, value).sum() != s.ColumnInt64(2) {
+			return false, corrupt("setting %q: row checksum differs", name)
+		}
+		return true, fn(string(name[len(prefix):]), string(value))
+	}, []byte(prefix), []byte(prefix+"\xff"))
+}

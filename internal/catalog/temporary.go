@@ -20,26 +20,19 @@ func (t *Tx) SetTemporary(d digest.Digest, temporary bool) error {
 	if temporary {
 		return t.SetSetting(name, "1")
 	}
-	if there, err := t.hasTable(`setting`); err != nil || !there {
-		return err
-	}
-	return t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(name))
+	return t.RemoveSetting(name)
 }
 
 // Temporaries returns the digests that are marked as temporary.
 func (v *View) Temporaries() (all []digest.Digest, err error) {
-	if there, err := v.hasTable(`setting`); err != nil || !there {
-		return nil, err
-	}
-	err = v.conn.query(`SELECT name, value, crc FROM setting WHERE name > ? AND name < ?`, func(s *sqlite3.Stmt) (bool, error) {
-		name := s.ColumnRawBlob(0)
-		d, err := hex.DecodeString(string(name[len(settingTemporary):]))
-		if err != nil || len(d) != len(digest.Digest{}) || settingSum(name, s.ColumnRawBlob(1)).sum() != s.ColumnInt64(2) {
-			return false, corrupt("setting %q: row checksum differs", name)
+	err = v.Settings(settingTemporary, func(name, _ string) error {
+		d, err := hex.DecodeString(name)
+		if err != nil || len(d) != len(digest.Digest{}) {
+			return corrupt("setting %q: is no digest", settingTemporary+name)
 		}
 		all = append(all, digest.Digest(d))
-		return true, nil
-	}, []byte(settingTemporary), []byte(settingTemporary+"~"))
+		return nil
+	})
 	return all, err
 }
 

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -62,7 +63,20 @@ func (p *Plan) Move(entity, parent int64, name string, expected int64, replace b
 		p.add(catalog.String(entity, catalog.AttributeName, name))
 	}
 	n.Parent, n.Name = parent, name
-	return n, nil
+	return n, p.leaveSettings(&n)
+}
+
+// leaveSettings removes the settings of a bucket from a directory that moves.
+func (p *Plan) leaveSettings(n *catalog.Node) error {
+	if n.File {
+		return nil
+	}
+	return p.tx.Attributes(n.Entity, func(name string, _ []byte) bool {
+		if attributes.IsBucketSetting(name) {
+			p.add(catalog.Retract(n.Entity, name))
+		}
+		return true
+	})
 }
 
 // outside checks that a directory is not moved into itself or below: it walks

@@ -31,13 +31,25 @@ func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err err
 		if err != nil {
 			return nil, err
 		}
-		if bytes.HasPrefix(old, []byte("{")) {
-			nulls := make([]dust.Member, len(of.Members))
-			for i, name := range of.Members {
-				nulls[i].Name = name
-			}
-			patches = append(patches, Change{Name: of.Attribute, Value: dust.NewObject(nulls...)})
+		if !bytes.HasPrefix(old, []byte("{")) {
+			continue
 		}
+		if of.Attribute == attributes.NameMetadata {
+			etag, err := p.tx.Attribute(entity, attributes.NameETag)
+			if err != nil {
+				return nil, err
+			}
+			// Clients keep times and checksums under names of their own, so all of it goes, as on S3.
+			if attributes.WrittenOverS3(etag) {
+				patches = append(patches, Change{Name: of.Attribute})
+				continue
+			}
+		}
+		nulls := make([]dust.Member, len(of.Members))
+		for i, name := range of.Members {
+			nulls[i].Name = name
+		}
+		patches = append(patches, Change{Name: of.Attribute, Value: dust.NewObject(nulls...)})
 	}
 	return patches, nil
 }

@@ -34,19 +34,27 @@ func (q *Queue) commitGroup(group []*request) {
 		}
 		return
 	}
-	if len(pending) == 1 {
+	if len(pending) == 1 && !(pending[0].Frees && errors.Is(err, catalog.ErrFull)) {
 		pending[0].fail(err)
 		return
 	}
 	// Something in the group can't be applied. Alone, each write succeeds or
 	// fails for its own reasons.
 	for _, r := range pending {
-		if err := q.apply([]*request{r}); err != nil {
+		if err := q.applyAlone(r); err != nil {
 			r.fail(err)
 			continue
 		}
 		finish([]*request{r})
 	}
+}
+
+func (q *Queue) applyAlone(r *request) error {
+	apply := func() error { return q.apply([]*request{r}) }
+	if r.Frees && q.WithRoom != nil {
+		return q.WithRoom(apply)
+	}
+	return apply()
 }
 
 // admit refuses writes whose callers gave up, and all while writes are held.

@@ -23,6 +23,7 @@ type Proposal struct {
 	Time        time.Time // zero means the present
 	Chunks      bool      // see Write
 	Local       bool
+	Frees       bool
 }
 
 // Holder commits for a process that has the file open for reading only.
@@ -57,7 +58,7 @@ func (q *Queue) proposeAll(group []*request) {
 }
 
 func (q *Queue) propose(r *request) (*Proposal, error) {
-	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local}
+	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local, Frees: r.Frees}
 	return proposal, q.catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
 		if err != nil {

@@ -26,6 +26,8 @@ type Plan struct {
 	left map[int64]bool
 	// finishes says that the write ends its run; marked, that it says so even without other facts.
 	finishes, marked bool
+	// put has the names of the path that Put wrote to, if it was called.
+	put []string
 }
 
 // Tx returns the tables, to read them and to write data outside the tree: rows of

@@ -71,6 +71,7 @@ func (p *Plan) Put(f *File) (catalog.Node, error) {
 	if err != nil {
 		return catalog.Node{}, err
 	}
+	p.put = f.Names
 	n := at.Node
 	if at.Depth == len(f.Names) {
 		if n.Digest != f.Digest {

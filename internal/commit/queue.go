@@ -25,6 +25,10 @@ type Queue struct {
 	syncChunks func() error
 	now        func() time.Time
 
+	// WithRoom, if not nil, calls a write that frees, and again with more room if the disk is
+	// full. Set it before the first write.
+	WithRoom func(write func() error) error
+
 	requests chan *request
 	stop     chan struct{}
 	done     chan struct{}
@@ -55,6 +59,9 @@ type Write struct {
 	// moving bytes within the file. An upstream is not asked about it when it adds
 	// no rows.
 	Local bool
+	// Frees says that the write is a step towards free space, such as a removal. On a full disk it
+	// gets the room that is kept for that; see [Queue.WithRoom].
+	Frees bool
 }
 
 // request is a write in the queue, and what became of it.

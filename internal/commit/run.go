@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -81,14 +82,14 @@ func followsUnfinished(v *catalog.View, mark *tree.RunMark) (bool, error) {
 		return false, nil
 	}
 	for _, name := range mark.Attributes() {
-		text, err := v.Attribute(catalog.Root, name)
+		note, err := v.Note(name)
 		if err != nil {
 			return false, err
 		}
-		if text == nil {
+		if note.Value == nil {
 			continue
 		}
-		if last, err := tree.ParseRunMark(text); err != nil || !last.Finished {
+		if last, err := tree.ParseRunMark(note.Value); err != nil || !last.Finished {
 			return err == nil, err
 		}
 	}
@@ -109,22 +110,33 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.planned, w) // it may have been planned before
-	w.finishes = p.finishes
+	w.finishes = p.finishes || r.mark.Stepwise
 	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isMessage) {
 		r.planned[w] = tree.RunCounts{Bytes: bytes} // content that is committed ahead of its names
 		return nil
 	}
 	r.planned[w] = own
+	r.noteFile(p.put)
 	mark := r.mark
 	for _, counts := range r.planned {
 		add(&mark.RunCounts, counts)
 	}
-	mark.Finished = p.finishes
+	mark.Finished = w.finishes
 	text, err := json.Marshal(mark)
 	for _, name := range mark.Attributes() {
 		p.Note(name, text)
 	}
 	return err
+}
+
+// noteFile adds a path that was put to, if there is one, to the mark of a stepwise run. r.mu is held.
+func (r *Run) noteFile(names []string) {
+	if names == nil || !r.mark.Stepwise || len(r.mark.Files) == tree.MaxRunFiles {
+		return
+	}
+	if path := "/" + strings.Join(names, "/"); !slices.Contains(r.mark.Files, path) {
+		r.mark.Files = append(r.mark.Files, path)
+	}
 }
 
 func isMessage(f catalog.Fact) bool { return f.Attribute == tree.AttributeMessage }

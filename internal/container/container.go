@@ -23,6 +23,8 @@ type Container struct {
 	immutable bool // at rest and pinned: no locks, log or shared memory of SQLite's
 	disk      *disk
 	locks     *locks
+	pins      pins
+	reserve   reserve
 	sums      pageSums
 	reserved  int // bytes of each page that are ours
 	identity  [16]byte
@@ -122,6 +124,7 @@ func (c *Container) close(atRest func() error) error {
 	if err == nil && atRest != nil {
 		err = atRest()
 	}
+	c.pins.end()
 	return errors.Join(err, c.disk.file.Close(), c.locks.close())
 }
 

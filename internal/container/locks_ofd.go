@@ -24,17 +24,31 @@ func (l *locks) taken(at int64) (bool, error) {
 
 // free returns errLockTaken when somebody else has a lock of any kind among n bytes.
 func (l *locks) free(at, n int64) error {
-	for n > 0 { // to the kernel, no bytes mean all
-		query := unix.Flock_t{Type: unix.F_WRLCK, Start: at, Len: n}
-		switch err := unix.FcntlFlock(l.file.Fd(), getLock, &query); {
-		case errors.Is(err, unix.EINTR):
-		case err == nil && query.Type != unix.F_UNLCK:
-			return errLockTaken
-		default:
-			return err
-		}
+	if n <= 0 {
+		return nil
 	}
-	return nil
+	_, _, found, err := l.anyIn(at, at+n-1)
+	if found {
+		return errLockTaken
+	}
+	return err
+}
+
+// anyIn returns the part of somebody else's lock, of any kind, that lies in a range of bytes.
+func (l *locks) anyIn(from, through int64) (first, last int64, found bool, err error) {
+	for {
+		query := unix.Flock_t{Type: unix.F_WRLCK, Start: from, Len: through - from + 1}
+		err := unix.FcntlFlock(l.file.Fd(), getLock, &query)
+		switch {
+		case errors.Is(err, unix.EINTR):
+			continue
+		case err != nil || query.Type == unix.F_UNLCK:
+			return 0, 0, false, err
+		case query.Len == 0: // it has no end
+			return max(query.Start, from), through, true, nil
+		}
+		return max(query.Start, from), min(query.Start+query.Len-1, through), true, nil
+	}
 }
 
 // set takes a lock, or turns a shared one into an exclusive one, at once or

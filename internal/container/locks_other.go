@@ -13,6 +13,8 @@ func (l *locks) taken(int64) (bool, error) { return false, ErrUnsupported }
 
 func (l *locks) free(int64, int64) error { return ErrUnsupported }
 
+func (l *locks) anyIn(int64, int64) (int64, int64, bool, error) { return 0, 0, false, ErrUnsupported }
+
 func (l *locks) find(int64, int64) (int64, bool) { return 0, false }
 
 func (l *locks) release(int64) {}

@@ -48,7 +48,7 @@ func (c *Container) openLog(flag int) (*os.File, error) {
 			return nil, err
 		}
 	}
-	f, err := os.OpenFile(c.logPath(), flag, c.mode)
+	f, err := c.openSide(c.logPath(), flag, c.mode)
 	if err != nil {
 		return nil, err
 	}

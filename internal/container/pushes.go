@@ -110,7 +110,7 @@ func encodePushes(list pushList, keys *seal.Keys) []byte {
 	p := make([]byte, pushesSize)
 	body := []byte(strings.Join(list.places, "\x00"))
 	if len(list.bookmarks) > 0 {
-		body, _ = binary.Append(append(body, endOfPlaces...), binary.LittleEndian, list.bookmarks) // they have a fixed size
+		body, _ = binary.Append(append(body, endOfPlaces...), binary.LittleEndian, storeBookmarks(list.bookmarks)) // they have a fixed size
 	}
 	if len(body) == 0 {
 		return p
@@ -146,8 +146,9 @@ func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
 	if len(places) > 0 {
 		list.places = strings.Split(string(places), "\x00")
 	}
-	list.bookmarks = make([]Bookmark, len(rest)/binary.Size(Bookmark{}))
-	_, err := binary.Decode(rest, binary.LittleEndian, list.bookmarks)
+	stored := make([]storedBookmark, len(rest)/binary.Size(storedBookmark{}))
+	_, err := binary.Decode(rest, binary.LittleEndian, stored)
+	list.bookmarks = loadBookmarks(stored)
 	return list, err == nil
 }
 

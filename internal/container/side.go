@@ -31,6 +31,22 @@ func (c *Container) memoryPath() string { return c.path + c.side.names.memory() 
 // Beside returns the paths of the open file's side files.
 func (c *Container) Beside() []string { return []string{c.logPath(), c.memoryPath()} }
 
+// openSide is os.OpenFile for a side file. One that it makes gets the database's owner and group.
+// One that is there keeps its own, since it may be a link to anything.
+func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File, error) {
+	if flag&os.O_CREATE == 0 {
+		return os.OpenFile(path, flag, mode)
+	}
+	f, err := os.OpenFile(path, flag|os.O_EXCL, mode)
+	if err != nil {
+		return os.OpenFile(path, flag, mode)
+	}
+	if own, err := c.Stat(); err == nil {
+		newfile.OwnLike(f, own)
+	}
+	return f, nil
+}
+
 // chooseNames picks names for the log and shared memory that no unrelated file has.
 // Names already in use are kept.
 func (c *Container) chooseNames(n *note, kind noteKind) error {
@@ -244,7 +260,7 @@ func (c *Container) restore() error {
 		}
 		return err
 	}
-	f, err := os.OpenFile(c.memoryPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, c.mode) // SQLite may have removed it
+	f, err := c.openSide(c.memoryPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, c.mode) // SQLite may have removed it
 	if err != nil {
 		return err
 	}

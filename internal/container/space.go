@@ -144,6 +144,9 @@ func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
 	if !c.begun.Load() {
 		return ErrReadOnly
 	}
+	if err := c.reserve.check(); err != nil {
+		return err
+	}
 	return c.disk.write(off, pieces...)
 }
 

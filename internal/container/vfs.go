@@ -98,7 +98,7 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	}
 	// Creating it here gives it the database's permissions and not those of a new file.
 	// It stays writable for its owner, or a reader of a read-only file would make the next writer fail.
-	if f, err := os.OpenFile(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
+	if f, err := d.c.openSide(d.c.memoryPath(), os.O_RDWR|os.O_CREATE, d.c.mode|0o200); err == nil {
 		_ = f.Close() // it was only made
 	}
 	if d.c.side.names != usualNames {

@@ -24,6 +24,11 @@ func (e *Engine) Backup(ctx context.Context, path string, progress func(ChunkPro
 	if err := cmp.Or(checkNew(path, "a backup"), ctx.Err()); err != nil {
 		return err
 	}
+	unpin, err := e.PinAll(ctx)
+	if err != nil {
+		return err
+	}
+	defer unpin()
 	b := backup{engine: e, report: progress}
 	return writeDraft(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
 }

@@ -2,190 +2,153 @@ package engine
 
 import (
 	"cmp"
-	"math"
+	"context"
+	"errors"
 	"slices"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// Grace is how long a revision stays after the next one while the engine has clients: a call
-// may take several looks at the revision that was the latest when it began.
-const Grace = time.Second
-
-// clockJump is the least gap between two commits that is blamed on a wrong clock.
-const clockJump = 300 * 24 * time.Hour
-
-// The reasons that end by themselves.
-const (
-	reasonRecent = "recent"
-	reasonRead   = "being read"
-)
-
-// choice decides which of the readable revisions stay.
-type choice struct {
-	all     []catalog.Revision // the last one first
-	rows    []tree.RunRow
-	marks   map[int64]*tree.RunRow // by revision
-	reasons [][]string             // why each stays; nil for one that goes
+// Choice is a decision about what stays, with what it was made from.
+type Choice struct {
+	retain.Decision
+	Commits []retain.Commit
+	Rules   retain.Rules
 }
 
-// choose returns the readable revisions, oldest first, with the reasons to keep them.
-func choose(v *catalog.View, o *ForgetOptions, now time.Time) (list []RetainedRevision, err error) {
-	var c choice
-	if c.all, err = v.Revisions(); err != nil || len(c.all) == 0 {
-		return nil, err
-	}
-	if c.rows, err = tree.RunRows(v); err != nil {
-		return nil, err
-	}
-	c.marks, c.reasons = make(map[int64]*tree.RunRow, len(c.rows)), make([][]string, len(c.all))
-	for i := range c.rows {
-		c.marks[c.rows[i].Revision] = &c.rows[i]
-	}
-	policy := o.Policy
-	if o.unattended {
-		policy.Within = c.acrossJumps(policy.Within)
-	}
-	c.applyPolicy(policy, now)
-	for i := range c.all {
-		// A revision that was the latest a moment ago may still be in use.
-		if i > 0 && c.reasons[i] == nil && now.Sub(c.all[i-1].Time).Abs() < o.Grace {
-			c.reasons[i] = []string{reasonRecent}
+// kept returns the revisions that stay, ascending.
+func (c *Choice) kept() (revisions []int64) {
+	for i, reasons := range c.Reasons {
+		if reasons != nil {
+			revisions = append(revisions, c.Commits[i].ID)
 		}
 	}
-	if o.pinned != nil {
-		for _, revision := range o.pinned() {
-			if i := c.find(revision); i < len(c.all) && c.reasons[i] == nil {
-				c.reasons[i] = []string{reasonRead}
-			}
-		}
-	}
-	tagged := make(map[int]string)
-	err = tree.Tags(v, func(t tree.Tag) bool {
-		if i := c.find(t.Revision); i < len(c.all) {
-			c.reasons[i], tagged[i] = append(c.reasons[i], "tag "+t.Name), t.Name
-		}
-		return true
+	return revisions
+}
+
+// Choose returns which revisions a forget would keep, without looking for what it would free.
+func (e *Engine) Choose(ctx context.Context, o ForgetOptions) (choice *Choice, err error) {
+	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		choice, err = e.choose(v, &o)
+		return err
 	})
-	for _, revision := range o.Revisions {
-		err = cmp.Or(err, v.Readable(revision), c.drop(revision, tagged))
+	return choice, err
+}
+
+// choose gathers what package retain decides by, and asks it.
+func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
+	rules, err := o.rules(v)
+	if err != nil {
+		return nil, err
 	}
-	for i, r := range slices.Backward(c.all) {
-		// It costs no content, and without it a kept state could not be found by any time
-		// between this revision and the next.
-		if r.Same && c.reasons[i] == nil && c.reasons[i+1] != nil && !slices.Contains(o.Revisions, r.ID) {
-			c.reasons[i] = []string{"unchanged"}
+	history, err := readHistory(v)
+	if err != nil {
+		return nil, err
+	}
+	now := e.options.Now()
+	pins, err := e.pins(v, now, o.Detach)
+	if err != nil {
+		return nil, err
+	}
+	decision, err := retain.Decide(history, retain.Request{
+		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.unattended, Grace: o.Grace,
+		Pins: append(pins, o.pins...), Drop: o.Revisions,
+	})
+	if refused, ok := errors.AsType[*retain.RefusedError](err); ok && refused.Missing {
+		return nil, cmp.Or(v.Readable(refused.Revision), tree.Refuse(tree.Missing, "%v", refused))
+	}
+	if err != nil {
+		return nil, tree.Refuse(tree.Invalid, "%v", err)
+	}
+	return &Choice{decision, history.Commits, rules}, nil
+}
+
+// rules returns the rules that a forget applies. The stored policies of destinations hold against
+// a general one that is only given, so that no job cuts another's backups short.
+func (o *ForgetOptions) rules(v *catalog.View) (retain.Rules, error) {
+	if o.Policy.Empty() && !o.Stored {
+		return retain.Rules{}, nil
+	}
+	rules, err := tree.StoredRules(v)
+	switch {
+	case err != nil:
+		return retain.Rules{}, err
+	case o.In != "":
+		return rules.Only(o.In, cmp.Or(o.Policy, rules.For(o.In))), nil
+	case !o.Policy.Empty():
+		return retain.Rules{Policy: o.Policy, In: rules.In}, nil
+	}
+	return rules, nil
+}
+
+// readHistory returns the readable revisions, with their runs.
+func readHistory(v *catalog.View) (retain.History, error) {
+	revisions, err := v.Revisions()
+	if err != nil {
+		return retain.History{}, err
+	}
+	rows, err := tree.RunRows(v)
+	if err != nil {
+		return retain.History{}, err
+	}
+	runs := make(map[int64]*retain.Run, len(rows))
+	for _, row := range rows {
+		runs[row.Revision] = &retain.Run{ID: row.ID, Finished: row.Finished, Host: row.Host, Destinations: row.Destinations, Files: row.Files}
+	}
+	history := retain.History{Commits: make([]retain.Commit, 0, len(revisions))}
+	for _, r := range slices.Backward(revisions) {
+		history.Commits = append(history.Commits, retain.Commit{ID: r.ID, Time: r.Time, Same: r.Same, Run: runs[r.ID]})
+	}
+	history.Files, err = readFiles(v, history.Commits)
+	return history, err
+}
+
+// readFiles describes the paths that runs put to.
+func readFiles(v *catalog.View, commits []retain.Commit) (map[string]retain.File, error) {
+	files := make(map[string]retain.File)
+	seen := make(map[string]bool)
+	before := int64(0)
+	for _, commit := range commits {
+		var paths []string
+		if commit.Run != nil {
+			paths = commit.Run.Files
 		}
-		list = append(list, RetainedRevision{r.ID, r.Time, c.reasons[i]})
-	}
-	return list, err
-}
-
-// acrossJumps lengthens a duration, counted back from the latest revision, by the jumps of the
-// clock that it reaches.
-func (c *choice) acrossJumps(within time.Duration) time.Duration {
-	longer := within
-	for i := 1; within > 0 && i < len(c.all) && c.all[0].Time.Sub(c.all[i-1].Time) <= longer; i++ {
-		if gap := c.all[i-1].Time.Sub(c.all[i].Time); gap > clockJump {
-			longer += min(gap, math.MaxInt64-longer)
-		}
-	}
-	return longer
-}
-
-// find returns the position of the last revision up to an id.
-func (c *choice) find(id int64) int {
-	i, _ := slices.BinarySearchFunc(c.all, id, func(r catalog.Revision, id int64) int { return cmp.Compare(id, r.ID) })
-	return i
-}
-
-// applyPolicy counts all runs together, and those of each destination on their own, so that
-// one source's backups do not push out another's.
-func (c *choice) applyPolicy(policy retain.Policy, now time.Time) {
-	if policy.Empty() {
-		c.reasons = slices.Repeat([][]string{{"all"}}, len(c.all))
-		return
-	}
-	policy.Now = now
-	c.count(policy, c.ends)
-	for rows := c.rows; len(rows) > 0; {
-		n := 1
-		for n < len(rows) && rows[n].Destination == rows[0].Destination {
-			n++
-		}
-		if own := rows[:n]; own[0].Destination != "" {
-			c.count(policy, func(r *catalog.Revision) bool { return c.endsFor(own, r) })
-		}
-		rows = rows[n:]
-	}
-	// A duration counts nothing, so it also keeps the revisions that only set a tag.
-	c.count(retain.Policy{Within: policy.Within, Now: now}, func(r *catalog.Revision) bool { return c.marks[r.ID] == nil || c.ends(r) })
-	if c.reasons[0] == nil {
-		c.reasons[0] = []string{"latest"}
-	}
-}
-
-// ends reports whether a revision completes a run. A commit without a mark is one, unless it
-// leaves the tree as it was: setting a tag must not push a state out.
-func (c *choice) ends(r *catalog.Revision) bool {
-	if mark := c.marks[r.ID]; mark != nil {
-		return mark.Finished
-	}
-	return !r.Same
-}
-
-// endsFor is ends for the destination whose marks are given. Runs without a destination may
-// have changed it too, and count unless they show it half done.
-func (c *choice) endsFor(rows []tree.RunRow, r *catalog.Revision) bool {
-	i, own := slices.BinarySearchFunc(rows, r.ID, func(row tree.RunRow, id int64) int { return cmp.Compare(row.Revision, id) })
-	if own {
-		return rows[i].Finished
-	}
-	mark := c.marks[r.ID]
-	return i > 0 && rows[i-1].Finished && c.ends(r) && (mark == nil || mark.Destination == "")
-}
-
-// count adds the reasons that a policy gives to the revisions that count.
-func (c *choice) count(policy retain.Policy, counts func(*catalog.Revision) bool) {
-	var positions []int
-	var times []time.Time
-	for i := range c.all {
-		if counts(&c.all[i]) {
-			positions, times = append(positions, i), append(times, c.all[i].Time)
-		}
-	}
-	for j, reasons := range policy.Reasons(times) {
-		for _, reason := range reasons {
-			if own := &c.reasons[positions[j]]; !slices.Contains(*own, reason) {
-				*own = append(*own, reason)
+		for _, path := range paths {
+			if seen[path] {
+				continue
+			}
+			seen[path] = true
+			file, exists, err := readFile(v, path, before)
+			if err != nil {
+				return nil, err
+			}
+			if exists {
+				files[path] = file
 			}
 		}
+		before = commit.ID
 	}
+	return files, nil
 }
 
-// drop lets a revision go whatever the rules say, with the others of its run and the later
-// ones that show the same tree.
-func (c *choice) drop(revision int64, tagged map[int]string) error {
-	at := c.find(revision)
-	if at == len(c.all) || c.all[at].ID != revision {
-		return tree.Refuse(tree.Missing, "there is no revision %d", revision)
+// readFile describes a path, given the readable revision before its first put, and reports whether
+// it is a file now.
+func readFile(v *catalog.View, path string, before int64) (file retain.File, exists bool, err error) {
+	_, exists, err = tree.FileAt(v, path)
+	if err != nil || !exists {
+		return file, false, err
 	}
-	run, going := c.marks[revision], false
-	for i, r := range slices.Backward(c.all) {
-		mark := c.marks[r.ID]
-		if going = i == at || run != nil && mark != nil && mark.ID == run.ID || going && r.Same; !going {
-			continue
-		}
-		if name, ok := tagged[i]; ok {
-			return tree.Refuse(tree.Invalid, "revision %d cannot be forgotten while the tag %s keeps it", revision, tree.Quote(name))
-		}
-		if i == 0 {
-			return tree.Refuse(tree.Invalid, "revision %d is the latest state, which cannot be forgotten", revision)
-		}
-		c.reasons[i] = nil
+	earlier, replaced, err := tree.FileAt(v.At(before), path)
+	if err != nil || !replaced {
+		return file, true, err
 	}
-	return nil
+	shown, err := v.KeptFrom(earlier.Revision)
+	if err != nil || shown == earlier.Revision {
+		return file, true, err
+	}
+	file.Earlier = shown
+	file.EarlierTime, _, err = v.Time(earlier.Revision)
+	return file, true, err
 }

@@ -3,8 +3,11 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"syscall"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 )
@@ -22,6 +25,9 @@ type CompactReport struct {
 	StoredBefore, StoredAfter int64
 	FreeBytes                 int64
 	Holes, Tables, Waiting    bool
+	Unerased                  bool
+	// Blocked says that forgotten records stay because a reader keeps the log.
+	Blocked bool
 }
 
 // Compact gives the file's free space back to the file system, between commits.
@@ -32,8 +38,26 @@ func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactP
 		return e.guest.compact(ctx, quick, progress)
 	}
 	c := compaction{engine: e, erase: !quick, progress: progress, punched: make(map[container.Extent]bool)}
-	err := c.run(ctx)
+	err := e.withRoom(func() error { return c.run(ctx) })
 	return c.report, err
+}
+
+// withRoom calls a write that frees space. If the disk is full, it calls it again with the room of
+// the reserve and of the log.
+func (e *Engine) withRoom(write func() error) error {
+	err := write()
+	if !errors.Is(err, catalog.ErrFull) && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+		return err
+	}
+	takeBack, lent := e.Container.LendReserve()
+	if !lent {
+		return err
+	}
+	defer takeBack()
+	emptyLog := func() { _, _ = e.Catalog.Settle(context.Background(), func() error { return nil }) } // or it stays as long
+	emptyLog()
+	defer emptyLog()
+	return write()
 }
 
 // compaction is one compaction under way.
@@ -64,6 +88,10 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
 		return err
 	}
+	forgotRows, err := c.engine.Catalog.HoldsForgotten(ctx)
+	if err != nil {
+		return err
+	}
 	if c.report.Tables, err = c.engine.Catalog.Vacuum(ctx, c.erase); err != nil {
 		return err
 	}
@@ -71,7 +99,14 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if !settled && forgotRows && c.report.Tables {
+		if err := c.engine.Catalog.NoteForgotten(ctx); err != nil {
+			return err
+		}
+	}
 	c.report.Waiting = !settled || c.withheld
+	c.report.Blocked = !settled && f.Heap.HasRetired()
+	c.report.Unerased = c.withheld || c.report.Blocked || !settled && forgotRows
 	if err := c.lowerTrailer(ctx); err != nil {
 		return err
 	}

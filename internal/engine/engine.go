@@ -40,6 +40,7 @@ type Engine struct {
 
 	guest     *guest // nil unless another process holds the file
 	inUse     inUse
+	needs     needs
 	compacted atomic.Bool // Expire has nothing to give back
 }
 
@@ -99,6 +100,7 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
+	e.Queue.WithRoom = e.withRoom
 	return nil
 }
 

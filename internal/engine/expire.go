@@ -3,9 +3,9 @@ package engine
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
 )
 
 // Activity changes whenever something may have expired.
@@ -23,43 +23,67 @@ func (e *Engine) Activity(ctx context.Context) (a Activity, err error) {
 	return a, err
 }
 
-// Expire is a forget that nobody watches, and a quick compaction if that freed anything. It
-// reports whether it left something that is still in use.
-func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (left bool, err error) {
+// Expiry says what a pass of Expire did.
+type Expiry struct {
+	// Choice is nil if it could not look at the history.
+	*Choice
+	// Gone is nil unless it forgot something.
+	Gone *catalog.Forgetting
+	// InUse says that something stays only while it is in use.
+	InUse bool
+	// Blocked says that a reader in another process keeps forgotten content from being reused.
+	Blocked bool
+}
+
+// Expire is a forget by the stored rules that nobody watches, and a quick compaction if that freed
+// anything. Of the options it takes Zone, Grace and Unnamed. The result is valid after an error too.
+func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
 	if e.guest != nil {
-		return false, nil // that is the holder's job
+		return x, nil // that is the holder's job
 	}
 	live, err := e.Queue.Attached(ctx)
 	if err != nil {
-		return false, err
+		return x, err
 	}
 	o.Unnamed = o.Unnamed && !live // other writers' uploads may be waiting for their names
-	o.unattended, o.pinned = true, e.inUse.pinned
-	due := o.Unnamed
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		revisions, err := choose(v, &o, e.options.Now())
-		if err != nil {
-			return err
-		}
-		for _, r := range revisions {
-			due = due || r.Reasons == nil
-			left = left || slices.Contains(r.Reasons, reasonRecent) || slices.Contains(r.Reasons, reasonRead)
-		}
-		released, err := e.released(v)
-		due = due || len(released) > 0
-		return err
-	})
-	if err == nil && due {
-		var report *ForgetReport
-		if report, err = e.Forget(ctx, o); err == nil {
-			left = left || len(report.Gone.Spared) > 0
-		}
-	}
+	o.Stored, o.unattended = true, true
+	err = x.forget(ctx, e, o)
 	if e.compacted.Load() {
-		return left, err
+		return x, err
 	}
 	// Also after a failure: on a full disk, this makes the room that forgetting needs.
 	report, failed := e.Compact(ctx, true, nil)
 	e.compacted.Store(failed == nil && !report.Waiting)
-	return left || report.Waiting, errors.Join(err, failed)
+	x.InUse = x.InUse || report.Waiting
+	x.Blocked = report.Blocked
+	return x, errors.Join(err, failed)
+}
+
+// forget first looks whether anything is due, which makes no write wait.
+func (x *Expiry) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
+	if err := e.UpdateNeeds(ctx); err != nil {
+		return err
+	}
+	var released []digest.Digest
+	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		if x.Choice, err = e.choose(v, &o); err != nil {
+			return err
+		}
+		released, err = e.released(v)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	x.InUse = x.Held > 0
+	if !o.Unnamed && len(released) == 0 && len(x.kept()) == len(x.Commits) {
+		return nil
+	}
+	report, err := e.Forget(ctx, o)
+	if err != nil {
+		return err
+	}
+	x.Choice, x.Gone = report.Choice, report.Gone
+	x.InUse = x.Held > 0 || len(x.Gone.Spared) > 0
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -15,10 +16,21 @@ import (
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
+// Grace is how long a revision stays after the next one while the engine has clients: a call
+// may take several looks at the revision that was the latest when it began.
+const Grace = time.Second
+
 // ForgetOptions are the options of [Engine.Forget].
 type ForgetOptions struct {
-	Policy  retain.Policy // an empty one keeps all revisions
-	Unnamed bool          // payloads that no file ever named go, too
+	// Policy says what to keep. If it is empty, all revisions stay, unless Stored is set.
+	Policy retain.Policy
+	// Stored applies the stored rules in place of an empty Policy.
+	Stored bool
+	// In, if not empty, is the path at and beneath which runs may go.
+	In string
+	// Zone says when a day begins; nil means UTC.
+	Zone    *time.Location
+	Unnamed bool // payloads that no file ever named go, too
 	DryRun  bool
 	// Revisions go whatever the policy says.
 	Revisions []int64
@@ -28,38 +40,38 @@ type ForgetOptions struct {
 	Versions map[catalog.VersionID]bool
 	// Grace keeps the revisions that were the latest within this time.
 	Grace time.Duration
+	// Detach also makes the file forget its replicas, and so keeps nothing for them.
+	Detach bool
 
-	unattended bool           // see Expire
-	pinned     func() []int64 // returns revisions that stay; may be nil
+	unattended bool         // see Expire
+	pins       []retain.Pin // besides those that the file tells of
 }
 
 // ForgetReport says what a forget did, or would do.
 type ForgetReport struct {
-	// Revisions lists all revisions that were readable before, oldest first.
-	Revisions []RetainedRevision
+	// Choice has all revisions that were readable before.
+	*Choice
 	// Gone is the data removed along with the forgotten revisions.
 	Gone *catalog.Forgetting
-	// Purge is nil unless paths were purged.
-	Purge *tree.Purge
-	// LeftChunks and LeftBytes count the chunks still stored.
+	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
+	Purge    *tree.Purge
+	Remnants []Remnant
+	// LeftChunks and LeftBytes count the chunks still stored. Expire leaves them zero.
 	LeftChunks, LeftBytes int64
 }
 
-// RetainedRevision is a revision and the rules that keep it, none if it is forgotten.
-type RetainedRevision struct {
-	ID      int64
-	Time    time.Time
-	Reasons []string
-}
-
-// Forget drops, in one commit, the revisions that neither the policy nor a tag keeps. A
-// dry run only reports them.
+// Forget drops, in one commit, the revisions that package retain does not keep. A dry run only
+// reports them.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
 	f := forgetting{engine: e, options: o}
 	if o.DryRun {
 		return &f.report, e.Catalog.Read(ctx, catalog.Live, f.look)
 	}
-	return &f.report, f.run(ctx)
+	err := f.run(ctx)
+	if err == nil && o.Detach {
+		err = e.Container.ClearPlaces()
+	}
+	return &f.report, err
 }
 
 // forgetting is one forget under way.
@@ -69,6 +81,7 @@ type forgetting struct {
 	report  ForgetReport
 	keep    []int64 // the revisions that stay
 	also    catalog.Also
+	unnamed bool
 	// spared has the rows of payloads that the clients of a guest's holder need.
 	spared map[int64]digest.Digest
 	// temporary has the payloads whose mark changes.
@@ -76,25 +89,34 @@ type forgetting struct {
 }
 
 func (f *forgetting) run(ctx context.Context) error {
-	// With one page out of date, content in use could pass for unused.
-	if err := f.engine.Catalog.Sound(ctx); err != nil {
+	e := f.engine
+	if err := f.checkTables(ctx); err != nil {
 		return err
 	}
-	if f.engine.guest != nil {
+	if err := e.UpdateNeeds(ctx); err != nil {
+		return err
+	}
+	defer e.Container.Pin(container.PinForget, 0)()
+	if e.guest != nil {
 		return f.runAsGuest(ctx)
 	}
-	// Determine the free space first, so that nothing freed now is reused before the
-	// next open: file copies and other processes may still read it.
-	if err := f.engine.Heap.Learn(); err != nil {
-		return err
-	}
-	_, err := f.engine.Queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
 		if err := f.plan(p); err != nil {
 			return err
 		}
 		return f.remove(p.Tx())
 	}})
 	return err
+}
+
+// checkTables checks all tables for a forget that goes by all of them: with one page out of date,
+// a purge could miss a file, and content in use could pass for unnamed. Other forgets check the
+// rows that decide as they read them.
+func (f *forgetting) checkTables(ctx context.Context) error {
+	if !f.options.Unnamed && f.options.Purge == nil {
+		return nil
+	}
+	return f.engine.Catalog.Sound(ctx)
 }
 
 // plan determines what to remove, and plans the revision of a purge.
@@ -122,11 +144,17 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 			return err
 		}
 	}
+	if f.options.Detach {
+		if err := tx.RemoveOrigin(); err != nil {
+			return err
+		}
+	}
 	return tx.Forget(gone)
 }
 
 // Depart prepares the removal of payloads and chunks by a transaction: their open readers go on,
-// and their records are given up once it is committed. The heap must have learned its free space.
+// and their records are given up once it is committed. Nothing reuses those before the next open or
+// compaction, since file copies and other processes may still read them.
 func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	var gone []heap.Location
 	for i := range chunks {
@@ -134,8 +162,10 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 			gone = append(gone, payload.Place(c))
 		}
 	}
+	e.Heap.Leave(gone)
 	tx.OnCommit(func() {
-		if e.Heap.Retire(gone); len(payloads)+len(gone) > 0 {
+		e.Heap.Retire(gone)
+		if len(payloads)+len(gone) > 0 {
 			e.compacted.Store(false)
 		}
 	})
@@ -144,28 +174,28 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 
 // look determines what to remove, and reports it.
 func (f *forgetting) look(v *catalog.View) (err error) {
-	f.report, f.keep = ForgetReport{}, nil
+	f.report = ForgetReport{}
 	r := &f.report
-	if r.Revisions, err = choose(v, &f.options, f.engine.options.Now()); err != nil {
+	if r.Choice, err = f.engine.choose(v, &f.options); err != nil {
 		return err
 	}
-	for _, revision := range r.Revisions {
-		if revision.Reasons != nil {
-			f.keep = append(f.keep, revision.ID)
-		}
-	}
+	f.keep, f.unnamed = r.kept(), f.options.Unnamed
+	f.also = catalog.Also{Versions: f.options.Versions}
 	if f.options.Purge != nil {
 		if r.Purge, err = tree.FindPurge(v, f.options.Purge); err != nil {
 			return err
 		}
-		f.also.Entities = r.Purge.Entities
+		f.also.Entities, f.also.Notes = r.Purge.Entities, r.Purge.Notes
 	}
-	if f.also.Versions = f.options.Versions; len(f.also.Versions) > 0 {
+	if len(f.also.Versions) > 0 {
 		if err := tree.CheckDrop(v, f.also.Versions); err != nil {
 			return err
 		}
 	}
-	if err = f.findGone(v); err != nil {
+	if err := f.findGone(v); err != nil || f.options.unattended {
+		return err
+	}
+	if r.Remnants, err = findRemnants(v, r.Gone, f.keep); err != nil {
 		return err
 	}
 	totals, err := v.ChunkTotals()
@@ -173,51 +203,58 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	return err
 }
 
-// findGone finds what goes when only some revisions are kept, sparing the payloads in use.
+// findGone finds what goes when only some revisions are kept. That includes the temporary payloads
+// that no scratch holds. Payloads in use are spared.
 func (f *forgetting) findGone(v *catalog.View) error {
 	held, waiting, err := f.engine.awaited(v)
 	if err != nil {
 		return err
 	}
 	maps.Copy(waiting, f.spared)
-	except := catalog.Exceptions{Unnamed: f.options.Unnamed, Spare: func(row int64) bool {
-		_, isHeld := held[row]
-		_, waits := waiting[row]
-		return isHeld || waits
-	}}
-	f.temporary = make(map[digest.Digest]bool)
-	marked, err := f.engine.released(v)
+	lastCopied, copying, err := f.engine.lastPinnedPayload()
 	if err != nil {
 		return err
 	}
-	rows := make(map[int64]digest.Digest)
-	for _, d := range marked {
-		p, found, err := v.Payload(d)
-		if err != nil {
-			return err
-		}
-		if found {
-			rows[p.ID] = d
-		}
-		if found && f.options.unattended {
-			except.Release = append(except.Release, p.ID)
-		}
-		if !found || f.options.unattended {
-			f.temporary[d] = false
-		}
+	except := catalog.Exceptions{Unnamed: f.unnamed, Loose: f.unnamed && !copying, Spare: func(row int64) bool {
+		_, isHeld := held[row]
+		_, waits := waiting[row]
+		return isHeld || waits || row <= lastCopied
+	}}
+	if except.Release, err = f.release(v); err != nil {
+		return err
 	}
 	if f.report.Gone, err = v.Forgetting(f.keep, except, f.also); err != nil {
 		return err
 	}
-	for i := range f.report.Gone.Payloads {
-		if d, ok := rows[f.report.Gone.Payloads[i].ID]; ok {
-			f.temporary[d] = false // the digest must go with its content
-		}
-	}
 	for _, row := range f.report.Gone.Spared {
-		if _, waits := waiting[row]; !waits {
-			f.temporary[held[row]] = true // only a scratch keeps it from now on
+		if _, waits := waiting[row]; waits {
+			continue
 		}
+		p, _, err := v.FindPayload(row)
+		if err != nil {
+			return err
+		}
+		f.temporary[p.Digest] = true // it goes once its scratch or its reader has ended
 	}
 	return nil
+}
+
+// release returns the rows of the temporary payloads that no scratch holds, and ends their marks.
+func (f *forgetting) release(v *catalog.View) (rows []int64, err error) {
+	f.temporary = make(map[digest.Digest]bool)
+	released, err := f.engine.released(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range released {
+		p, found, err := v.Payload(d)
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			rows = append(rows, p.ID)
+		}
+		f.temporary[d] = false
+	}
+	return rows, nil
 }

@@ -126,14 +126,6 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*
 	return m.Number, nil
 }
 
-func (g *guest) pin(revision int64) (unpin func()) {
-	call := g.conn.Call(&message{Op: opPin, Number: revision})
-	return func() {
-		call.Cancel()
-		call.Close()
-	}
-}
-
 func (g *guest) compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
 	call := g.conn.Call(&message{Op: opCompact, Quick: quick})
 	defer call.Close()
@@ -157,11 +149,10 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 	// unless they are writing.
 	var age time.Duration
 	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		all, err := v.Revisions()
-		if len(all) > 0 {
-			age = e.options.Now().Sub(all[0].Time).Abs()
-		}
-		return err
+		return v.Times(func(_ int64, latest time.Time) bool {
+			age = e.options.Now().Sub(latest).Abs()
+			return false
+		})
 	})
 	if err == nil && age < Grace {
 		err = clock.Sleep(ctx, Grace-age)
@@ -171,11 +162,14 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 	}
 	g.forgets.Add(1)
 	defer g.forgets.Add(-1)
-	f.options.Grace, f.options.pinned = max(f.options.Grace, Grace), func() []int64 { return g.turn.Revisions }
-	_, err = e.Queue.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		f.spared = g.turn.Payloads
+	f.options.Grace = max(f.options.Grace, Grace)
+	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+		f.spared, f.options.pins = g.turn.Payloads, nil
+		for _, revision := range g.turn.Revisions {
+			f.options.pins = append(f.options.pins, readerPin(revision, revision))
+		}
 		err := f.plan(p)
-		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.options.Unnamed}
+		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.options.Detach}
 		return err
 	}})
 	return err

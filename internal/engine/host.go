@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/status"
@@ -96,8 +97,10 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 // lend gives the guest a turn in the queue, and commits what it plans.
 func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message) (revision int64, err error) {
 	e := v.engine
-	if err := e.Heap.Learn(); err != nil { // as before any forget
-		return 0, err
+	if m.Forgets {
+		if err := e.UpdateNeeds(ctx); err != nil {
+			return 0, err
+		}
 	}
 	var sending sync.WaitGroup // the queue must not wait for a guest that does not read
 	defer sending.Wait()
@@ -125,12 +128,21 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 }
 
 func (e *Engine) describeUse(ctx context.Context, t *turn) error {
+	read, err := e.readPins(container.PinRevision)
+	if err != nil {
+		return err
+	}
+	for _, r := range read {
+		t.Revisions = append(t.Revisions, r.First, r.Last)
+	}
 	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 		held, waiting, err := e.awaited(v)
-		if t.Revisions, t.Payloads = e.inUse.pinned(), held; err == nil {
-			maps.Copy(t.Payloads, waiting)
+		if err != nil {
+			return err
 		}
-		return err
+		t.Payloads = held
+		maps.Copy(t.Payloads, waiting)
+		return nil
 	})
 }
 
@@ -138,7 +150,7 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 // or abandon.
 func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Write) (int64, error)) (int64, error) {
 	f := forgetting{engine: v.engine}
-	revision, err := write(commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Plan: func(p *commit.Plan) error {
+	revision, err := write(commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
 		if err := p.Adopt(&w.Proposal); err != nil {
 			return err
 		}
@@ -150,7 +162,8 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Wri
 		if w.Forget == nil {
 			return nil
 		}
-		f.keep, f.also, f.options.Unnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
+		f.keep, f.also, f.unnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
+		f.options.Detach = w.Forget.Detach
 		if err := f.findGone(&p.Tx().View); err != nil {
 			return err
 		}

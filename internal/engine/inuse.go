@@ -19,12 +19,11 @@ const (
 	namingCount = 1 << 16
 )
 
-// inUse is what the calls under way need, although no rule may keep it.
+// inUse has the payloads that calls under way need, although no file names them.
 type inUse struct {
-	mu        sync.Mutex
-	revisions map[int64]int         // how many long reads are at each
-	held      map[digest.Digest]int // by how many scratches
-	released  int64                 // counts the scratches that ended
+	mu       sync.Mutex
+	held     map[digest.Digest]int // by how many scratches
+	released int64                 // counts the scratches that ended
 	// serving counts the callers of Serve. While there are any, fresh and older have the
 	// payloads that wait for a name, each with the first revision that could give it.
 	serving      int
@@ -48,21 +47,6 @@ func (e *Engine) Serve() (end func()) {
 	}
 }
 
-// Pin keeps a revision from expiring until unpin is called, once.
-func (e *Engine) Pin(revision int64) (unpin func()) {
-	if e.guest != nil {
-		return e.guest.pin(revision)
-	}
-	u := &e.inUse
-	count := func(n int) {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		addCount(&u.revisions, revision, n)
-	}
-	count(1)
-	return func() { count(-1) }
-}
-
 func addCount[K comparable](counts *map[K]int, key K, n int) {
 	if *counts == nil {
 		*counts = make(map[K]int)
@@ -70,12 +54,6 @@ func addCount[K comparable](counts *map[K]int, key K, n int) {
 	if (*counts)[key] += n; (*counts)[key] == 0 {
 		delete(*counts, key)
 	}
-}
-
-func (u *inUse) pinned() []int64 {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return slices.Collect(maps.Keys(u.revisions))
 }
 
 // age drops the payloads that have waited too long for a name. u.mu is held.

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/status"
 )
 
-// messageVersion must be raised with any change to a message or its meaning. Processes of
-// different versions do not meet.
+// messageVersion must be raised with any change to a message that the other side could
+// misunderstand; fields that it does not know, it ignores. Processes of different versions do not meet.
 const messageVersion = 1
 
 // operation is what a guest's call asks for.
@@ -21,7 +21,7 @@ const (
 	opKeep     operation = iota + 1 // Draft, Digest, Data; answered with Number, the stored bytes
 	opComplete                      // Draft, Outline
 	opAbandon                       // Draft; not answered
-	opPin                           // Number, a revision; lasts until it is canceled
+	opPin                           // Number, a revision; lasts until it is canceled. Only guests of release 812e4774 send it
 	opCompact                       // Quick; answered with Progress, and last with Compacted
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
 	// has nothing; the last answer has Number, the revision.
@@ -51,7 +51,7 @@ type message struct {
 
 // turn says what the holder's clients still need, to a guest that forgets.
 type turn struct {
-	Revisions []int64
+	Revisions []int64                 // for processes of release 812e4774, which neither take nor see pins
 	Payloads  map[int64]digest.Digest // by row
 }
 
@@ -67,6 +67,7 @@ type guestForget struct {
 	Keep    []int64
 	Also    catalog.Also
 	Unnamed bool
+	Detach  bool
 }
 
 // failure is a status.Error, with its cause as text.

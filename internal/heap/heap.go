@@ -69,6 +69,7 @@ type Heap struct {
 	free *free
 	// Records that are no longer referenced, and not free yet.
 	retired []Location
+	leaving map[int64]span // by offset; see Leave
 	// What was written since the last good sync, by offset. A failed sync moves
 	// it to suspect: the kernel may have dropped it.
 	fresh   map[int64]record
@@ -98,7 +99,7 @@ type record struct {
 func New(file File) *Heap {
 	return &Heap{
 		file: file, dense: file.Dense(), unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
-		fresh: make(map[int64]record), suspect: make(map[int64]record),
+		fresh: make(map[int64]record), suspect: make(map[int64]record), leaving: make(map[int64]span),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -39,6 +40,7 @@ func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 	h.free = gaps
 	clear(h.fresh) // appended but unreferenced records are gone
 	clear(h.suspect)
+	clear(h.leaving)
 	return nil
 }
 
@@ -66,6 +68,19 @@ func (h *Heap) Learn() error {
 	}
 	h.ignorant.Store(false)
 	return nil
+}
+
+// Leave is called before a commit that takes records out of the catalog. If the heap learns the
+// live records only after that commit, these still count among them, until they are retired and reused.
+func (h *Heap) Leave(going []Location) {
+	if !h.ignorant.Load() {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, loc := range going {
+		h.leaving[loc.Offset] = span{loc.Offset, loc.Offset + h.span(loc)}
+	}
 }
 
 // Retire notes records that no catalog references any more. Their bytes stay in place,
@@ -98,6 +113,15 @@ func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 	if err := h.file.CheckEnd(last); err != nil {
 		return nil, err
 	}
+	used = h.withLeaving(used)
 	slices.SortFunc(used, func(a, b span) int { return cmp.Compare(a.begin, b.begin) })
 	return used, nil
+}
+
+// withLeaving adds the records that Leave was told of, unless the catalog still had them.
+func (h *Heap) withLeaving(used []span) []span {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	used = slices.DeleteFunc(used, func(s span) bool { return h.leaving[s.begin] == s })
+	return slices.AppendSeq(used, maps.Values(h.leaving))
 }

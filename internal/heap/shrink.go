@@ -23,6 +23,13 @@ func (h *Heap) Reuse(needed func(Location) bool) (left bool) {
 	return kept != nil
 }
 
+// HasRetired reports whether there are records that Reuse has not freed yet.
+func (h *Heap) HasRetired() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.retired) > 0
+}
+
 // Release frees ranges of the file that held something other than records.
 func (h *Heap) Release(ranges ...container.Extent) {
 	h.mu.Lock()

@@ -11,3 +11,6 @@ import (
 func TakeOver(_ *os.File, _ *os.Root, _ string, old fs.FileInfo) (fs.FileMode, error) {
 	return old.Mode().Perm(), nil
 }
+
+// OwnLike does nothing where files have no owner.
+func OwnLike(*os.File, fs.FileInfo) {}

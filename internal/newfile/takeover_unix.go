@@ -36,3 +36,11 @@ func takeOwner(file *os.File, now, old fs.FileInfo) bool {
 	}
 	return file.Chown(int(st.Uid), int(st.Gid)) == nil || mine.Gid == st.Gid || file.Chown(-1, int(st.Gid)) == nil
 }
+
+// OwnLike gives a file or directory that was just made as much of another's owner and group as is
+// allowed. So what root makes beside a user's file does not lock that user out.
+func OwnLike(file *os.File, other fs.FileInfo) {
+	if now, err := file.Stat(); err == nil {
+		takeOwner(file, now, other)
+	}
+}

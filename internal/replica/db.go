@@ -22,6 +22,8 @@ type Parts struct {
 	Begin func(ctx context.Context) (inner context.Context, end func(error) error, err error)
 	// Depart is called by a transaction that is about to remove these rows.
 	Depart func(*catalog.Tx, []catalog.Payload, []catalog.Chunk) error
+	// PinAll keeps all that the database has now from being forgotten, until unpin is called.
+	PinAll func(context.Context) (unpin func(), err error)
 	Path   string
 	// Placed fails when the open file is no longer the one at its path.
 	Placed func() error
@@ -69,6 +71,17 @@ func (d *DB) View(ctx context.Context, fn func(*DB) error) error {
 		return nil
 	})
 	return cmp.Or(failed, err)
+}
+
+// Pin keeps the rows that there are now from being forgotten, by any process, until unpin is
+// called. Later rows may still be forgotten, and a purge overrides it.
+func (d *DB) Pin(ctx context.Context) (unpin func(), err error) {
+	ctx, end, err := d.parts.Begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	unpin, err = d.parts.PinAll(ctx)
+	return unpin, end(err)
 }
 
 // Path returns the file's path.

@@ -60,6 +60,7 @@ const (
 	CodeKeyRequired = "key_required"
 	CodeForgotten   = "forgotten"
 	CodeNotLocal    = "not_local"
+	CodeNewerFormat = "newer_format"
 )
 
 // Error is a failure with its status.

@@ -55,7 +55,8 @@ func Attributes(v *catalog.View, entity int64) ([]dust.Member, error) {
 	return members, err
 }
 
-// AttributesToCopy returns a node's Attributes, and null for the shared ones that it lacks.
+// AttributesToCopy returns a node's Attributes but a bucket's settings, and null for the shared
+// ones that it lacks.
 // Unless linked, the member that ties it to its hard links is left out.
 func AttributesToCopy(v *catalog.View, entity int64, linked bool) ([]dust.Member, error) {
 	if _, err := Node(v, entity); err != nil {
@@ -65,6 +66,7 @@ func AttributesToCopy(v *catalog.View, entity int64, linked bool) ([]dust.Member
 	if err != nil {
 		return nil, err
 	}
+	members = slices.DeleteFunc(members, func(m dust.Member) bool { return attributes.IsBucketSetting(m.Name) })
 	named := func(name string) func(dust.Member) bool {
 		return func(m dust.Member) bool { return m.Name == name }
 	}

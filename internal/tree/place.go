@@ -57,3 +57,16 @@ func Absent(path string, names []string, depth int) error {
 }
 
 func join(names []string) string { return Quote("/" + strings.Join(names, "/")) }
+
+// FileAt returns the file at a path, and whether there is one.
+func FileAt(v *catalog.View, path string) (catalog.Node, bool, error) {
+	names, err := SplitPath(path)
+	var at Place
+	if err == nil {
+		at, err = Find(v, path, names)
+	}
+	if Refused(err) {
+		return catalog.Node{}, false, nil
+	}
+	return at.Node, err == nil && at.Depth == len(names) && at.Node.File, err
+}

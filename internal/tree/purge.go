@@ -13,6 +13,8 @@ type Purge struct {
 	Entities map[int64]bool
 	// Paths are all that those nodes had, sorted; Others are the ones that do not match.
 	Paths, Others []string
+	// Notes are the new values of the notes that name such a path.
+	Notes map[catalog.NoteID][]byte
 }
 
 // occupant is a node that had a path.
@@ -55,10 +57,15 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 			paths["/"+o.path] = paths["/"+o.path] || o.matches
 		}
 	}
-	switch len(p.Entities) {
-	case 0:
+	p.Notes = make(map[catalog.NoteID][]byte)
+	notes := notePurge{match: match, paths: paths, notes: p.Notes}
+	if err := notes.find(v); err != nil {
+		return nil, err
+	}
+	switch {
+	case len(paths) == 0:
 		return nil, Refuse(Missing, "no revision has a path that matches")
-	case len(all):
+	case len(p.Entities) == len(all):
 		return nil, Refuse(Invalid, "everything that the database ever had matches; to be rid of all of it, remove its file")
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))

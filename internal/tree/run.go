@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -22,8 +23,16 @@ type RunMark struct {
 	Host         string   `json:"host,omitempty"`
 	Sources      []string `json:"sources,omitempty"`
 	Destinations []string `json:"destinations,omitempty"`
+	// Stepwise says that each commit of the run leaves a whole state. Each is then marked as
+	// finished, and the last of them stands for the run.
+	Stepwise bool `json:"stepwise,omitempty"`
+	// Files are the first paths that a stepwise run has put to, at most MaxRunFiles.
+	Files []string `json:"files,omitempty"`
 	RunCounts
 }
+
+// MaxRunFiles bounds a mark's Files, which each later commit of the run repeats.
+const MaxRunFiles = 16
 
 // RunCounts are a run's totals up to and including a commit.
 type RunCounts struct {
@@ -56,26 +65,21 @@ func ParseRunMark(text []byte) (m RunMark, err error) {
 	return m, nil
 }
 
-// RunRow is a mark with the revision that wrote it.
+// RunRow is a mark, with the note that holds it.
 type RunRow struct {
-	// Destination tells destinations apart; it is empty for runs that have none.
-	Destination string
-	Revision    int64
-	Finished    bool
-	ID          string
+	catalog.NoteID
+	RunMark
 }
 
-// RunRows returns the marks that the history has, by destination and then by revision.
+// RunRows returns the marks that the history has, by the names of their notes and then by revision.
+// A commit's mark comes once for each of its destinations.
 func RunRows(v *catalog.View) (rows []RunRow, err error) {
 	var bad error
 	err = v.AttributeRows(catalog.Root, runPrefix, func(a *catalog.AttributeRow) bool {
-		var m RunMark
-		m, bad = ParseRunMark(a.Value)
-		rows = append(rows, RunRow{strings.TrimPrefix(a.Name, runPrefix), a.Revision, m.Finished, m.ID})
+		row := RunRow{NoteID: catalog.NoteID{Name: a.Name, Revision: a.Revision}}
+		row.RunMark, bad = ParseRunMark(a.Value)
+		rows = append(rows, row)
 		return bad == nil
 	})
-	if err == nil {
-		err = bad
-	}
-	return rows, err
+	return rows, cmp.Or(err, bad)
 }

@@ -37,13 +37,10 @@ type Tag struct {
 // Tags calls fn with the tags in the order of their names, until fn returns false.
 func Tags(v *catalog.View, fn func(Tag) bool) error {
 	var bad error
-	err := v.Attributes(catalog.Root, func(name string, text []byte) bool {
-		name, ok := strings.CutPrefix(name, TagPrefix)
-		if !ok {
-			return true
-		}
+	err := v.Notes(TagPrefix, func(note *catalog.AttributeRow) bool {
+		name := strings.TrimPrefix(note.Name, TagPrefix)
 		tag := Tag{Name: name}
-		if err := json.Unmarshal(text, &tag); err != nil {
+		if err := json.Unmarshal(note.Value, &tag); err != nil {
 			bad = corrupt("tag %s: %v", Quote(name), err)
 			return false
 		}

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/stardustdb/stardust/internal/newfile"
 )
 
 // File name suffixes of an upload.
@@ -165,7 +167,7 @@ func (a *Area) save(u *Upload) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(a.dir, 0o700); err != nil {
+	if err := makeDirectory(a.dir); err != nil {
 		return err
 	}
 	temp := a.file(u.ID, unfinished)
@@ -209,4 +211,30 @@ func readBounded(path string) ([]byte, error) {
 	}
 	defer func() { _ = file.Close() }() // it was read
 	return io.ReadAll(io.LimitReader(file, maxDescription))
+}
+
+// makeDirectory makes the directory of the uploads if it is missing. It belongs to the owner of the
+// one above, so that a server that root has run once leaves that user able to run their own.
+func makeDirectory(dir string) error {
+	if _, err := os.Lstat(dir); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	above, err := os.Stat(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	made, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer made.Close()
+	opened, err := made.Stat()
+	named, missing := os.Lstat(dir)
+	if err == nil && missing == nil && named.IsDir() && os.SameFile(opened, named) { // and no link put in its place
+		newfile.OwnLike(made, above)
+	}
+	return nil
 }

@@ -37,16 +37,31 @@ func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Se
 		return err
 	}
 	defer db.Close()
-	var view *stardust.Snapshot
-	if at != nil {
-		view, err = at.View(db.DB, o.Notice)
-	} else {
-		view, err = db.Snapshot()
-	}
+	view, unpin, err := o.pinnedView(ctx, db.DB, at)
 	if err != nil {
 		return err
 	}
+	defer unpin()
 	return fn(&Session{db.DB, view.Tree().WithContext(ctx)})
+}
+
+// pinnedView returns the state that a command reads, which no process forgets until unpin is called.
+func (o *Opener) pinnedView(ctx context.Context, db *stardust.DB, at Revision) (view *stardust.Snapshot, unpin func(), err error) {
+	for {
+		if at != nil {
+			view, err = at.View(db, o.Notice)
+		} else {
+			view, err = db.Snapshot()
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		unpin, err = view.Pin(ctx)
+		// If it was forgotten just now, the latest state is another one, and an older one says so.
+		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != stardust.CodeForgotten {
+			return view, unpin, err
+		}
+	}
 }
 
 // ReadOrNothing is read of the latest state, or of an empty database when there is

@@ -124,8 +124,16 @@ func due(since time.Time, days int, now time.Time) bool {
 	return !since.IsZero() && !now.Before(since.Add(time.Duration(days)*day+day-1).Truncate(day))
 }
 
+// arrival returns the time from which a version's age counts.
+func arrival(v *objectstore.ObjectVersion) time.Time {
+	if v.Arrived.IsZero() {
+		return v.LastModified
+	}
+	return v.Arrived
+}
+
 // Expired says what is due of one key, given its versions, the latest first: whether the object
-// is to be deleted, and which earlier versions are to go for good.
+// is to be deleted, and which earlier versions are to go.
 func (c *Configuration) Expired(versions []objectstore.ObjectVersion, now time.Time) (object bool, ids []string) {
 	going := make([]bool, len(versions))
 	for i := range c.Rules {
@@ -133,12 +141,12 @@ func (c *Configuration) Expired(versions []objectstore.ObjectVersion, now time.T
 		if !r.selects(latest.Path) {
 			continue
 		}
-		object = object || !latest.DeleteMarker && r.Expiration.due(latest.LastModified, now)
+		object = object || !latest.DeleteMarker && r.Expiration.due(arrival(latest), now)
 		old, newer := r.NoncurrentVersionExpiration, 0
 		for j := 1; old != nil && j < len(versions); j++ {
 			if !versions[j].DeleteMarker {
 				newer++
-				going[j] = going[j] || newer > old.NewerNoncurrentVersions && due(versions[j-1].LastModified, old.NoncurrentDays, now)
+				going[j] = going[j] || newer > old.NewerNoncurrentVersions && due(arrival(&versions[j-1]), old.NoncurrentDays, now)
 			}
 		}
 	}

@@ -1,0 +1,107 @@
+package container
+
+import (
+	"errors"
+	"sync"
+)
+
+// A pin tells every process that has the file open that somebody needs something, such as a
+// revision. It is a shared lock on one byte, so it takes no right to write, and ends with its
+// process.
+
+// PinKind says what the number of a pin means.
+type PinKind int64
+
+// Each kind has a range of nameBytes. Processes of all releases must agree on these.
+const (
+	// PinRevision is of a revision that is being read.
+	PinRevision PinKind = iota
+	// PinHistory is of a revision that is being copied, with all before it.
+	PinHistory
+	// PinPayloads is of a payload's row that is being copied, with all before it.
+	PinPayloads
+	// PinForget, with the number zero, is held by a forget from its look at the pins to its commit.
+	PinForget
+)
+
+const pinBytes = lockBase + 5*nameBytes
+
+// LastPin is the greatest number of a pin. Greater ones stand for it.
+const LastPin = nameBytes - 1
+
+// PinRange says that the numbers from First to Last are pinned.
+type PinRange struct{ First, Last int64 }
+
+// pins counts a Container's own pins, which its locks neither count nor show to it.
+type pins struct {
+	mu     sync.Mutex
+	counts map[int64]int // by byte
+	ended  bool          // the locks are closed
+}
+
+func (k PinKind) firstByte() int64 { return pinBytes + int64(k)*nameBytes }
+
+// Pin pins a number that is not negative until unpin is called. Calling that again does nothing.
+func (c *Container) Pin(kind PinKind, number int64) (unpin func()) {
+	at := kind.firstByte() + min(number, LastPin)
+	c.countPin(at, 1)
+	return sync.OnceFunc(func() { c.countPin(at, -1) })
+}
+
+func (c *Container) countPin(at int64, change int) {
+	p := &c.pins
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return
+	}
+	if p.counts == nil {
+		p.counts = make(map[int64]int)
+	}
+	if p.counts[at] == 0 {
+		_ = c.locks.set(at, false) // it fails only on a medium without locks, where nobody writes
+	}
+	p.counts[at] += change
+	if p.counts[at] == 0 {
+		delete(p.counts, at)
+		c.locks.release(at)
+	}
+}
+
+// Pins returns what all processes, this one included, have pinned of a kind, in no order.
+func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
+	p := &c.pins
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return nil, errors.New("look for pins: the file is closed")
+	}
+	base := kind.firstByte()
+	for at := range p.counts {
+		if number := at - base; 0 <= number && number <= LastPin {
+			all = append(all, PinRange{number, number})
+		}
+	}
+	// The kernel names one lock at a time, so the search goes on to both sides of each.
+	for left := []PinRange{{0, LastPin}}; len(left) > 0; left = left[1:] {
+		r := left[0]
+		if r.First > r.Last {
+			continue
+		}
+		first, last, found, err := c.locks.anyIn(base+r.First, base+r.Last)
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			all = append(all, PinRange{first - base, last - base})
+			left = append(left, PinRange{r.First, first - base - 1}, PinRange{last - base + 1, r.Last})
+		}
+	}
+	return all, nil
+}
+
+func (p *pins) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ended = true
+}

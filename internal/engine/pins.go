@@ -1,0 +1,149 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/retain"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// The reasons that pins give for keeping a revision.
+const (
+	reasonRead   = "being read"
+	reasonShared = "shared with a replica"
+)
+
+// A reader waits this long at most for a forget that is under way, whose process may be stopped.
+const (
+	forgetPoll  = 10 * time.Millisecond
+	forgetPolls = 3000
+)
+
+// Pin keeps a revision from being forgotten, by any process, until unpin is called. A forget that
+// is under way may not notice; see PinSurely.
+func (e *Engine) Pin(revision int64) (unpin func()) {
+	return e.Container.Pin(container.PinRevision, revision)
+}
+
+// PinSurely is Pin that also waits for a forget that is under way. It returns a
+// *catalog.ForgottenError if the revision is gone by then.
+func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), err error) {
+	unpin = e.Pin(revision)
+	err = e.awaitForgets(ctx)
+	if err == nil {
+		err = e.Catalog.Read(ctx, revision, func(*catalog.View) error { return nil })
+	}
+	if err != nil {
+		unpin()
+		return nil, err
+	}
+	return unpin, nil
+}
+
+// PinAll keeps all revisions and payloads that there are now until unpin is called, for a caller
+// that copies them. Later ones may still be forgotten.
+func (e *Engine) PinAll(ctx context.Context) (unpin func(), err error) {
+	pin := func(revision, payload int64) func() {
+		history := e.Container.Pin(container.PinHistory, revision)
+		payloads := e.Container.Pin(container.PinPayloads, payload)
+		return func() {
+			history()
+			payloads()
+		}
+	}
+	defer pin(container.LastPin, container.LastPin)() // while it is not known how far they reach
+	if err := e.awaitForgets(ctx); err != nil {
+		return nil, err
+	}
+	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		at, err := v.Position()
+		if err == nil {
+			unpin = pin(at.Transaction, at.Payload)
+		}
+		return err
+	})
+	if err != nil && unpin != nil {
+		unpin()
+	}
+	return unpin, err
+}
+
+// awaitForgets waits for the forgets that may have looked at the pins already.
+func (e *Engine) awaitForgets(ctx context.Context) error {
+	for range forgetPolls {
+		// It fails only on a medium without locks, where nobody writes.
+		if forgets, _ := e.Container.Pins(container.PinForget); forgets == nil {
+			break
+		}
+		if err := clock.Sleep(ctx, forgetPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pins returns all that somebody needs: needs, tags, the states shared with replicas unless the
+// file is being detached, and what readers in any process have pinned.
+func (e *Engine) pins(v *catalog.View, now time.Time, detach bool) ([]retain.Pin, error) {
+	pins, err := storedNeeds(v, now)
+	if err != nil {
+		return nil, err
+	}
+	err = tree.Tags(v, func(t tree.Tag) bool {
+		pins = append(pins, retain.Pin{First: t.Revision, Last: t.Revision, Reason: "tag " + t.Name, Firm: true})
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	bookmarks, err := e.Container.Bookmarks()
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range bookmarks {
+		if !detach {
+			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
+		}
+	}
+	read, err := e.readPins(container.PinRevision)
+	if err != nil {
+		return nil, err
+	}
+	copied, err := e.readPins(container.PinHistory)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range read {
+		pins = append(pins, readerPin(r.First, r.Last))
+	}
+	for _, r := range copied {
+		pins = append(pins, readerPin(0, r.Last))
+	}
+	return pins, nil
+}
+
+func readerPin(first, last int64) retain.Pin {
+	return retain.Pin{First: first, Last: last, Reason: reasonRead, Brief: true}
+}
+
+// readPins returns the pins of a kind. For a dry run it does not matter if there are no locks.
+func (e *Engine) readPins(kind container.PinKind) ([]container.PinRange, error) {
+	pins, err := e.Container.Pins(kind)
+	if e.Queue == nil {
+		return pins, nil
+	}
+	return pins, err
+}
+
+// lastPinnedPayload returns the row up to which payloads are being copied, and whether any are.
+func (e *Engine) lastPinnedPayload() (row int64, pinned bool, err error) {
+	pins, err := e.readPins(container.PinPayloads)
+	for _, r := range pins {
+		row = max(row, r.Last)
+	}
+	return row, pins != nil, err
+}

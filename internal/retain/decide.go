@@ -1,0 +1,302 @@
+package retain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// History is what a database can still show.
+type History struct {
+	// Commits are the readable revisions, in the order in which they were committed.
+	Commits []Commit
+	// Files has an entry for each path among the runs' Files that is a file now.
+	Files map[string]File
+}
+
+// Commit is a readable revision.
+type Commit struct {
+	ID   int64
+	Time time.Time
+	// Same says that the tree is as in the commit before, as when only a tag was set.
+	Same bool
+	// Run is nil for a commit that stands alone.
+	Run *Run
+}
+
+// Run is what a commit says about the run that it is part of.
+type Run struct {
+	ID string
+	// Finished says that the run was complete with this commit. If several of its commits say
+	// so, the last of them counts.
+	Finished bool
+	Host     string
+	// Destinations are the directories that it imports into, and Files the paths that it puts to.
+	Destinations, Files []string
+}
+
+// File describes a path that runs put to.
+type File struct {
+	// Earlier is not zero if the first readable put replaced a version from a forgotten
+	// revision. It is then a readable revision that shows that version, which was made at
+	// EarlierTime.
+	Earlier     int64
+	EarlierTime time.Time
+}
+
+// Pin keeps the revisions from First to Last, whatever the rules say. An id that is no commit's
+// stands for the last commit before it.
+type Pin struct {
+	First, Last int64
+	// Reason is reported as the reason to keep them.
+	Reason string
+	// Firm says that not even Request.Drop takes them.
+	Firm bool
+	// Brief says that the pin may end without a commit, so that the decision must be made again.
+	Brief bool
+}
+
+// Request is all that a decision depends on, besides the history.
+type Request struct {
+	Rules Rules
+	Now   time.Time
+	// Zone says when a day begins; nil means UTC.
+	Zone *time.Location
+	// Unattended says that a running process applies the rules, and nobody watches.
+	Unattended bool
+	// Grace keeps each revision until another has followed it for this long.
+	Grace time.Duration
+	Pins  []Pin
+	// Drop has revisions that go whatever the rules say, with the other commits of their runs.
+	Drop []int64
+}
+
+// Decision says what stays, and why.
+type Decision struct {
+	// Reasons has the reasons to keep each of the history's commits, or nil for one that goes.
+	Reasons [][]string
+	Series  []Series
+	// Lasts is how long the decision holds if nothing is committed. Zero means for ever.
+	Lasts time.Duration
+	// Held counts the revisions that stay only for a brief pin.
+	Held int
+}
+
+// RefusedError says that a revision of Request.Drop cannot go.
+type RefusedError struct {
+	Revision int64
+	// Missing says that the history has no such commit. Otherwise Reason says why it stays:
+	// "latest", or that of a firm pin.
+	Missing bool
+	Reason  string
+}
+
+// Error implements error.
+func (e *RefusedError) Error() string {
+	switch {
+	case e.Missing:
+		return fmt.Sprintf("there is no revision %d", e.Revision)
+	case e.Reason == reasonLatest:
+		return fmt.Sprintf("revision %d is the latest state, which cannot be forgotten", e.Revision)
+	}
+	return fmt.Sprintf("revision %d cannot be forgotten while the %s keeps it", e.Revision, e.Reason)
+}
+
+const reasonLatest = "latest"
+
+// Decide returns which commits of a history stay. Its only error is a [*RefusedError]. It changes
+// neither argument, and takes time in proportion to the commits.
+func Decide(history History, request Request) (Decision, error) {
+	if len(history.Commits) == 0 {
+		return Decision{}, nil
+	}
+	d := decider{History: history, Request: request, endsRun: findRunEnds(history.Commits)}
+	d.decision.Reasons = make([][]string, len(history.Commits))
+	scopes := d.findScopes()
+	for _, scope := range sortedKeys(scopes) {
+		d.keepScope(d.Rules.policyOf(scope), scopes[scope])
+	}
+	series := d.findSeries()
+	d.keepSeries(series)
+	d.keepUnlessKept(len(d.Commits)-1, reasonLatest)
+	d.keepPinned()
+	for _, revision := range d.Drop {
+		if err := d.drop(revision); err != nil {
+			return Decision{}, err
+		}
+	}
+	d.keepUnchanged()
+	d.decision.Series = d.describe(series)
+	return d.decision, nil
+}
+
+// decider is one decision under way.
+type decider struct {
+	History
+	Request
+	endsRun  []bool // by commit
+	decision Decision
+}
+
+func (d *decider) entry(index int) entry { return entry{index, d.Commits[index].Time} }
+
+func (d *decider) stays(index int) bool { return d.decision.Reasons[index] != nil }
+
+func (d *decider) keep(index int, reason string) {
+	reasons := &d.decision.Reasons[index]
+	if !slices.Contains(*reasons, reason) {
+		*reasons = append(*reasons, reason)
+	}
+}
+
+func (d *decider) keepUnlessKept(index int, reason string) {
+	if !d.stays(index) {
+		d.keep(index, reason)
+	}
+}
+
+func (d *decider) keepAll(entries []entry) {
+	for _, e := range entries {
+		d.keep(e.index, "all")
+	}
+}
+
+// find returns the index of the last commit up to an id, or -1.
+func (d *decider) find(id int64) int {
+	index, found := slices.BinarySearchFunc(d.Commits, id, func(c Commit, id int64) int { return cmp.Compare(c.ID, id) })
+	if !found {
+		index--
+	}
+	return index
+}
+
+// findRunEnds reports for each commit whether it completes a run. One that stands alone does,
+// unless it leaves the tree as it was: setting a tag must not push a state out.
+func findRunEnds(commits []Commit) []bool {
+	ends := make([]bool, len(commits))
+	ended := make(map[string]bool)
+	for i, commit := range slices.Backward(commits) {
+		switch run := commit.Run; {
+		case run == nil:
+			ends[i] = !commit.Same
+		case run.Finished && !ended[run.ID]:
+			ends[i] = true
+			ended[run.ID] = true
+		}
+	}
+	return ends
+}
+
+// findScopes returns the commits of each scope, in order. A run with several destinations may be
+// in several scopes, and stays if one of them keeps it.
+func (d *decider) findScopes() map[string][]entry {
+	paths := make(map[string][]string) // by run; its last commit knows all of them
+	for _, commit := range d.Commits {
+		if run := commit.Run; run != nil {
+			paths[run.ID] = slices.Concat(run.Destinations, run.Files)
+		}
+	}
+	scopes := make(map[string][]entry)
+	for i, commit := range d.Commits {
+		if commit.Run == nil || len(paths[commit.Run.ID]) == 0 {
+			scopes[generalScope] = append(scopes[generalScope], d.entry(i))
+			continue
+		}
+		for _, path := range paths[commit.Run.ID] {
+			scope := d.Rules.scopeOf(path)
+			if own := scopes[scope]; len(own) == 0 || own[len(own)-1].index != i {
+				scopes[scope] = append(own, d.entry(i))
+			}
+		}
+	}
+	return scopes
+}
+
+// keepScope applies a policy to all commits of its scope together.
+func (d *decider) keepScope(policy Policy, commits []entry) {
+	if policy.Empty() {
+		d.keepAll(commits)
+		return
+	}
+	runs := slices.DeleteFunc(slices.Clone(commits), func(e entry) bool { return !d.endsRun[e.index] })
+	d.count(policy, runs)
+	d.keepCurrent(commits, policy.Window(d.Unattended))
+	if !d.Unattended {
+		d.keepRecent(runs, policy.Within)
+	}
+}
+
+// keepPinned keeps what is pinned, and what was the latest state a moment ago and so may still
+// be in use.
+func (d *decider) keepPinned() {
+	for i := 1; i < len(d.Commits); i++ {
+		age := d.Now.Sub(d.Commits[i].Time).Abs()
+		if age < d.Grace && !d.stays(i-1) {
+			d.keep(i-1, "recent")
+			d.changesIn(d.Grace - age)
+		}
+	}
+	for _, pin := range d.Pins {
+		if !pin.Brief {
+			d.eachPinned(pin, func(index int) { d.keep(index, pin.Reason) })
+		}
+	}
+	for _, pin := range d.Pins {
+		if pin.Brief {
+			d.eachPinned(pin, func(index int) { d.hold(index, pin.Reason) })
+		}
+	}
+}
+
+func (d *decider) hold(index int, reason string) {
+	if !d.stays(index) {
+		d.keep(index, reason)
+		d.decision.Held++
+	}
+}
+
+func (d *decider) eachPinned(pin Pin, fn func(index int)) {
+	last := d.find(pin.Last)
+	for index := max(d.find(pin.First), 0); index <= last; index++ {
+		fn(index)
+	}
+}
+
+// drop lets a revision go, with the others of its run and the later ones that show the same tree.
+func (d *decider) drop(revision int64) error {
+	named := d.find(revision)
+	if named < 0 || d.Commits[named].ID != revision {
+		return &RefusedError{Revision: revision, Missing: true}
+	}
+	firm := map[int]string{len(d.Commits) - 1: reasonLatest}
+	for _, pin := range d.Pins {
+		if pin.Firm {
+			d.eachPinned(pin, func(index int) { firm[index] = pin.Reason })
+		}
+	}
+	run := d.Commits[named].Run
+	going := false
+	for i, commit := range d.Commits {
+		sameRun := run != nil && commit.Run != nil && commit.Run.ID == run.ID
+		going = i == named || sameRun || going && commit.Same
+		if !going {
+			continue
+		}
+		if reason, stays := firm[i]; stays {
+			return &RefusedError{Revision: revision, Reason: reason}
+		}
+		d.decision.Reasons[i] = nil
+	}
+	return nil
+}
+
+// keepUnchanged keeps the commits that show the same tree as a kept one before them. They cost no
+// content, and without them that state could not be found by a later time.
+func (d *decider) keepUnchanged() {
+	for i := 1; i < len(d.Commits); i++ {
+		if d.Commits[i].Same && d.stays(i-1) && !slices.Contains(d.Drop, d.Commits[i].ID) {
+			d.keepUnlessKept(i, "unchanged")
+		}
+	}
+}

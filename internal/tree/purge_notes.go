@@ -1,0 +1,89 @@
+package tree
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
+
+// notePurge takes purged paths out of the notes that repeat them: the marks of runs, and the
+// retention rules.
+type notePurge struct {
+	match func(path string, directory bool) bool
+	paths map[string]bool // of the purged nodes, and those found here
+	notes map[catalog.NoteID][]byte
+}
+
+// takes reports whether a path, with a slash in front, is purged. A note may name one that no
+// revision has any more.
+func (p *notePurge) takes(name string, directory bool) bool {
+	if _, purged := p.paths[name]; purged {
+		return true
+	}
+	for at := name; at != "/" && at != "."; at = path.Dir(at) {
+		if p.match(strings.TrimPrefix(at, "/"), directory || at != name) {
+			p.paths[name] = true
+			return true
+		}
+	}
+	return false
+}
+
+func (p *notePurge) find(v *catalog.View) error {
+	rows, err := RunRows(v)
+	if err != nil {
+		return err
+	}
+	names := make(map[string]bool)
+	for purged := range p.paths {
+		names[path.Base(purged)] = true
+	}
+	for _, row := range rows {
+		if p.scrub(&row.RunMark, names) {
+			if p.notes[row.NoteID], err = json.Marshal(row.RunMark); err != nil {
+				return err
+			}
+		}
+	}
+	var bad error
+	err = v.AttributeRows(catalog.Root, AttributePolicy, func(a *catalog.AttributeRow) bool {
+		bad = p.scrubRules(a)
+		return bad == nil
+	})
+	return cmp.Or(err, bad)
+}
+
+// scrub removes purged paths from a mark, and reports whether it had any. A source is a local
+// path, which goes with its destination, or if it ends in one of the purged names.
+func (p *notePurge) scrub(mark *RunMark, names map[string]bool) bool {
+	destinations, others := len(mark.Destinations), len(mark.Files)+len(mark.Sources)
+	mark.Destinations = slices.DeleteFunc(mark.Destinations, func(name string) bool { return p.takes(name, true) })
+	mark.Files = slices.DeleteFunc(mark.Files, func(name string) bool { return p.takes(name, false) })
+	lostDestination := len(mark.Destinations) < destinations
+	mark.Sources = slices.DeleteFunc(mark.Sources, func(source string) bool { return lostDestination || names[filepath.Base(source)] })
+	return lostDestination || len(mark.Files)+len(mark.Sources) < others
+}
+
+// scrubRules removes the policies of purged paths from one value of the retention rules.
+func (p *notePurge) scrubRules(a *catalog.AttributeRow) error {
+	rules, err := parseRules(a.Value)
+	if err != nil {
+		return err
+	}
+	before := len(rules.In)
+	for _, name := range slices.Collect(maps.Keys(rules.In)) {
+		if p.takes(name, true) {
+			delete(rules.In, name)
+		}
+	}
+	if len(rules.In) < before {
+		p.notes[catalog.NoteID{Name: a.Name, Revision: a.Revision}], err = json.Marshal(rules)
+	}
+	return err
+}
