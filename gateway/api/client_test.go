@@ -70,6 +70,7 @@ func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	driveSeveral(t, c)
 	driveListing(t, c)
 	driveUndo(t, c)
+	driveAttributes(t, c)
 	d.all()
 }
 

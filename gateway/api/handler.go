@@ -101,6 +101,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addCalls()
 	h.addPayloads()
 	h.addFiles()
+	h.addAttributes()
 	h.addUploads()
 	h.addDirectories()
 	h.addSeveral()

@@ -20,6 +20,8 @@ export type GrowthPoint = Schemas['GrowthPoint'];
 export type Sharing = Schemas['Sharing'];
 export type Transaction = Schemas['Transaction'];
 export type Unfinished = Schemas['Unfinished'];
+/** A node's attributes by name, or a merge patch of them. */
+export type Attributes = Record<string, unknown>;
 
 // The operations of docs/objects.md, with their members and results.
 type ObjectsPath = Extract<keyof paths, `/v1/objects/${string}`>;
@@ -156,6 +158,18 @@ export class Stardust {
 
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
     await this.request(address('files', path, options), { method: 'DELETE' });
+  }
+
+  /** The attributes of a file or directory, also at a revision, a tag or a time. */
+  async attributes(path: string, at?: number | string): Promise<Attributes> {
+    return this.#json(address('attributes', path, { at }));
+  }
+
+  /** Applies a merge patch (RFC 7396) in one commit, and returns all attributes: null removes, objects merge, anything else replaces. */
+  async patch(path: string, patch: Attributes, options: { expectedRevision?: number } = {}): Promise<Attributes> {
+    const headers = { 'Content-Type': 'application/merge-patch+json' };
+    const body = JSON.stringify(patch, finite);
+    return this.#json(address('attributes', path, { expectedRevision: options.expectedRevision }), { method: 'PATCH', headers, body });
   }
 
   /** Removes files and directories with everything in them, in one commit, and returns its revision. */
@@ -322,6 +336,12 @@ export class Stardust {
 function search(query: Query): string {
   const given = Object.entries(query).flatMap(([name, value]) => [value].flat().filter(Boolean).map(one => [name, String(one)]));
   return given.length ? `?${new URLSearchParams(given)}` : '';
+}
+
+// JSON would make null of NaN and Infinity, and so remove an attribute.
+function finite(name: string, value: unknown): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new TypeError(`${name}: JSON has no ${value}`);
+  return value;
 }
 
 // Not every browser iterates over a stream.

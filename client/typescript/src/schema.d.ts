@@ -75,6 +75,30 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/attributes/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read the attributes of a file or directory.
+         * @description The header Stardust-Revision has the node's revision. An account that is confined to a directory sees the attributes that docs/attributes.md lists for it, and a link sees none.
+         */
+        get: operations["attributes-read"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        /**
+         * Change attributes by a merge patch, and return them all.
+         * @description As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. A patch is refused whole if it names an attribute that docs/attributes.md does not list for the account.
+         */
+        patch: operations["attributes-patch"];
+        trace?: never;
+    };
     "/v1/changes/{path}": {
         parameters: {
             query?: never;
@@ -1725,6 +1749,95 @@ export interface operations {
                     "application/octet-stream": string;
                     "application/x-tar": string;
                     "application/zip": string;
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "attributes-read": {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": {
+                        [key: string]: unknown;
+                    };
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "attributes-patch": {
+        parameters: {
+            query?: {
+                /** @description Refuse the patch unless the node has this revision; 0 skips the check. */
+                expectedRevision?: number;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/dust": {
+                    [key: string]: unknown;
+                };
+                "application/merge-patch+json": {
+                    [key: string]: unknown;
+                };
+            };
+        };
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": {
+                        [key: string]: unknown;
+                    };
+                    "application/json": {
+                        [key: string]: unknown;
+                    };
                 };
             };
             /** @description An error */

@@ -26,6 +26,14 @@ await assert.rejects(stardust.write('a/ü b?.txt', 'x', { replaces: written.dige
 assert.equal(await text(stardust.read('a/ü b?.txt', { at: written.revision })), 'first');
 ok('files are written, under conditions, and read, also as they were');
 
+await stardust.write('described', '');
+assert.deepEqual((await stardust.patch('described', { shot: { iso: 200 } }))['shot'], { iso: 200 });
+await assert.rejects(stardust.patch('described', { shot: null }, { expectedRevision: written.revision }), problem('stale_revision'));
+await assert.rejects(stardust.patch('described', { shot: NaN }), TypeError);
+assert.deepEqual((await stardust.attributes('described', 'latest'))['shot'], { iso: 200 });
+await stardust.remove('described');
+ok('attributes are patched and read');
+
 await stardust.makeDirectory('a/b/c');
 await stardust.copy({ from: 'a/ü b?.txt', at: written.revision, to: 'a/b/old.txt' });
 await stardust.move({ from: 'a/b/old.txt', to: 'a/b/older.txt' });

@@ -122,6 +122,9 @@ assert.equal(await read(path), 'in pieces');
 
 await ok(OPTIONS('/v1/uploads'));
 
+await ok(PATCH('/v1/attributes/{path}', { ...of(path), body: { owner: 'ada' } }));
+assert.equal((await ok(GET('/v1/attributes/{path}', of(path))))['owner'], 'ada');
+
 // Links, sessions and the server's own routes.
 const link = await ok(POST('/v1/shares', { body: { path } }));
 assert.deepEqual((await ok(GET('/v1/shares'))).map(share => share.target), [`/${path}`]);

@@ -1,0 +1,182 @@
+package api
+
+import (
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+const (
+	attributesPath = "/v1/attributes/"
+	typeMergePatch = "application/merge-patch+json"
+)
+
+func (h *Handler) addAttributes() {
+	object := &huma.Schema{Type: "object", AdditionalProperties: true}
+	h.describe(huma.Operation{
+		OperationID: "attributes-read", Method: http.MethodGet, Path: attributesPath + "{path}", Tags: []string{"files"},
+		Summary: "Read the attributes of a file or directory.",
+		Description: "The header Stardust-Revision has the node's revision. An account that is confined to a directory " +
+			"sees the attributes that docs/attributes.md lists for it, and a link sees none.",
+		Parameters: []*huma.Param{pathParam(), atParam()},
+		Responses:  h.responses(object, "200"),
+	}, serveAttributes(h.readAttributes))
+	h.describe(huma.Operation{
+		OperationID: "attributes-patch", Method: http.MethodPatch, Path: attributesPath + "{path}", Tags: []string{"files"},
+		Summary: "Change attributes by a merge patch, and return them all.",
+		Description: "As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. " +
+			"A patch is refused whole if it names an attribute that docs/attributes.md does not list for the account.",
+		Parameters: []*huma.Param{
+			pathParam(),
+			queryParam("expectedRevision", integerSchema(0), "Refuse the patch unless the node has this revision; 0 skips the check."),
+		},
+		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
+			typeMergePatch: {Schema: object}, typeDUST: {Schema: object},
+		}},
+		Responses: h.responses(object, "200"),
+	}, serveAttributes(h.patchAttributes))
+}
+
+// shownAttributes are a node's attributes by name, as far as a request may read them.
+type shownAttributes map[string]json.RawMessage
+
+func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttributes, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		fresh(func(r *http.Request) (shownAttributes, error) { return find(w, r) })(w, r)
+	}
+}
+
+func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
+	if isLink(r.Context()) {
+		return nil, newProblem(stardust.StatusUnavailable, codeBounded, "a link shows no attributes", http.StatusForbidden)
+	}
+	snapshot, err := h.snapshot(r) // so that the revision is that of the attributes
+	if err != nil {
+		return nil, err
+	}
+	view := snapshot.Tree().WithContext(r.Context())
+	record, err := view.Resolve(pathOf(r))
+	if err != nil {
+		return nil, err
+	}
+	all, err := view.Attributes(record.Entity)
+	if err != nil {
+		return nil, err
+	}
+	w.Header().Set("Stardust-Revision", strconv.FormatInt(record.Revision, 10))
+	return show(grant.From(r.Context()), all)
+}
+
+func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
+	ctx := r.Context()
+	done, err := h.admit(w, r, documentRoute{may: mayWrite})
+	defer done()
+	if err != nil {
+		return nil, err
+	}
+	expected, err := expectedRevision(r)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	patch, err := readDocument(text, r.Header.Get("Content-Type"))
+	if err != nil {
+		return nil, err
+	}
+	defer patch.Close()
+	record, err := h.now(ctx).Resolve(pathOf(r))
+	if err != nil {
+		return nil, err
+	}
+	if err := checkPatch(grant.From(ctx), record.Kind, patch); err != nil {
+		return nil, err
+	}
+	all, err := h.db.PatchContext(ctx, record.Entity, patch, expected)
+	if err != nil {
+		return nil, err
+	}
+	return show(grant.From(ctx), all)
+}
+
+// expectedRevision reads that parameter; without it, it is zero.
+func expectedRevision(r *http.Request) (int64, error) {
+	query := r.URL.Query()
+	if !query.Has("expectedRevision") {
+		return 0, nil
+	}
+	revision, err := strconv.ParseInt(query.Get("expectedRevision"), 10, 64)
+	if err != nil {
+		return 0, badRequest("expectedRevision: give the number of the node's revision, or 0")
+	}
+	return revision, nil
+}
+
+// checkPatch refuses a patch that names an attribute which is not the account's to change.
+func checkPatch(g *grant.Grant, kind stardust.RecordKind, patch *stardust.Document) error {
+	members, err := patch.Root()
+	if err != nil {
+		return err
+	}
+	for name := range members.Members() {
+		if mayPatch(g, kind, name) {
+			continue
+		}
+		if err := tree.CheckAttribute(name); err != nil && name != catalog.AttributeDigest {
+			return badRequest(err.Error()) // nobody may
+		}
+		message := tree.Quote(name) + ": this user or token may not change that attribute; names without a slash are free"
+		return newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
+	}
+	return nil
+}
+
+// mayPatch lists what is an account's own to change. Whatever it does not list is refused, so
+// an attribute to which Stardust gives a meaning is safe without a change here.
+func mayPatch(g *grant.Grant, kind stardust.RecordKind, name string) bool {
+	switch name {
+	case attributes.NameHTTP, attributes.NameMetadata, attributes.NameTags:
+		return kind == stardust.KindFile || !g.Bounded() // a directory may be a bucket
+	case catalog.AttributeDigest, attributes.NameFile:
+		return !g.Bounded() // a digest, a symbolic link and a hard link can each lead to other content
+	}
+	namespace, _, hasNamespace := strings.Cut(name, "/")
+	if !hasNamespace {
+		return true
+	}
+	return !g.Bounded() && namespace != "stardust" && namespace != "object-store"
+}
+
+// mayRead lists what an account is shown.
+func mayRead(g *grant.Grant, name string) bool {
+	switch name {
+	case catalog.AttributeDigest, catalog.AttributeName, catalog.AttributeParent,
+		attributes.NameFile, attributes.NameHTTP, attributes.NameMetadata, attributes.NameTags:
+		return true
+	}
+	return !g.Bounded() || !strings.Contains(name, "/")
+}
+
+// show returns the attributes that an account may read, and closes the document.
+func show(g *grant.Grant, all *stardust.Document) (shownAttributes, error) {
+	defer all.Close()
+	var shown shownAttributes
+	if err := all.Decode(&shown); err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(shown, func(name string, _ json.RawMessage) bool { return !mayRead(g, name) })
+	return shown, nil
+}
