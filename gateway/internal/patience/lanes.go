@@ -16,7 +16,7 @@ const (
 	// most is how many lanes there are. Each may come to hold 4 MiB of the memory
 	// budget.
 	most = 12
-	// patience bounds how long anything waits.
+	// patience bounds how long a body waits for a lane.
 	patience = 30 * time.Second
 	// defaultGrace is how long a body may be as slow as it likes; slowest is the
 	// rate, in bytes a second, below which it then gives way to others.

@@ -2,12 +2,12 @@ package patience
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/memorywait"
 )
 
 // Put is [stardust.Tree.Put] of a body. interrupt ends a read of it that is under way,
@@ -32,7 +32,7 @@ func (l *Lanes) PutJoined(ctx context.Context, tree stardust.Tree, path string, 
 		return record, err
 	}
 	defer lanes.leave(lane)
-	err = wait(ctx, func() (err error) {
+	err = memorywait.Retry(ctx, func() (err error) {
 		record, err = tree.PutJoined(path, parts, options)
 		return err
 	})
@@ -59,7 +59,7 @@ func (l *Lanes) Publish(ctx context.Context, tree stardust.Tree, body io.Reader,
 // and the errors are those of [Lanes.Put].
 func (l *Lanes) Upload(ctx context.Context, tree stardust.Tree, body io.Reader, interrupt func(), finish func(*stardust.Upload) error) error {
 	var upload *stardust.Upload
-	err := wait(ctx, func() (err error) {
+	err := memorywait.Retry(ctx, func() (err error) {
 		upload, err = tree.Upload()
 		return err
 	})
@@ -79,7 +79,7 @@ func (l *Lanes) Upload(ctx context.Context, tree stardust.Tree, body io.Reader, 
 		}
 		return err
 	}
-	return wait(ctx, func() error { return finish(upload) })
+	return memorywait.Retry(ctx, func() error { return finish(upload) })
 }
 
 // writer writes into an upload, taking a lane once the body is large enough.
@@ -128,40 +128,12 @@ func (w *writer) write(p []byte) (err error) {
 	if w.lane != nil && w.lane.evicted.Load() {
 		return ErrSlow
 	}
-	return wait(w.ctx, func() error {
-		n, err := w.upload.Write(p)
-		p = p[n:]
-		return err
-	})
+	_, err = memorywait.Write(w.ctx, w.upload, p)
+	return err
 }
 
 func (w *writer) leave() {
 	if w.lane != nil {
 		w.lanes.leave(w.lane)
-	}
-}
-
-// wait calls a function until there is memory for it, but not forever.
-func wait(ctx context.Context, try func() error) error {
-	err := try()
-	if !errors.Is(err, stardust.StatusOutOfMemory) {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	pause := 2 * time.Millisecond
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return err
-		}
-		if err = try(); !errors.Is(err, stardust.StatusOutOfMemory) {
-			return err
-		}
-		pause = min(2*pause, 50*time.Millisecond)
-		timer.Reset(pause)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/memorywait"
 )
 
 // Bodies are copied through large buffers, which saves system calls. Beyond mostLarge at a
@@ -35,13 +36,8 @@ type waiting struct {
 	reader *stardust.Reader
 }
 
-func (w waiting) ReadAt(p []byte, offset int64) (n int, err error) {
-	err = wait(w.ctx, func() error {
-		some, err := w.reader.ReadAt(p[n:], offset+int64(n))
-		n += some
-		return err
-	})
-	return n, err
+func (w waiting) ReadAt(p []byte, offset int64) (int, error) {
+	return memorywait.ReadAt(w.ctx, w.reader, p, offset)
 }
 
 // Open is [stardust.Tree.Open] of a payload that is read until ctx ends.
