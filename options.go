@@ -121,7 +121,7 @@ func (c Compression) check() error {
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
-// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist,
+// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients and optional. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
@@ -148,6 +148,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	}
 	options.ReadOnly, _ = r.Boolean("readOnly")
 	options.MustExist, _ = r.Boolean("mustExist")
+	options.Guest, _ = r.Boolean("guest")
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {

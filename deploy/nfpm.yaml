@@ -10,7 +10,12 @@ description: |
   Object database in one file, and a mirror of object storage
   Stardust keeps directories of files with their full history. It mounts them, and
   serves them over HTTP, WebDAV and S3.
+depends: [ca-certificates] # for buckets over HTTPS
 suggests: [fuse3]
+scripts:
+  postinstall: scripts/after-install.sh
+  preremove: scripts/before-remove.sh
+  postremove: scripts/after-remove.sh
 umask: 0o022
 rpm:
   buildhost: localhost

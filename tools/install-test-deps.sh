@@ -13,6 +13,7 @@
 #   - promtool out of Debian's prometheus, into bin/
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
+#   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB and pytest, into bin/_python-data/
 #
 # It does nothing that is done already, and what it cannot install it names and
 # leaves out: tools/needs lists in the end what the tests go without.
@@ -139,6 +140,25 @@ conda() { # program, package and version of conda-forge
 	rm -rf "$made"
 }
 
+# A whole environment, since Python's packages cannot be copied out of it. Go skips a name that begins with _.
+python_data() { # packages and versions of conda-forge
+	if [ "$(cat bin/_python-data/.stamp 2>/dev/null)" = "$*" ]; then
+		return
+	fi
+	if ! command -v micromamba >/dev/null; then
+		absent "$*: there is no micromamba"
+		return
+	fi
+	echo "installing $*"
+	rm -rf bin/_python-data
+	if micromamba create -y -q -p "$root/bin/_python-data" -c conda-forge "$@" >/dev/null; then
+		echo "$*" >bin/_python-data/.stamp
+	else
+		rm -rf bin/_python-data
+		absent "$*: micromamba failed"
+	fi
+}
+
 servers() {
 	build versitygw versitygw github.com/versity/versitygw/cmd/versitygw
 	build versitygw versitygw-suite ./suite
@@ -152,7 +172,8 @@ linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2)
 (packages; promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
-(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter") &
+(conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter"
+	python_data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1) &
 for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint bindings/node; do
 	modules "$folder"
 done

@@ -3,9 +3,11 @@
 #
 #   package.sh system OUT PROGRAM EXTRAS VERSION ARCH   the .deb and the .rpm; EXTRAS has man/ and
 #                                                       completions/, and NFPM names that program
-#   package.sh python OUT LIBRARY                       the wheel
-#   package.sh node OUT LIBRARY                         the tarball of the Node binding
-#   package.sh client OUT                               the tarball of the TypeScript client
+#   package.sh python OUT LIBRARY [VERSION]             the wheel
+#   package.sh node OUT LIBRARY [VERSION]               the tarball of the Node binding
+#   package.sh client OUT [VERSION]                     the tarball of the TypeScript client
+#
+# VERSION is what "stardust version" prints; without it, it is that of the checkout.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 absolute() { echo "$(CDPATH='' cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1")"; }
@@ -14,18 +16,19 @@ umask 022
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
-pack() { # folder of a package.json, what is in it
-	folder=$root/$1
-	shift
+pack() { # VERSION, folder of a package.json, what is in it
+	version=$("$root/tools/version.sh" "$1")
+	folder=$root/$2
+	shift 2
 	(cd "$folder" && cp -R package.json "$@" "$root/LICENSE" "$stage/")
 	[ ! -d "$folder/node_modules" ] || ln -s "$folder/node_modules" "$stage/"
-	(cd "$stage" && npm pack --loglevel=error --pack-destination "$out")
+	(cd "$stage" && npm pkg set "version=$version" && npm pack --loglevel=error --pack-destination "$out")
 }
 
 case $kind in
 system)
 	cp "$3" "$stage/stardust"
-	cp -R "$4/man" "$4/completions" "$root/LICENSE" "$stage/"
+	cp -R "$4/man" "$4/completions" "$root/deploy/scripts" "$root/LICENSE" "$stage/"
 	gzip -9n "$stage"/man/*.1
 	sed 's|/usr/local/bin/|/usr/bin/|' "$root/deploy/stardust.service" >"$stage/stardust.service"
 	chmod -R a+rX "$stage"
@@ -35,15 +38,15 @@ system)
 	done
 	;;
 python)
-	STARDUST_LIBRARY=$3 PYTHONPATH=$root/bindings/python python3 -B -c 'import sys, backend; print(backend.build_wheel(sys.argv[1]))' "$out"
+	STARDUST_LIBRARY=$3 STARDUST_VERSION=${4:-} PYTHONPATH=$root/bindings/python python3 -B -c 'import sys, backend; print(backend.build_wheel(sys.argv[1]))' "$out"
 	;;
 node)
 	STARDUST_LIBRARY=$(absolute "$3")
 	export STARDUST_LIBRARY
-	pack bindings/node bundle.js stardust.js stardust.d.ts lib
+	pack "${4:-}" bindings/node bundle.js stardust.js stardust.d.ts lib
 	;;
 client)
-	pack client/typescript package-lock.json README.md tsconfig.json src
+	pack "${3:-}" client/typescript package-lock.json README.md tsconfig.json src
 	;;
 *)
 	echo "package.sh: $kind is none of system, python, node and client" >&2

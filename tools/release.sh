@@ -72,9 +72,9 @@ has() { # program, what is left out without it
 }
 if has cc "the packages with the C library"; then
 	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage
-	if has python3 "the wheel"; then tools/package.sh python dist dist/stage/libstardust.so.1; fi
-	if has npm "the package for Node"; then tools/package.sh node dist dist/stage/libstardust.so.1; fi
+	if has python3 "the wheel"; then tools/package.sh python dist dist/stage/libstardust.so.1 "$version"; fi
+	if has npm "the package for Node"; then tools/package.sh node dist dist/stage/libstardust.so.1 "$version"; fi
 fi
-if has npm "the TypeScript client"; then tools/package.sh client dist; fi
+if has npm "the TypeScript client"; then tools/package.sh client dist "$version"; fi
 rm -rf dist/stage
 (cd dist && sha256sum -- * >SHA256SUMS)

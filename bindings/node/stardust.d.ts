@@ -17,6 +17,13 @@ export type Request = string | object | null | undefined;
 export type Data = string | ArrayBufferView | ArrayBufferLike;
 export type LocalPath = string | URL;
 export type Integer = number | bigint;
+/** A path in the database, or an entity. */
+export type Place = string | Integer;
+/** A number, "latest", a tag, or a time for the last commit by then: a Date, or text such as "2 days ago". */
+export type Revision = Integer | string | Date;
+/** Values as JSON has them, by name. */
+export type Attributes = Record<string, any>;
+export type Tag = { name: string; revision: number; time: Date };
 export type Digest = { "#sha256": string };
 export type Published = { digest: Digest; size: number; deduplicated: boolean };
 export type Report = Record<string, any>;
@@ -54,8 +61,10 @@ export interface Version extends Entry {
 export interface OpenOptions {
   readOnly?: boolean;
   mustExist?: boolean;
-  /** In milliseconds. */
+  /** How many milliseconds to wait for another writer; 5000 by default. */
   lockTimeout?: number;
+  /** False waits for a running serve, mount or watch, instead of writing through it. */
+  guest?: boolean;
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
@@ -147,6 +156,8 @@ export interface View extends Owner {
   /** Reads the content that the file has when the stream opens it. */
   createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): Readable;
   stat(path: string): Promise<Stats>;
+  /** Returns all attributes of a file or directory. */
+  attributes(place: Place): Promise<Attributes>;
   exists(path: string): Promise<boolean>;
   readdir(path: string, options: { withFileTypes: true; recursive?: boolean }): Promise<Entry[]>;
   readdir(path?: string, options?: { withFileTypes?: false; recursive?: boolean }): Promise<string[]>;
@@ -158,9 +169,9 @@ export interface View extends Owner {
   /** Runs an operation of the objects plugin. */
   call(operation: string, request: Request): any;
   callAsync(operation: string, request: Request): Promise<any>;
-  /** Copies a file or directory (0 is the root) to a directory of the operating system. */
-  export(entity: Integer, to: LocalPath, options?: Request, watch?: Watch): Report;
-  exportAsync(entity: Integer, to: LocalPath, options?: Abortable & { workers?: number; replace?: boolean }): Promise<Report>;
+  /** Copies a file or directory to a directory of the operating system. */
+  export(place: Place, to: LocalPath, options?: Request, watch?: Watch): Report;
+  exportAsync(place: Place, to: LocalPath, options?: Abortable & { workers?: number; replace?: boolean }): Promise<Report>;
 }
 
 /** The tree at a revision. */
@@ -176,14 +187,17 @@ export class Database {
   static open(path: LocalPath, options?: OpenOptions): Promise<Database>;
   /** Blocks. Options that are given must enable the plugin: { plugins: { objects: {} } }. */
   constructor(path: LocalPath, options?: Request);
-  /** Closes it after the promises of calls by path have settled. Open streams and long calls fail. */
+  /** Closes it after the promises of calls by path have settled, and write streams that were ended. Other streams and long calls fail. */
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 
   /** Stores a file, with missing directories, in one commit. */
   writeFile(path: string, data: Data | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>, options?: BufferEncoding | WriteOptions): Promise<void>;
   appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
-  /** Commits the file before "finish". A stream that is destroyed earlier changes nothing. */
+  /**
+   * Commits the file before "finish". A stream that is destroyed earlier changes nothing. One that
+   * is never ended changes nothing either, and the process emits a DataDroppedWarning.
+   */
   createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): Writable;
   mkdir(path: string, options?: { recursive?: boolean }): Promise<void>;
   rename(from: string, to: string): Promise<void>;
@@ -191,11 +205,22 @@ export class Database {
   rm(path: string, options?: { recursive?: boolean; force?: boolean }): Promise<void>;
   rmdir(path: string): Promise<void>;
   unlink(path: string): Promise<void>;
+  /**
+   * Changes attributes by a merge patch (RFC 7396) in one commit, and returns them all: null removes
+   * a member, objects merge, and anything else replaces. A string is DUST. With expectedRevision,
+   * the patch is refused unless the node still has that revision.
+   */
+  patch(place: Place, patch: Attributes | string, options?: { expectedRevision?: Integer }): Promise<Attributes>;
 
   /** Returns the versions that a path had, the oldest first. asOf(version.since) shows one. */
   history(path: string): Promise<Version[]>;
   snapshot(): Snapshot;
-  asOf(revision: Integer): Snapshot;
+  asOf(revision: Revision): Snapshot;
+  /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */
+  setTag(name: string, revision?: Revision): Promise<void>;
+  removeTag(name: string): Promise<void>;
+  /** Returns the tags in the order of their names. */
+  tags(): Promise<Tag[]>;
   /** Drops for good the revisions that no rule keeps. */
   forget(options: ForgetOptions): Promise<Report>;
   /** Gives free space back to the file system. */
@@ -222,9 +247,9 @@ export class Database {
   /** Verifies the whole file. Damage is in the report, and is no error. */
   check(watch?: Watch): Report;
   checkAsync(options?: Abortable): Promise<Report>;
-  /** Copies a directory of the operating system into one of the database (0 is the root). */
-  import(from: LocalPath, into?: Integer, options?: Request, watch?: Watch): Report;
-  importAsync(from: LocalPath, into?: Integer, options?: Abortable & { workers?: number }): Promise<Report>;
+  /** Copies a directory of the operating system into one of the database, the root by default. A missing path is made. */
+  import(from: LocalPath, into?: Place, options?: Request, watch?: Watch): Report;
+  importAsync(from: LocalPath, into?: Place, options?: Abortable & { workers?: number }): Promise<Report>;
 }
 
 /** Returns the version of the C library's interface. */

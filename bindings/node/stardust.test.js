@@ -2,6 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
@@ -102,6 +103,15 @@ withDatabase("errors have the codes of fs, and store nothing", async (db, direct
     ["ERR_OUT_OF_RANGE", () => db.createReadStream("/d/f", { start: 2, end: 1 })],
     ["ERR_OUT_OF_RANGE", () => db.asOf(2n ** 64n)],
     ["ERR_OUT_OF_RANGE", () => reader.seek(NaN)],
+    ...[null, 3, [], new Map([["a", 1]]), { a: 1n }, { a: new Set() }, { a() {} }].map((patch) => ["ERR_INVALID_ARG_TYPE", () => db.patch("/d/f", patch)]),
+    ...[{ a: NaN }, { a: [Infinity] }, { a: new Date(NaN) }].map((patch) => ["ERR_INVALID_ARG_VALUE", () => db.patch("/d/f", patch)]),
+    ["ERR_INVALID_ARG_TYPE", () => db.patch("/d/f", { a: 1 }, 7)],
+    ["ERR_INVALID_ARG_TYPE", () => db.attributes(undefined)],
+    ["ERR_INVALID_ARG_TYPE", () => db.setTag("a", null)],
+    ["ERR_INVALID_ARG_VALUE", () => db.asOf(new Date(NaN))],
+    ["ENOENT", () => db.patch("/none", { a: 1 })],
+    ["ENOENT", () => db.exportAsync("/none", join(directory, "out"))],
+    ["EBUSY", () => db.patch("/d/f", { a: 1 }, { expectedRevision: 1 })],
     ["ERR_OUT_OF_RANGE", () => reader.readAt(1, 0.5)],
   ]) {
     await assert.rejects(async () => call(), { code }, String(call));
@@ -145,4 +155,76 @@ withDatabase("long calls leave the event loop running, and can be aborted", asyn
   await fs.truncate(join(source, "f"), 2 ** 36); // takes minutes, unless it is stopped
   await assert.rejects(db.importAsync(source, 0, { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
   assert.equal(await db.readFile("/f", "utf8"), "text");
+});
+
+withDatabase("a date is a revision", async (db) => {
+  await db.writeFile("/f", "old");
+  await new Promise((resolve) => setTimeout(resolve, 2)); // a Date has only milliseconds
+  await db.writeFile("/f", "new");
+  const [first] = await db.history("/f");
+  await db.setTag("first", first.time);
+  assert.equal((await db.tags())[0].revision, first.since);
+});
+
+withDatabase("more streams than fit in memory are all stored", async (_, directory) => {
+  const db = await Database.open(join(directory, "small"), { memoryBudget: 32 << 20 });
+  const content = randomBytes(600 << 10);
+  const source = Readable.from([content, content]); // it waits for the slowest, so none may wait for another
+  source.setMaxListeners(0);
+  const paths = Array.from({ length: 20 }, (_, i) => `/${i}`);
+  await Promise.all(paths.map((path) => pipeline(source, db.createWriteStream(path))));
+  for (const stored of await Promise.all(paths.map((path) => db.readFile(path)))) {
+    assert.ok(stored.equals(Buffer.concat([content, content])));
+  }
+  await db.closeAsync();
+});
+
+withDatabase("streams that append at once all arrive", async (db) => {
+  const lines = Array.from({ length: 20 }, (_, i) => `line ${i}`);
+  await Promise.all(lines.map((line) => pipeline([line, "\n"], db.createWriteStream("/log", { flags: "a" }))));
+  assert.deepEqual((await db.readFile("/log", "utf8")).trim().split("\n").sort(), lines.sort());
+});
+
+withDatabase("writers of one file wait for each other", async (_, directory) => {
+  const path = join(directory, "shared");
+  await Promise.all(Array.from({ length: 8 }, async (_, i) => {
+    const db = await Database.open(path);
+    await db.writeFile(`/${i}`, "");
+    await db.closeAsync();
+  }));
+  const db = await Database.open(path);
+  assert.equal((await db.readdir()).length, 8);
+  await assert.rejects(Database.open(path, { lockTimeout: 0 }), { code: "in_use" });
+  db.close();
+});
+
+withDatabase("a stream that is not ended is dropped with a warning", async (db, directory) => {
+  await db.closeAsync();
+  for (const [ending, stored, warnings] of [
+    ["await db.closeAsync()", "old", 1],
+    ["db.close()", "old", 1],
+    ["", "old", 1],
+    ["process.exit()", "old", 1],
+    ["file = null; for (let i = 0; liveHandles() > 1; i++) { assert.ok(i < 500); gc(); await setTimeout(5); }", "old", 1],
+    ["file.destroy(); await db.closeAsync()", "old", 0],
+    ["file.end(); await db.closeAsync()", "new", 0],
+    ["file.destroy(); db.createWriteStream('/f').end('other'); await db.closeAsync()", "other", 0],
+  ]) {
+    const program = `
+      const { Database, liveHandles } = require("./stardust");
+      const { setTimeout } = require("node:timers/promises");
+      Database.open(process.argv[1]).then(async (db) => {
+        await db.writeFile("/f", "old");
+        let file = db.createWriteStream("/f");
+        await new Promise((resolve) => file.write("new", resolve));
+        ${ending}
+      });`;
+    const path = join(directory, "db");
+    const { status, stderr } = spawnSync(process.execPath, ["--expose-gc", "-e", program, path], { cwd: __dirname, encoding: "utf8" });
+    assert.equal(status, 0, stderr);
+    assert.equal(stderr.match(/DataDroppedWarning: the stream to "\/f"/g)?.length ?? 0, warnings, ending);
+    const after = await Database.open(path);
+    assert.equal(await after.readFile("/f", "utf8"), stored, ending);
+    after.close();
+  }
 });

@@ -1,6 +1,7 @@
 """Builds the wheel for pip (PEP 517), with nothing to download.
 
 The wheel has the C library that STARDUST_LIBRARY names, else a new one, for this machine.
+Its version is that of the release STARDUST_VERSION, else that of the checkout.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import base64
 import email
 import hashlib
 import os
+import re
 import subprocess
 import sysconfig
 import tempfile
@@ -18,6 +20,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 LIBRARY = "libstardust.so.1"
+ENTRY_POINTS = "[fsspec.specs]\nstardust = stardust.fsspec:StardustFileSystem\n"
+OLDEST_GLIBC = (2, 17)  # the first for which pip knows tags of every architecture
 
 
 class UnsupportedOperation(Exception):
@@ -29,15 +33,17 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
-    metadata = (HERE / "METADATA").read_bytes()
-    fields = email.message_from_bytes(metadata)
-    name = f"{fields['Name']}-{fields['Version']}"
-    tag = "py3-none-" + sysconfig.get_platform().replace("-", "_").replace(".", "_")
+    version = _version()
+    library = _library()
+    metadata = (HERE / "METADATA").read_bytes() + f"Version: {version}\n".encode()
+    name = f"{email.message_from_bytes(metadata)['Name']}-{version}"
+    tag = "py3-none-" + _platform(library)
     info = f"{name}.dist-info"
 
     sources = [*sorted(HERE.glob("stardust/*.py")), HERE / "stardust" / "py.typed"]
     files = {f"stardust/{source.name}": source.read_bytes() for source in sources}
-    files[f"stardust/{LIBRARY}"] = _library()
+    files[f"stardust/{LIBRARY}"] = library
+    files[f"{info}/entry_points.txt"] = ENTRY_POINTS.encode()
     files[f"{info}/LICENSE"] = (ROOT / "LICENSE").read_bytes()
     files[f"{info}/METADATA"] = metadata
     files[f"{info}/WHEEL"] = f"Wheel-Version: 1.0\nGenerator: stardust\nRoot-Is-Purelib: false\nTag: {tag}\n".encode()
@@ -51,6 +57,36 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
             entry.external_attr = 0o100644 << 16
             archive.writestr(entry, data, zipfile.ZIP_DEFLATED)
     return wheel
+
+
+def _version() -> str:
+    """Returns the version as Python writes it (PEP 440).
+
+    A commit after a tag is a post-release of that tag. pip would not upgrade to a pre-release of the next.
+    """
+    command = ["sh", str(ROOT / "tools" / "version.sh"), os.environ.get("STARDUST_VERSION", "")]
+    semantic = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    parts = re.fullmatch(r"(\d+\.\d+)\.(\d+)(?:-(alpha|beta|rc)\.?(\d+))?(?:[-.]0\.(\d{14})-[0-9a-f]+)?", semantic)
+    if not parts:
+        raise ValueError(f"Python has no version for {semantic}: tag a release as v1.2.3 or v1.2.3-rc.1")
+    minor, patch, stage, number, time = parts.groups()
+    if stage:
+        tag = f"{minor}.{patch}" + {"alpha": "a", "beta": "b", "rc": "rc"}[stage] + number
+    else:
+        tag = f"{minor}.{int(patch) - 1}" if time else f"{minor}.{patch}"  # Go counts a commit toward the next patch
+    return f"{tag}.post{time}" if time else tag
+
+
+def _platform(library: bytes) -> str:
+    """Returns the platform's tag, with the newest glibc whose symbols the library uses (PEP 600)."""
+    platform = re.sub(r"[-.]", "_", sysconfig.get_platform())
+    needed = [(int(major), int(minor)) for major, minor in re.findall(rb"\0GLIBC_(\d+)\.(\d+)(?:\.\d+)?(?=\0)", library)]
+    if b"\0GLIBC_ABI_DT_RELR\0" in library:  # the name of a feature, not of a version
+        needed.append((2, 36))
+    if not needed or not platform.startswith("linux_"):
+        return platform
+    major, minor = max(*needed, OLDEST_GLIBC)
+    return platform.replace("linux", f"manylinux_{major}_{minor}", 1)
 
 
 def _library() -> bytes:

@@ -14,7 +14,7 @@ import tempfile
 import threading
 import unittest
 import zipfile
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from pathlib import Path, PurePosixPath
 from typing import Any, Callable
 from unittest import mock
@@ -151,9 +151,29 @@ class Errors(Case):
         self.refused(TypeError, self.db.write_text, 3, "")
         self.refused(TypeError, copy.copy, self.db)
 
+    def test_bad_patches_revisions_and_places(self) -> None:
+        db = self.db
+        db.write_text("/f", "")
+        for patch in None, 3, [("a", 1)], b"a 1", {"a": object()}, {"a": b"bytes"}, {"a": {1, 2}}:
+            self.refused(TypeError, db.patch, "/f", patch)
+        for patch in {"a": float("nan")}, {"a": [float("inf")]}, {"a": "\udcff"}, "{a":
+            self.refused(ValueError, db.patch, "/f", patch)
+        for call, *arguments in [
+            (db.patch, None, {}), (db.patch, "/f", {"a": 1}, "2"), (db.attributes, 1.0), (db.as_of, 1.5), (db.as_of, None),
+            (db.set_tag, 3), (db.set_tag, "a", None), (db.import_, self.directory, None), (db.export, None, self.directory),
+        ]:
+            self.refused(TypeError, call, *arguments)
+        self.refused(FileNotFoundError, db.import_, self.directory / "none", "/new")
+        self.refused(ValueError, db.import_, self.directory, "/new", {"wokers": 1})
+        self.refused(NotADirectoryError, db.import_, self.directory, "/f")
+        self.refused(FileNotFoundError, db.export, "/none", self.directory / "out")
+        db.close()
+        for call, *arguments in (db.patch, "/f", {}), (db.attributes, "/f"), (db.set_tag, "a"), (db.as_of, "a"), (db.tags,):
+            self.assertRaisesRegex(ValueError, "closed", call, *arguments)
+
     def test_a_closed_database_refuses_its_open_files(self) -> None:
         file = self.db.open("/f", "w")
-        self.db.close()
+        self.assertWarns(stardust.DataDroppedWarning, self.db.close)
         self.assertRaisesRegex(ValueError, "closed", file.close)
         self.assertRaisesRegex(ValueError, "closed", self.db.exists, "/f")
 
@@ -174,6 +194,18 @@ class History(Case):
         self.db.forget(keep_last=1)
         self.assertIn("sizeAfter", self.db.compact())
         self.assertEqual(contents(), ["three"])
+
+    def test_a_time_is_a_revision(self) -> None:
+        self.db.write_text("/f", "old")
+        between = datetime.now(timezone.utc)
+        self.db.write_text("/f", "new")
+        first = self.db.history("/f")[0]["time"]
+        in_microseconds = datetime.fromisoformat(first[:-1].ljust(26, "0")[:26] + "+00:00")
+        local = between.astimezone().replace(tzinfo=None)
+        for moment in between, between.astimezone(timezone(timedelta(hours=-7))), local, first, in_microseconds:
+            self.assertEqual(self.db.as_of(moment).read_text("/f"), "old", moment)
+        self.assertEqual(self.db.as_of(local.date() + timedelta(days=1)).read_text("/f"), "new")
+        self.refused(FileNotFoundError, self.db.as_of, between - timedelta(days=1))
 
     def test_keys(self) -> None:
         path = self.directory / "secret"

@@ -6,17 +6,21 @@ package main
 import "C"
 
 import (
+	"cmp"
 	"encoding/json"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/files"
 )
 
 // database is an open database, with the threads that run callbacks of calls on
 // it: those may not close it, as they would wait for themselves.
 type database struct {
 	entry
-	db *stardust.DB
+	db    *stardust.DB
+	files *files.Files
 
 	mu        sync.Mutex
 	callbacks map[uintptr]int
@@ -64,21 +68,47 @@ func stardust_db_open(path *C.stardust_const_char, options C.stardust_document, 
 	if into == nil {
 		return fail(isNull("db"))
 	}
-	given, err := borrow(options, true)
+	parsed, err := openOptions(options)
 	if err != nil {
 		return fail(err)
 	}
-	parsed := new(stardust.Options)
-	if given != nil {
-		if parsed, err = stardust.ParseOptions(given); err != nil {
-			return fail(err)
-		}
-	}
-	db, err := stardust.Open(C.GoString(path), parsed)
+	file := C.GoString(path)
+	db, err := stardust.Open(file, parsed)
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &database{db: db})
+	budget := cmp.Or(parsed.MemoryBudget, stardust.DefaultMemoryBudget)
+	return hand(into, &database{db: db, files: files.New(db, file, budget)})
+}
+
+// defaultLockTimeout is that of the commands.
+const defaultLockTimeout = 5 * time.Second
+
+// openOptions reads the options of a database, which may be 0. Unless they say otherwise, a
+// program meets another writer as a command does: it writes through it, or waits for it.
+func openOptions(handle C.stardust_document) (*stardust.Options, error) {
+	given, err := borrow(handle, true)
+	if err != nil {
+		return nil, err
+	}
+	if given == nil {
+		return &stardust.Options{LockTimeout: defaultLockTimeout, Guest: true}, nil
+	}
+	options, err := stardust.ParseOptions(given)
+	if err != nil {
+		return nil, err
+	}
+	members, err := given.Root()
+	if err != nil {
+		return nil, err
+	}
+	if _, set := members.Member("lockTimeout"); !set {
+		options.LockTimeout = defaultLockTimeout
+	}
+	if _, set := members.Member("guest"); !set {
+		options.Guest = true
+	}
+	return options, nil
 }
 
 //export stardust_db_close
@@ -93,6 +123,7 @@ func stardust_db_close(handle C.stardust_db) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
+	d.files.Close()
 	return fail(d.db.Close())
 }
 

@@ -8,12 +8,12 @@ import "C"
 import (
 	"errors"
 	"strings"
-	"sync"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/files"
 )
 
-const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND
+const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
 
 //export stardust_db_open_file
 func stardust_db_open_file(handle C.stardust_db, path *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
@@ -45,7 +45,7 @@ func (p place) open(into *C.stardust_stream) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &stream{content: reader})
+	return hand(into, &stream{content: p.files.Reader(reader)})
 }
 
 //export stardust_db_create_file
@@ -57,11 +57,15 @@ func stardust_db_create_file(handle C.stardust_db, path *C.stardust_const_char, 
 	if err != nil {
 		return fail(err)
 	}
-	f, err := p.create(flags)
+	mode, err := p.writeMode(flags)
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &stream{content: f})
+	w, err := p.files.Create(p.path, mode)
+	if err != nil {
+		return fail(err)
+	}
+	return hand(into, &stream{content: &fileUpload{w, p}})
 }
 
 //export libstardust_db_write_file
@@ -74,95 +78,39 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	if err != nil {
 		return fail(err)
 	}
-	for {
-		written, err := p.write(source, flags)
-		overtaken := err != nil && (asError(err).Code == stardust.CodeStaleRevision || asError(err).Code == stardust.CodeNameTaken)
-		if flags != C.STARDUST_APPEND || !overtaken {
-			return give(written, err)
-		}
-	}
-}
-
-func (p place) write(data []byte, flags C.stardust_flags) (*stardust.Document, error) {
-	f, err := p.create(flags)
+	mode, err := p.writeMode(flags | C.STARDUST_SHARED)
 	if err != nil {
-		return nil, err
+		return fail(err)
 	}
-	defer f.Close()
-	if _, err := f.Write(data); err != nil {
-		return nil, err
-	}
-	return f.Finish()
+	return giveNode(p.files.Write(p.path, source, mode))
 }
 
-// fileUpload is an upload that gets its name in the commit that publishes it.
-type fileUpload struct {
-	*stardust.Upload
-	place   place
-	options stardust.PutOptions
-
-	mu sync.Mutex
-	// failed is the error of a write. C is not told how much of that arrived, so the file
-	// could only be stored with a gap.
-	failed error
-}
-
-func (p place) create(flags C.stardust_flags) (*fileUpload, error) {
-	old, err := p.resolveFile()
-	exists := err == nil
+// writeMode returns what flags mean, if the place can be a file.
+func (p place) writeMode(flags C.stardust_flags) (files.Mode, error) {
+	_, err := p.resolveFile()
 	switch {
-	case !exists && !errors.Is(err, stardust.StatusNotFound):
-		return nil, err
+	case err != nil && !errors.Is(err, stardust.StatusNotFound):
+		return 0, err
 	case strings.HasSuffix(p.path, "/"):
-		return nil, p.refuse(codeIsDirectory, "names a directory; the path of a file ends in its name")
+		return 0, p.refuse(codeIsDirectory, "names a directory; the path of a file ends in its name")
+	case flags&C.STARDUST_EXCLUSIVE != 0:
+		return files.Exclusive, nil
+	case flags&C.STARDUST_APPEND == 0:
+		return files.Replace, nil
+	case flags&C.STARDUST_SHARED == 0:
+		return files.AppendUnchanged, nil
 	}
-	f := &fileUpload{place: p, options: stardust.PutOptions{Parents: true}}
-	switch {
-	case flags&C.STARDUST_EXCLUSIVE != 0, flags&C.STARDUST_APPEND != 0 && !exists:
-		f.options.New = true
-	case flags&C.STARDUST_APPEND != 0:
-		f.options.ExpectedRevision = old.Revision
-	}
-	if err := p.tree().CheckPut(p.path, &f.options); err != nil {
-		return nil, err
-	}
-	if f.Upload, err = p.tree().Upload(); err != nil {
-		return nil, err
-	}
-	if f.options.ExpectedRevision != 0 {
-		if err := f.copyPayload(old.Digest); err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-	}
-	return f, nil
+	return files.Append, nil
 }
 
-func (f *fileUpload) copyPayload(digest stardust.Digest) error {
-	reader, err := f.place.tree().Open(digest)
-	if err != nil {
-		return err
-	}
-	defer reader.Close()
-	_, err = f.ReadFrom(reader)
-	return err
-}
-
-func (f *fileUpload) Write(p []byte) (n int, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failed == nil {
-		n, f.failed = f.Upload.Write(p)
-	}
-	return n, f.failed
+// fileUpload is a file that is being written, as the content of a stream.
+type fileUpload struct {
+	*files.Writer
+	place place
 }
 
 func (f *fileUpload) Finish() (*stardust.Document, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.failed != nil {
-		return nil, f.failed
-	}
-	r, err := f.place.tree().PutUpload(f.place.path, f.Upload, &f.options)
+	r, err := f.Writer.Finish()
 	if err != nil {
 		return nil, err
 	}

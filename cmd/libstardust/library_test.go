@@ -25,6 +25,8 @@ func TestLibrary(t *testing.T) {
 	beside("GCC", func(t *testing.T) { l.testSanitized(t, "gcc", need.GCCSanitizers) })
 	beside("Clang", func(t *testing.T) { l.testSanitized(t, "clang", need.ClangSanitizers) })
 	beside("BindingsRunEveryExample", l.testBindings)
+	beside("EveryLanguageGivesTheSameAnswers", l.testCases)
+	beside("AProgramWritesBesideOthers", l.testBesideOthers)
 	beside("TheProgramOfTheGuideDoesWhatThePageSays", l.testGuide)
 	beside("HeaderAndExportsAgree", l.testExports)
 	beside("TheHeaderIsPlainC", l.testHeader)
@@ -33,6 +35,7 @@ func TestLibrary(t *testing.T) {
 	beside("UninstallRemovesEveryFile", l.testUninstall)
 	beside("DebAndRPM", l.testSystemPackages)
 	beside("Wheel", l.testWheel)
+	beside("DataTools", l.testDataTools)
 	beside("Tarballs", l.testTarballs)
 }
 

@@ -1,6 +1,8 @@
 package main_test
 
 import (
+	"debug/elf"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -58,7 +60,14 @@ func write(t *testing.T, path, text string) {
 // firstProgram returns the program that bindings/README.md has in a language.
 func firstProgram(t *testing.T, language string) string {
 	t.Helper()
-	_, rest, _ := strings.Cut(read(t, filepath.Join("..", "..", "bindings", "README.md")), "```"+language+"\n")
+	return programAfter(t, "# Bindings", language)
+}
+
+// programAfter returns the first program in a language that follows a heading of bindings/README.md.
+func programAfter(t *testing.T, heading, language string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(read(t, filepath.Join("..", "..", "bindings", "README.md")), heading+"\n")
+	_, rest, _ = strings.Cut(rest, "```"+language+"\n")
 	source, _, _ := strings.Cut(rest, "```")
 	return source
 }
@@ -77,6 +86,7 @@ func (l *library) testSystemPackages(t *testing.T) {
 		t.Errorf("the unit starts another program:\n%s", unit)
 	}
 	rpm := read(t, only(t, out, "stardust-1.2.3-1.*.rpm")) // its header has names and directories as plain text
+	checkServiceScripts(t, only(t, out, "*.deb"), rpm)
 	for _, name := range []string{"man/man1/stardust-import.1.gz", "bash-completion/completions/stardust", "zsh/*/_stardust", "fish/*/stardust.fish"} {
 		only(t, filepath.Join(root, "usr", "share"), name)
 		if !strings.Contains(rpm, "\x00"+filepath.Base(name)+"\x00") {
@@ -85,18 +95,114 @@ func (l *library) testSystemPackages(t *testing.T) {
 	}
 }
 
+// checkServiceScripts runs the packages' scripts as dpkg and rpm do, with a systemctl that only prints.
+func checkServiceScripts(t *testing.T, deb, rpm string) {
+	t.Helper()
+	if depends := run(t, "dpkg-deb", "--field", deb, "Depends"); depends != "ca-certificates\n" || !strings.Contains(rpm, "\x00ca-certificates\x00") {
+		t.Errorf("the packages do not both depend on the certificates: %q", depends)
+	}
+	scripts, programs := filepath.Join(t.TempDir(), "scripts"), t.TempDir()
+	run(t, "dpkg-deb", "--control", deb, scripts)
+	log := filepath.Join(programs, "log")
+	if err := os.WriteFile(filepath.Join(programs, "systemctl"), []byte("#!/bin/sh\necho \"$*\" >>"+log+"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	const restarted, stopped = "daemon-reload\ntry-restart stardust.service\n", "disable stardust.service\nstop stardust.service\n"
+	for call, want := range map[string]string{
+		"postinst configure 1.2.2": restarted, "postinst 2": restarted,
+		"prerm upgrade 1.2.4": "", "prerm 1": "",
+		"prerm remove": stopped, "prerm 0": stopped,
+		"postrm remove": "daemon-reload\n",
+	} {
+		words := strings.Fields(call)
+		words[0] = filepath.Join(scripts, words[0])
+		write(t, log, "")
+		runIn(t, ".", []string{"PATH=" + t.TempDir()}, "/bin/sh", words...) // a machine without systemd
+		runIn(t, ".", []string{"PATH=" + programs}, "/bin/sh", words...)
+		if got := read(t, log); got != want {
+			t.Errorf("%s calls systemctl with %q", call, got)
+		}
+		if !strings.Contains(rpm, read(t, words[0])) {
+			t.Errorf("the .rpm lacks the script for %s", call)
+		}
+	}
+}
+
+// The order is that in which they would be released, after the packages of 0.1.0.
+func TestEachVersionIsAnUpgradeOfTheOneBefore(t *testing.T) {
+	need.Ask(t, need.Python)
+	python := need.Program(t, need.Pip)
+	library := filepath.Join(t.TempDir(), "library")
+	write(t, library, "\x00GLIBC_2.2.5\x00GLIBC_2.28\x00GLIBC_2.9\x00")
+	wheels := []string{"0.1.0"}
+	for _, c := range []struct{ release, npm, python string }{
+		{"v0.0.0-20261226120000-812e4774abcd", "0.1.1-0.20261226120000-812e4774abcd", "0.1.0.post20261226120000"},
+		{"v0.0.0-20270101000000-0123456789ab+dirty", "0.1.1-0.20270101000000-0123456789ab", "0.1.0.post20270101000000"},
+		{"v1.0.0-rc.1", "1.0.0-rc.1", "1.0.0rc1"},
+		{"v1.0.0-rc.1.0.20270202000000-0123456789ab", "1.0.0-rc.1.0.20270202000000-0123456789ab", "1.0.0rc1.post20270202000000"},
+		{"v1.0.0", "1.0.0", "1.0.0"},
+		{"v1.0.1-0.20270303000000-0123456789ab", "1.0.1-0.20270303000000-0123456789ab", "1.0.0.post20270303000000"},
+		{"v1.0.1", "1.0.1", "1.0.1"},
+	} {
+		if got := run(t, filepath.Join("..", "..", "tools", "version.sh"), c.release); got != c.npm+"\n" {
+			t.Errorf("%s is %q for npm", c.release, got)
+		}
+		only(t, pack(t, "python", library, c.release), "stardustdb-"+c.python+"-py3-none-manylinux_2_28_*.whl")
+		wheels = append(wheels, c.python)
+	}
+	const ascending = "import sys; from pip._vendor.packaging.version import Version; assert sys.argv[1:] == sorted(sys.argv[1:], key=Version)"
+	run(t, python, append([]string{"-c", ascending}, wheels...)...)
+}
+
+// testDataTools runs fsspec's own tests, pandas, pyarrow and DuckDB on the installed wheel.
+func (l *library) testDataTools(t *testing.T) {
+	python := need.Program(t, need.PythonData)
+	dir := t.TempDir()
+	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"), "PYTHONDONTWRITEBYTECODE=1")
+	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
+	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
+	run(t, "cp", filepath.Join("..", "..", "bindings", "python", "test_fsspec.py"), dir) // away from the source of the package
+	t.Log(runIn(t, dir, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp")))
+	write(t, filepath.Join(dir, "tables.py"), programAfter(t, "## fsspec", "python"))
+	if got := runIn(t, dir, env, python, "tables.py"); got != "3 [(6,)] 2\n" {
+		t.Errorf("the program of the README prints %q", got)
+	}
+}
+
 func (l *library) testWheel(t *testing.T) {
 	need.Ask(t, need.Python)
 	python := need.Program(t, need.Pip)
 	dir := t.TempDir()
 	env := append(elsewhere(t), "PYTHONPATH="+filepath.Join(dir, "site"))
-	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
+	library := l.installed("lib/libstardust.so.1")
+	wheel := only(t, pack(t, "python", library), "*-manylinux_"+neededGlibc(t, library)+"_*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
 	write(t, filepath.Join(dir, "first.py"), firstProgram(t, "python"))
 	if got := runIn(t, dir, env, python, "-S", "first.py"); got != firstOutput { // without the machine's packages
 		t.Errorf("the first program prints %q", got)
 	}
 	runIn(t, dir, env, need.Program(t, need.Mypy), "--strict", "first.py")
+}
+
+// neededGlibc returns the newest version of glibc that a library has a symbol of, such as 2_34.
+func neededGlibc(t *testing.T, library string) string {
+	t.Helper()
+	file, err := elf.Open(library)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	symbols, err := file.ImportedSymbols()
+	if err != nil {
+		t.Fatal(err)
+	}
+	newest := 17
+	for _, symbol := range symbols {
+		var minor int
+		_, _ = fmt.Sscanf(symbol.Version, "GLIBC_2.%d", &minor) // others leave it 0
+		newest = max(newest, minor)
+	}
+	return fmt.Sprint("2_", newest)
 }
 
 // clientProgram compiles only if the types of the server's schema came along.
@@ -113,7 +219,8 @@ func (l *library) testTarballs(t *testing.T) {
 	write(t, filepath.Join(dir, "package.json"), `{"type": "module"}`)
 	run(t, "cp", "-RL", koffi, dir) // in place of the registry's
 	runIn(t, dir, env, npm, "install", "--ignore-scripts", "--no-audit", "--no-fund", "--omit=dev", "./koffi",
-		only(t, pack(t, "node", l.installed("lib/libstardust.so.1")), "*.tgz"), only(t, pack(t, "client"), "*.tgz"))
+		only(t, pack(t, "node", l.installed("lib/libstardust.so.1"), "v1.2.3"), "stardustdb-1.2.3.tgz"),
+		only(t, pack(t, "client", "v1.2.3"), "stardust-client-1.2.3.tgz"))
 	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "js"))
 	write(t, filepath.Join(dir, "client.ts"), clientProgram)
 	runIn(t, dir, env, node, filepath.Join(typescript, "bin", "tsc"), "--strict", "--module", "nodenext", "--target", "es2022",

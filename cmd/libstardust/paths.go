@@ -12,18 +12,20 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/files"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // The codes by which bindings tell ENOTDIR and EISDIR from other invalid arguments.
 const (
 	codeNotDirectory = "not_a_directory"
-	codeIsDirectory  = "is_a_directory"
+	codeIsDirectory  = files.CodeIsDirectory
 )
 
 // place is a path in a database or a snapshot.
 type place struct {
 	db      *stardust.DB
+	files   *files.Files
 	objects stardust.Objects
 	path    string
 }
@@ -39,7 +41,7 @@ func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowe
 	case flags&^allowed != 0:
 		return place{}, refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 	}
-	return place{d.db, d.db.Objects(), withoutDots(C.GoString(path))}, nil
+	return place{d.db, d.files, d.db.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -50,7 +52,7 @@ func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place,
 	case path == nil:
 		return place{}, isNull("path")
 	}
-	return place{s.of.db, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+	return place{s.of.db, s.of.files, s.view.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
@@ -130,6 +132,35 @@ func giveValue(v any, err error) C.stardust_result {
 }
 
 func giveNode(r stardust.Record, err error) C.stardust_result { return giveValue(node(r), err) }
+
+//export stardust_db_resolve
+func stardust_db_resolve(handle C.stardust_db, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
+	p, err := inDatabase(handle, path, 0, 0)
+	if err != nil {
+		return fail(err)
+	}
+	return fail(p.entity(into))
+}
+
+//export stardust_snapshot_resolve
+func stardust_snapshot_resolve(handle C.stardust_snapshot, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
+	p, err := inSnapshot(handle, path)
+	if err != nil {
+		return fail(err)
+	}
+	return fail(p.entity(into))
+}
+
+func (p place) entity(into *C.int64_t) error {
+	if into == nil {
+		return isNull("entity")
+	}
+	r, err := p.resolve()
+	if err == nil {
+		*into = C.int64_t(r.Entity)
+	}
+	return err
+}
 
 //export stardust_db_stat
 func stardust_db_stat(handle C.stardust_db, path *C.stardust_const_char) C.stardust_result {

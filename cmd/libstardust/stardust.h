@@ -62,7 +62,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1002
+#define STARDUST_ABI_VERSION 1003
 
 /* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
@@ -101,7 +101,8 @@ enum {
 	STARDUST_EXCLUSIVE = 1, /* refuse a path that exists: STARDUST_CONFLICT name_taken */
 	STARDUST_APPEND = 2,    /* keep a file's content, and write behind it */
 	STARDUST_RECURSIVE = 4, /* also the directories above it, or all beneath it */
-	STARDUST_DIRECTORY = 8  /* the path must be a directory */
+	STARDUST_DIRECTORY = 8, /* the path must be a directory */
+	STARDUST_SHARED = 16    /* others may write the file during an append; since version 1003 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -222,13 +223,18 @@ stardust_status stardust_document_release(stardust_document document);
  *   memoryBudget  bytes for buffers and caches
  *   readOnly      true opens for reading; another process may write meanwhile
  *   mustExist     true refuses to make the file when it is missing
- *   lockTimeout   how many milliseconds to wait for another writer
+ *   lockTimeout   how many milliseconds to wait for another writer; 5000 by default
+ *   guest         false waits for a running serve, mount or watch as for any writer
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
  *                 plain file opens too, and a new one is plain (docs/encryption.md)
  *
- * STARDUST_CONFLICT in_use: another process writes the file. NOT_FOUND: it must
+ * While serve, mount or watch holds the file, the program is its guest and writes
+ * through it, unless compression is given. A guest cannot change keys or hold
+ * writes, and its writes return STARDUST_UNAVAILABLE once that process has ended.
+ *
+ * STARDUST_CONFLICT in_use: another writer still has the file. NOT_FOUND: it must
  * exist. INVALID_ARGUMENT: the options, or not_a_database, newer_format,
  * key_required, wrong_key, not_encrypted.
  * EVALUATION_FAILED: it is damaged. IO: what the operating system refused.
@@ -316,6 +322,10 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
  */
 stardust_result stardust_db_import(stardust_db db, const char *from, int64_t into, stardust_document options, const stardust_watch *watch);
 
+/* As stardust_db_import, into the directory at a path, which is made with those
+ * above it if it is missing. Since version 1003. */
+stardust_result stardust_db_import_path(stardust_db db, const char *from, const char *into, stardust_document options, const stardust_watch *watch);
+
 /*
  * Copies a file or directory of the tree (0 is the root), with everything in it,
  * to a directory of the operating system. options is 0 or a document with
@@ -338,7 +348,15 @@ stardust_result stardust_db_export(stardust_db db, int64_t entity, const char *t
  * STARDUST_NOT_FOUND: a part of the path is missing. INVALID_ARGUMENT: a part is no
  * name, or a flag is not the call's; not_a_directory: a file is where a directory
  * must be; is_a_directory: the reverse.
+ *
+ * Any number of files may be open at once. One that finds no room in the memory
+ * budget keeps its bytes in a nameless, encrypted file beside the database, and its
+ * finish waits for memory. If streams of payloads take it all, a call returns
+ * STARDUST_OUT_OF_MEMORY after 30 seconds; with a budget below 8 MiB, at once.
  */
+
+/* Gives the entity of the node at a path. Since version 1003. */
+stardust_result stardust_db_resolve(stardust_db db, const char *path, int64_t *entity);
 
 /* Returns the node at a path, with modified if that is known: the time that an
  * import kept, else that of its revision, as RFC 3339 writes it. */
@@ -355,7 +373,9 @@ stardust_result stardust_db_open_file(stardust_db db, const char *path, stardust
  * Opens an upload that stardust_stream_finish commits as the file at a path, with
  * the directories that are missing; it then returns the node. Until then, and if the
  * stream is closed without, nothing changes. Flags: STARDUST_EXCLUSIVE, and
- * STARDUST_APPEND, which reads the old content and makes the finish return
+ * STARDUST_APPEND, with which the finish reads the old content. With
+ * STARDUST_APPEND | STARDUST_SHARED the bytes go behind what the file has then, so
+ * appends that meet all succeed. With STARDUST_APPEND alone, the finish returns
  * STARDUST_CONFLICT if another writer came between.
  */
 stardust_result stardust_db_create_file(stardust_db db, const char *path, stardust_flags flags, stardust_stream *stream);
@@ -380,6 +400,53 @@ stardust_result stardust_db_remove(stardust_db db, const char *path, stardust_fl
 stardust_result stardust_snapshot_stat(stardust_snapshot snapshot, const char *path);
 stardust_result stardust_snapshot_list(stardust_snapshot snapshot, const char *path, const char *after, size_t limit);
 stardust_result stardust_snapshot_open_file(stardust_snapshot snapshot, const char *path, stardust_stream *stream);
+stardust_result stardust_snapshot_resolve(stardust_snapshot snapshot, const char *path, int64_t *entity); /* since 1003 */
+
+/* ---- Attributes and tags: since version 1003 ------------------------------ */
+
+/*
+ * Returns an object of all attributes of an entity (docs/attributes.md), with
+ * stardust/object/name, stardust/object/parent and, of a file,
+ * stardust/object/digest. STARDUST_INVALID_ARGUMENT: it is the root, which has none.
+ */
+stardust_result stardust_db_attributes(stardust_db db, int64_t entity);
+stardust_result stardust_snapshot_attributes(stardust_snapshot snapshot, int64_t entity);
+
+/*
+ * Applies a merge patch (RFC 7396, borrowed) to an entity's attributes in one
+ * commit, and returns all of them: null removes a member, objects merge, anything
+ * else replaces. A patch that changes nothing makes no commit.
+ *
+ * STARDUST_INVALID_ARGUMENT: the patch is no object, a name is reserved or not 1
+ * to 4096 bytes, or the attributes would exceed 1 MiB of JSON. NOT_FOUND: there is
+ * no such entity, or stardust/object/digest names no published payload. CONFLICT
+ * stale_revision: expected_revision is neither 0 nor the node's revision.
+ * UNAVAILABLE plugin_required: it writes that digest without the objects plugin.
+ */
+stardust_result stardust_db_patch(stardust_db db, int64_t entity, stardust_document patch, int64_t expected_revision);
+
+/*
+ * Gives the revision that a name stands for, as the commands' --at does: a number,
+ * "latest", a tag, or a time such as "2026-12-26T14:30:05Z" or "2 days ago", for the
+ * last commit by then. A time without an offset is in the local zone.
+ *
+ * STARDUST_INVALID_ARGUMENT: it is none of these. NOT_FOUND: no commit is so old.
+ */
+stardust_result stardust_db_find_revision(stardust_db db, const char *name, int64_t *revision);
+
+/*
+ * Names a revision, which stardust_db_forget then keeps. A tag that exists is moved.
+ * STARDUST_INVALID_ARGUMENT: the name is empty, a number or "latest", begins with
+ * "-", or has white space. NOT_FOUND: there is no such revision.
+ */
+stardust_result stardust_db_set_tag(stardust_db db, const char *name, int64_t revision);
+
+/* Removes a tag. STARDUST_NOT_FOUND: there is none of that name. */
+stardust_result stardust_db_remove_tag(stardust_db db, const char *name);
+
+/* Returns an array of the tags in the order of their names, each with name,
+ * revision and time (when it was set). */
+stardust_result stardust_db_tags(stardust_db db);
 
 /* ---- History and keys: since version 1002 --------------------------------- */
 

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"unicode/utf8"
@@ -60,6 +61,29 @@ func escaped(s string) string {
 
 //export stardust_db_import
 func stardust_db_import(handle C.stardust_db, from *C.stardust_const_char, into C.int64_t, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
+	return importInto(handle, from, func() (int64, error) { return int64(into), nil }, options, watch)
+}
+
+//export stardust_db_import_path
+func stardust_db_import_path(handle C.stardust_db, from, into *C.stardust_const_char, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
+	p, err := inDatabase(handle, into, 0, 0)
+	if err != nil {
+		return fail(err)
+	}
+	return importInto(handle, from, p.directoryToFill, options, watch)
+}
+
+// directoryToFill returns the entity of a directory, which it makes if it is missing.
+func (p place) directoryToFill() (int64, error) {
+	r, err := p.resolveDirectory()
+	if errors.Is(err, stardust.StatusNotFound) {
+		r, err = p.makeDirectory(true, false)
+	}
+	return r.Entity, err
+}
+
+// importInto asks for the target last, so that no directory is made for an import that is refused.
+func importInto(handle C.stardust_db, from *C.stardust_const_char, target func() (int64, error), options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
 	if from == nil {
 		return fail(isNull("from"))
 	}
@@ -77,7 +101,11 @@ func stardust_db_import(handle C.stardust_db, from *C.stardust_const_char, into 
 	}
 	defer root.Close()
 	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
-		report, err := d.db.Tree().Import(ctx, root.FS(), int64(into), &stardust.ImportOptions{
+		into, err := target()
+		if err != nil {
+			return withReport(newTransferReport(nil), err)
+		}
+		report, err := d.db.Tree().Import(ctx, root.FS(), into, &stardust.ImportOptions{
 			Workers: given.workers, Progress: w.transferred(), Problem: w.left(),
 		})
 		return withReport(newTransferReport(report), err)

@@ -48,6 +48,7 @@ const (
 	Python          Thing = "python3"            // calls it, as does Node.js with koffi
 	Koffi           Thing = "koffi"              // calls C from Node.js, by npm
 	Pip             Thing = "pip"                // a Python that has pip
+	PythonData      Thing = "python-data"        // conda-forge's Python with pandas, pyarrow, fsspec, DuckDB and pytest, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
 	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
 	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
@@ -122,6 +123,7 @@ func entries() []entry {
 		{Python, "the C library from Python", "apt-get install python3", program("python3")},
 		{Koffi, "the C library from Node.js", deps + ", with npm", module("bindings/node/node_modules/koffi")},
 		{Pip, "the wheel", "apt-get install python3-pip", pip},
+		{PythonData, "the wheel with pandas, pyarrow, fsspec and DuckDB", deps + ", with micromamba", built("_python-data/bin/python")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},

@@ -65,7 +65,7 @@ function bytesOf(data, encoding) {
 /** @param {string} flag as fs has it */
 function writeFlags(flag = "w") {
   if (!/^[wa]x?$/.test(flag)) throw wrongValue(`the flag must be w, wx, a or ax, not ${flag}`);
-  return (flag[0] === "a" ? Flag.APPEND : 0) | (flag[1] ? Flag.EXCLUSIVE : 0);
+  return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] ? Flag.EXCLUSIVE : 0);
 }
 
 /**
@@ -80,4 +80,33 @@ function optionsOf(options) {
   return all;
 }
 
-module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, text, writeFlags };
+/**
+ * Returns a patch as text. JSON.stringify alone makes null of NaN, which removes an attribute,
+ * and an empty object of a Map.
+ * @param {unknown} patch
+ */
+function patchText(patch) {
+  if (typeof patch === "string") return text(patch, "patch");
+  if (typeof patch !== "object" || patch === null || Array.isArray(patch)) throw wrongType("patch must be an object or a string");
+  return JSON.stringify(patch, /** @this {Record<string, unknown>} */ function (name, value) {
+    const isNumberless = typeof value === "number" && !Number.isFinite(value);
+    const isInvalidDate = value === null && types.isDate(this[name]);
+    if (isNumberless || isInvalidDate) throw wrongValue(`patch: ${name} is ${this[name]}, which JSON does not have`);
+    const isOpaque = ["function", "symbol", "bigint"].includes(typeof value) || types.isMap(value) || types.isSet(value);
+    if (isOpaque) throw wrongType(`patch: ${name || "it"} is of a type that JSON does not have`);
+    return value;
+  });
+}
+
+/**
+ * Returns a revision as its number, or as a name that the library can look up.
+ * @param {api.Revision} revision
+ */
+function revisionOf(revision) {
+  if (typeof revision === "string") return text(revision, "revision");
+  if (!types.isDate(revision)) return integer(revision, "revision");
+  if (Number.isNaN(revision.getTime())) throw wrongValue("revision is an invalid date");
+  return revision.toISOString().replace("Z", "999999Z"); // the end of that millisecond: commits have nanoseconds
+}
+
+module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType };

@@ -3,13 +3,15 @@
 
 /** @import * as api from "../stardust" */
 
+const { resolve } = require("node:path");
 const { pipeline } = require("node:stream/promises");
-const { bytesOf, int32, integer, isData, localPath, optionsOf, text, writeFlags } = require("./arguments");
+const { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { StardustError } = require("./errors");
 const { Owner, Stream } = require("./handles");
 const { Flag, c } = require("./library");
 const { writeStream } = require("./streams");
+const { ended, warnOfAll } = require("./unfinished");
 const { View, entryOf } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
 
@@ -35,6 +37,28 @@ class Opened {
   }
 }
 
+/**
+ * The last of the opens for writing that are under way, by path.
+ * @type {Map<string, Promise<unknown>>}
+ */
+const opening = new Map();
+
+/**
+ * Runs the opens of one file one after the other. Several that wait for a writer in this process
+ * could take all of Node's threads, and that writer would never come to close.
+ * @param {string} path
+ * @param {() => Promise<number>} open
+ */
+async function inTurn(path, open) {
+  const mine = (opening.get(path) ?? Promise.resolve()).then(open, open);
+  opening.set(path, mine);
+  try {
+    return await mine;
+  } finally {
+    if (opening.get(path) === mine) opening.delete(path);
+  }
+}
+
 /** @implements {api.Database} */
 class Database extends View {
   /** @type {Promise<void> | undefined} */
@@ -51,15 +75,37 @@ class Database extends View {
 
   /** @type {typeof api.Database.open} */
   static async open(path, options) {
-    const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => outputAsync(c.db_open, localPath(path), given));
+    const file = localPath(path);
+    const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
+      const open = () => outputAsync(c.db_open, file, given);
+      return options?.readOnly ? open() : inTurn(resolve(file), open);
+    });
     return new Database(new Opened(handle));
+  }
+
+  close() {
+    try {
+      super.close();
+    } finally {
+      warnOfAll(this);
+    }
   }
 
   async closeAsync() {
     const handle = this.handle;
     this.handle = 0;
-    if (handle !== 0) this.#closing = this.settled().then(() => doneAsync(c.db_close, handle));
+    if (handle !== 0) this.#closing = this.#closeWhenSettled(handle);
     await this.#closing;
+  }
+
+  /** @param {number} handle */
+  async #closeWhenSettled(handle) {
+    await Promise.all([this.settled(), ended(this)]);
+    try {
+      await doneAsync(c.db_close, handle);
+    } finally {
+      warnOfAll(this);
+    }
   }
 
   [Symbol.asyncDispose]() {
@@ -74,7 +120,7 @@ class Database extends View {
     await this.atPath(path, async (handle) => {
       if (!isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data))) {
         const open = () => outputAsync(c.db_create_file, handle, path, flags);
-        return pipeline(data, writeStream(path, open, { encoding }), { signal });
+        return pipeline(data, writeStream(this, path, open, { encoding }), { signal });
       }
       const bytes = bytesOf(data, encoding);
       return doneAsync(c.db_write_file, handle, path, bytes, bytes.length, flags);
@@ -90,8 +136,10 @@ class Database extends View {
   createWriteStream(path, options) {
     const all = optionsOf(options);
     const flags = writeFlags(all.flags);
-    const open = () => this.atPath(path, (handle) => outputAsync(c.db_create_file, handle, path, flags));
-    return writeStream(text(path, "path"), open, all);
+    const stream = writeStream(this, text(path, "path"), () => opened, all);
+    // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
+    const opened = this.atPath(path, (handle) => outputAsync(c.db_create_file, handle, path, flags));
+    return stream;
   }
 
   /** @type {api.Database["mkdir"]} */
@@ -131,6 +179,14 @@ class Database extends View {
     return this.atPath(path, (handle) => doneAsync(c.db_remove, handle, path, flags));
   }
 
+  /** @type {api.Database["patch"]} */
+  async patch(place, patch, options = {}) {
+    if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
+    const expected = integer(options.expectedRevision ?? 0, "expectedRevision");
+    return withRequestAsync(patchText(patch), (given) =>
+      this.atNode(place, (handle, entity) => doneAsync(c.db_patch, handle, entity, given, expected)));
+  }
+
   /** @type {api.Database["history"]} */
   async history(path) {
     return (await this.atPath(path, (handle) => doneAsync(c.db_history, handle, path))).map(entryOf);
@@ -142,7 +198,30 @@ class Database extends View {
 
   /** @type {api.Database["asOf"]} */
   asOf(revision) {
-    return new Snapshot(output(c.db_as_of, this.live(), integer(revision, "revision")));
+    return new Snapshot(output(c.db_as_of, this.live(), this.#revision(revision)));
+  }
+
+  /** @param {api.Revision} revision */
+  #revision(revision) {
+    const given = revisionOf(revision);
+    return typeof given === "string" ? output(c.db_find_revision, this.live(), given) : given;
+  }
+
+  /** @type {api.Database["setTag"]} */
+  async setTag(name, revision = "latest") {
+    await this.track(doneAsync(c.db_set_tag, this.live(), text(name, "name"), this.#revision(revision)));
+  }
+
+  /** @type {api.Database["removeTag"]} */
+  async removeTag(name) {
+    await this.track(doneAsync(c.db_remove_tag, this.live(), text(name, "name")));
+  }
+
+  /** @type {api.Database["tags"]} */
+  async tags() {
+    /** @type {{name: string, revision: number, time: string}[]} */
+    const tags = await this.track(doneAsync(c.db_tags, this.live()));
+    return tags.map((tag) => ({ ...tag, time: new Date(tag.time) }));
   }
 
   /** @type {api.Database["forget"]} */
@@ -226,14 +305,26 @@ class Database extends View {
 
   /** @type {api.Database["import"]} */
   import(from, into = 0, options, watch) {
-    return withRequest(options, (given) => watched(watch, (w) => c.db_import(this.live(), localPath(from), integer(into, "into"), given, w)));
+    const { call, target } = importTo(into);
+    return withRequest(options, (given) => watched(watch, (w) => call(this.live(), localPath(from), target, given, w)));
   }
 
   /** @type {api.Database["importAsync"]} */
   importAsync(from, into = 0, options) {
-    return abortable(options, (cancel, given) =>
-      doneAsync(c.db_import, this.live(), localPath(from), integer(into, "into"), given, silentWatch(cancel)));
+    return abortable(options, (cancel, given) => {
+      const { call, target } = importTo(into);
+      return doneAsync(call, this.live(), localPath(from), target, given, silentWatch(cancel));
+    });
   }
+}
+
+/**
+ * Returns the library's function for an import into a place, and its argument.
+ * @param {api.Place} into
+ */
+function importTo(into) {
+  if (typeof into === "string") return { call: c.db_import_path, target: text(into, "into") };
+  return { call: c.db_import, target: integer(into, "into") };
 }
 
 module.exports = { Database, Snapshot };

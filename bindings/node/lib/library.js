@@ -18,8 +18,8 @@ const ProblemFn = koffi.proto("int stardust_problem_fn(void *context, const char
 koffi.struct("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1002 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1002 to 1999`);
+if (version < 1003 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1003 to 1999`);
 }
 
 /**
@@ -47,7 +47,9 @@ for (const declaration of [
   "uint64_t stardust_db_backup(uint64_t db, const char *path, const stardust_watch *watch)",
   "uint64_t stardust_db_check(uint64_t db, const stardust_watch *watch)",
   "uint64_t stardust_db_import(uint64_t db, const char *from, int64_t into, uint64_t options, const stardust_watch *watch)",
+  "uint64_t stardust_db_import_path(uint64_t db, const char *from, const char *into, uint64_t options, const stardust_watch *watch)",
   "uint64_t stardust_db_export(uint64_t db, int64_t entity, const char *to, uint64_t options, const stardust_watch *watch)",
+  "uint64_t stardust_db_resolve(uint64_t db, const char *path, _Out_ int64_t *entity)",
   "uint64_t stardust_db_stat(uint64_t db, const char *path)",
   "uint64_t stardust_db_list(uint64_t db, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_db_open_file(uint64_t db, const char *path, _Out_ uint64_t *stream)",
@@ -56,6 +58,12 @@ for (const declaration of [
   "uint64_t stardust_db_make_directory(uint64_t db, const char *path, uint32_t flags)",
   "uint64_t stardust_db_move(uint64_t db, const char *from, const char *to, uint32_t flags)",
   "uint64_t stardust_db_remove(uint64_t db, const char *path, uint32_t flags)",
+  "uint64_t stardust_db_attributes(uint64_t db, int64_t entity)",
+  "uint64_t stardust_db_patch(uint64_t db, int64_t entity, uint64_t patch, int64_t expected_revision)",
+  "uint64_t stardust_db_find_revision(uint64_t db, const char *name, _Out_ int64_t *revision)",
+  "uint64_t stardust_db_set_tag(uint64_t db, const char *name, int64_t revision)",
+  "uint64_t stardust_db_remove_tag(uint64_t db, const char *name)",
+  "uint64_t stardust_db_tags(uint64_t db)",
   "uint64_t stardust_db_history(uint64_t db, const char *path)",
   "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
   "uint64_t stardust_db_compact(uint64_t db, uint64_t cancel)",
@@ -63,6 +71,8 @@ for (const declaration of [
   "uint64_t stardust_db_add_passphrase(uint64_t db, const char *passphrase, const char *label)",
   "uint64_t stardust_db_add_recipient(uint64_t db, const char *recipient)",
   "uint64_t stardust_db_remove_key(uint64_t db, int32_t number)",
+  "uint64_t stardust_snapshot_resolve(uint64_t snapshot, const char *path, _Out_ int64_t *entity)",
+  "uint64_t stardust_snapshot_attributes(uint64_t snapshot, int64_t entity)",
   "uint64_t stardust_snapshot_stat(uint64_t snapshot, const char *path)",
   "uint64_t stardust_snapshot_list(uint64_t snapshot, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_snapshot_open_file(uint64_t snapshot, const char *path, _Out_ uint64_t *stream)",
@@ -88,6 +98,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

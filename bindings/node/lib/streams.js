@@ -9,6 +9,7 @@ const { integer } = require("./arguments");
 const { doneAsync, onPool, outputAsync } = require("./calls");
 const { aboutPath } = require("./errors");
 const { c } = require("./library");
+const { watch } = require("./unfinished");
 
 // In bytes: enough that the trip to another thread costs little beside the work.
 const HIGH_WATER_MARK = 256 << 10;
@@ -23,6 +24,8 @@ class File {
    */
   constructor(path, open) {
     this.path = path;
+    /** Closes a stream that was collected. */
+    this.free = () => c.stream_close(this.handle);
     /** What Readable and Writable both take as options. */
     this.lifecycle = {
       /** @param {Callback} callback */
@@ -71,13 +74,14 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
 }
 
 /**
+ * @param {object} database
  * @param {string} path
  * @param {() => Promise<number>} open
  * @param {api.WriteStreamOptions} options
  */
-function writeStream(path, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
+function writeStream(database, path, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }) {
   const file = new File(path, open);
-  return new Writable({
+  const stream = new Writable({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
       const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
@@ -87,6 +91,8 @@ function writeStream(path, open, { highWaterMark = HIGH_WATER_MARK, encoding, si
       file.report(doneAsync(c.stream_finish, file.handle), callback);
     },
   });
+  watch(stream, path, database, file.free);
+  return stream;
 }
 
 module.exports = { readStream, writeStream };

@@ -67,17 +67,41 @@ class View extends Owner {
     text(path, "path");
     const closed = this.handle === 0;
     try {
-      return await this.#track(call(this.live()));
+      return await this.track(call(this.live()));
     } catch (error) {
       throw aboutPath(error, path, closed ? "EBADF" : undefined);
     }
   }
 
   /**
+   * Runs a call on the node that a path or an entity names.
+   * @protected
+   * @template T
+   * @param {api.Place} place
+   * @param {(handle: number, entity: api.Integer) => Promise<T>} call
+   */
+  async atNode(place, call) {
+    if (typeof place !== "string") return this.track(call(this.live(), integer(place, "entity")));
+    return this.atPath(place, async (handle) => call(handle, await outputAsync(this.#function("resolve"), handle, place)));
+  }
+
+  /** @param {api.Place} place */
+  #entity(place) {
+    if (typeof place !== "string") return integer(place, "entity");
+    try {
+      return output(this.#function("resolve"), this.live(), text(place, "path"));
+    } catch (error) {
+      throw aboutPath(error, place);
+    }
+  }
+
+  /**
+   * Has closeAsync wait for a call.
+   * @protected
    * @template T
    * @param {Promise<T>} promise
    */
-  #track(promise) {
+  track(promise) {
     this.#pending.add(promise);
     return promise.finally(() => this.#pending.delete(promise));
   }
@@ -120,6 +144,11 @@ class View extends Owner {
   /** @type {api.View["stat"]} */
   async stat(path) {
     return entryOf(await this.atPath(path, (handle) => doneAsync(this.#function("stat"), handle, path)));
+  }
+
+  /** @type {api.View["attributes"]} */
+  attributes(place) {
+    return this.atNode(place, (handle, entity) => doneAsync(this.#function("attributes"), handle, entity));
   }
 
   /** @type {api.View["exists"]} */
@@ -180,19 +209,19 @@ class View extends Owner {
   /** @type {api.View["callAsync"]} */
   async callAsync(operation, request) {
     const call = withRequestAsync(request, (given) => outputAsync(this.#function("call"), this.live(), "objects", text(operation, "operation"), given));
-    return valueOf(await this.#track(call));
+    return valueOf(await this.track(call));
   }
 
   /** @type {api.View["export"]} */
   export(entity, to, options, watch) {
     return withRequest(options, (given) =>
-      watched(watch, (w) => this.#function("export")(this.live(), integer(entity, "entity"), localPath(to), given, w)));
+      watched(watch, (w) => this.#function("export")(this.live(), this.#entity(entity), localPath(to), given, w)));
   }
 
   /** @type {api.View["exportAsync"]} */
   exportAsync(entity, to, options) {
     return abortable(options, (cancel, given) =>
-      doneAsync(this.#function("export"), this.live(), integer(entity, "entity"), localPath(to), given, silentWatch(cancel)));
+      doneAsync(this.#function("export"), this.live(), this.#entity(entity), localPath(to), given, silentWatch(cancel)));
   }
 }
 

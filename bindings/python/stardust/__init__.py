@@ -22,15 +22,16 @@ from ._errors import (
     OK,
     OUT_OF_MEMORY,
     UNAVAILABLE,
+    DataDroppedWarning,
     Error,
 )
 from ._library import Progress, abi_version, live_handles
 from ._stream import Stream
-from ._types import Key, Node, Stat, Version
+from ._types import Key, Node, Stat, Tag, Version
 from ._watch import Cancel
 
 __all__ = [
     "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
-    "UNAVAILABLE", "Cancel", "Database", "Error", "Key", "Node", "Progress", "Snapshot", "Stat", "Stream", "Version",
-    "abi_version", "live_handles",
+    "UNAVAILABLE", "Cancel", "DataDroppedWarning", "Database", "Error", "Key", "Node", "Progress", "Snapshot", "Stat",
+    "Stream", "Tag", "Version", "abi_version", "live_handles",
 ]

@@ -7,7 +7,7 @@ import json
 import operator
 import os
 from contextlib import contextmanager
-from ctypes import byref, c_size_t, c_uint64, c_void_p
+from ctypes import byref, c_int64, c_size_t, c_uint64, c_void_p
 from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
 
 from ._errors import OK, Error, error_of, invalid
@@ -41,6 +41,13 @@ def new_handle(function: Callable[..., int], *arguments: object) -> int:
     return handle.value
 
 
+def number(function: Callable[..., int], *arguments: object) -> int:
+    """Calls a function that gives a number through its last argument."""
+    given = c_int64()
+    done(function(*arguments, byref(given)))
+    return given.value
+
+
 def value_of(handle: int) -> Any:
     """Releases a document and returns it as a Python value."""
     try:
@@ -53,7 +60,7 @@ def value_of(handle: int) -> Any:
 
 def parse(request: Request) -> int:
     """Returns a new document."""
-    source = request if isinstance(request, str) else json.dumps(request, ensure_ascii=False)
+    source = request if isinstance(request, str) else json.dumps(request, ensure_ascii=False, allow_nan=False)
     data = source.encode()
     return new_handle(c.document_parse, data, len(data), DUST)
 

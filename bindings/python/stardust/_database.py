@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
+import os
 import posixpath
 import threading
-from ctypes import byref, c_int64
-from datetime import timedelta
+import weakref
+from datetime import date, datetime, timedelta, timezone
 from typing import IO, Any, BinaryIO, Callable, Iterator, Literal, Mapping, Sequence, TextIO, cast, overload
 
-from ._calls import Owner, as_bytes, document, done, integer, local_path, new_handle, parse, text, tree_path, value_of
+from ._calls import Owner, as_bytes, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
 from ._errors import Error, invalid, read_only
-from ._file import open_file
+from ._file import Upload, open_file
 from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
 from ._stream import Stream
-from ._types import Bytes, Key, Node, Path, Report, Request, Stat, Version
+from ._types import Attributes, Bytes, Key, Node, Path, Place, Report, Request, Revision, Stat, Tag, Version
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _PAGE = 1000  # nodes of a listing that one call fetches
 _TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+", "a+"]
 _BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
+
+# The databases that this process has open for writing, by their real paths.
+writers: weakref.WeakValueDictionary[str, Database] = weakref.WeakValueDictionary()
 
 
 class View(Owner):
@@ -26,6 +30,7 @@ class View(Owner):
 
     _prefix: str
     _callbacks: threading.local  # depth counts the callbacks of the database that a thread is in
+    _uploads: weakref.WeakSet[Upload]  # of a database: the files that were opened for writing
 
     def _function(self, name: str) -> Callable[..., int]:
         return cast(Callable[..., int], getattr(c, self._prefix + name))
@@ -51,18 +56,24 @@ class View(Owner):
 
         return Watch(counted(progress) if progress else None, counted(problem) if problem else None, cancel)
 
+    def _entity(self, place: Place) -> int:
+        if not _is_path(place):
+            return integer(cast(int, place), "entity")
+        with tree_path(cast(Path, place)) as name:
+            return number(self._function("resolve"), self._live(), name)
+
     def call(self, operation: str, request: Request) -> Any:
         """Runs an operation of the objects plugin."""
         with document(request) as given:
             return value_of(new_handle(self._function("call"), self._live(), b"objects", text(operation, "operation"), given))
 
     def export(
-        self, entity: int, to: Path, options: Request = None,
+        self, entity: Place, to: Path, options: Request = None,
         progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
     ) -> Report:
-        """Copies a file or directory (0 is the root) to a directory of the operating system."""
+        """Copies a file or directory, given by its path or entity, to a directory of the operating system."""
         with document(options) as given:
-            arguments = self._live(), integer(entity, "entity"), local_path(to), given
+            arguments = self._live(), self._entity(entity), local_path(to), given
             return cast(Report, self._watch(progress, problem, cancel).run(self._function("export"), *arguments))
 
     @overload
@@ -90,8 +101,9 @@ class View(Owner):
         """Opens the file at a path as the built-in open does; text is UTF-8 by default.
 
         What is written becomes visible in one commit, with missing directories, when the file
-        is closed; if its with statement ends in an exception, nothing changes. Only modes
-        with + can seek while writing, and they hold the file in memory.
+        is closed; if its with statement ends in an exception, nothing changes. A file that is
+        never closed is dropped with a DataDroppedWarning. Only modes with + can seek while
+        writing, and they hold the file in memory.
 
         A request with a digest, and no mode, opens that payload as a Stream.
         """
@@ -110,6 +122,10 @@ class View(Owner):
     def stat(self, path: Path) -> Stat:
         with tree_path(path) as name:
             return cast(Stat, done(self._function("stat")(self._live(), name)))
+
+    def attributes(self, path: Place) -> Attributes:
+        """Returns all attributes of a file or directory, given by its path or entity."""
+        return cast(Attributes, done(self._function("attributes")(self._live(), self._entity(path))))
 
     def _kind(self, path: Path) -> str | None:
         try:
@@ -154,6 +170,10 @@ class View(Owner):
             waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))
 
 
+def _is_path(place: Place) -> bool:
+    return isinstance(place, (str, bytes, os.PathLike))
+
+
 def _names_payload(request: object) -> bool:
     """Tells a request of the operation open, which may be DUST text, from a path."""
     if isinstance(request, str) and "digest" in request:
@@ -178,9 +198,7 @@ class Snapshot(View):
         c.snapshot_release(handle)
 
     def revision(self) -> int:
-        revision = c_int64()
-        done(c.snapshot_revision(self._live(), byref(revision)))
-        return revision.value
+        return number(c.snapshot_revision, self._live())
 
 
 class Hold(Owner):
@@ -197,7 +215,8 @@ class Database(View):
     """An open database, which is made if it is missing. Any thread may use it.
 
     options are those of stardust_db_open in stardust.h, and the keywords add to them. With a
-    passphrase, age identities or recipients, a new file is encrypted.
+    passphrase, age identities or recipients, a new file is encrypted. lock_timeout is how many
+    seconds to wait for another writer; None means five.
     """
 
     _prefix = "db_"
@@ -205,17 +224,26 @@ class Database(View):
     def __init__(
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
+        lock_timeout: float | None = None,
     ) -> None:
         self._callbacks = threading.local()
+        self._uploads = weakref.WeakSet()
+        milliseconds = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
-        more = _given(readOnly=read_only or None, encryption=keys or None)
+        more = _given(readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds)
         if more:
             options = {**value_of(parse(options or {})), **more}
         with document(options) as given:
             self._handle = new_handle(c.db_open, local_path(path), given)
+            if not (given and value_of(parse(options)).get("readOnly")):
+                writers[os.path.realpath(os.fsdecode(path))] = self
 
     def _end(self, handle: int) -> None:
-        done(c.db_close(handle))
+        try:
+            done(c.db_close(handle))
+        finally:
+            for upload in list(self._uploads):
+                upload.warn_if_open()
 
     def _writable(self) -> int:
         return self._live()
@@ -277,6 +305,18 @@ class Database(View):
         """Removes a directory and all that is in it, in one commit."""
         self._at(c.db_remove, path, DIRECTORY | RECURSIVE)
 
+    def patch(self, path: Place, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
+        """Changes a node's attributes by a merge patch (RFC 7396) in one commit, and returns them all.
+
+        None removes a member, dictionaries merge, and anything else replaces. A str is DUST.
+        With an expected_revision, the patch is refused unless the node still has that revision.
+        """
+        if not isinstance(patch, (Mapping, str)):
+            raise TypeError(f"patch must be a mapping or str, not {type(patch).__name__}")
+        expected = integer(expected_revision, "expected_revision")
+        with document(patch if isinstance(patch, str) else dict(patch)) as given:
+            return cast(Attributes, done(c.db_patch(self._live(), self._entity(path), given, expected)))
+
     def history(self, path: Path) -> list[Version]:
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
         return cast("list[Version]", self._at(c.db_history, path))
@@ -324,8 +364,33 @@ class Database(View):
     def snapshot(self) -> Snapshot:
         return Snapshot(new_handle(c.db_snapshot, self._live()), self)
 
-    def as_of(self, revision: int) -> Snapshot:
-        return Snapshot(new_handle(c.db_as_of, self._live(), integer(revision, "revision")), self)
+    def as_of(self, revision: Revision) -> Snapshot:
+        """Returns the tree at a revision: a number, "latest", a tag, or a time for the last commit by then.
+
+        A time is a datetime, a date or text such as "2 days ago". Without a zone it is local.
+        """
+        return Snapshot(new_handle(c.db_as_of, self._live(), self._revision(revision)), self)
+
+    def _revision(self, revision: Revision) -> int:
+        if isinstance(revision, datetime):
+            exact = revision.astimezone(timezone.utc).replace(tzinfo=None).isoformat(timespec="microseconds")
+            revision = exact + "999Z"  # the end of that microsecond: commits have nanoseconds
+        elif isinstance(revision, date):
+            revision = revision.isoformat()
+        if isinstance(revision, str):
+            return number(c.db_find_revision, self._live(), text(revision, "revision"))
+        return integer(revision, "revision")
+
+    def set_tag(self, name: str, revision: Revision = "latest") -> None:
+        """Names a revision, which forget then keeps. A tag that exists is moved."""
+        done(c.db_set_tag(self._live(), text(name, "name"), self._revision(revision)))
+
+    def remove_tag(self, name: str) -> None:
+        done(c.db_remove_tag(self._live(), text(name, "name")))
+
+    def tags(self) -> list[Tag]:
+        """Returns the tags in the order of their names."""
+        return cast("list[Tag]", done(c.db_tags(self._live())))
 
     def backup(self, path: Path, progress: OnProgress = None, cancel: Cancel | None = None) -> None:
         """Copies the database to a new file, while others read and write."""
@@ -339,13 +404,20 @@ class Database(View):
         return cast(Report, self._watch(progress, problem, cancel).run(c.db_check, handle))
 
     def import_(
-        self, path: Path, into: int = 0, options: Request = None,
+        self, path: Path, into: Place = 0, options: Request = None,
         progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
     ) -> Report:
-        """Copies a directory of the operating system into one of the database (0 is the root)."""
+        """Copies a directory of the operating system into one of the database.
+
+        That is given by its entity, or by its path, which is made if it is missing. The default is the root.
+        """
+        source = local_path(path)
+        watch = self._watch(progress, problem, cancel)
         with document(options) as given:
-            arguments = self._live(), local_path(path), integer(into, "into"), given
-            return cast(Report, self._watch(progress, problem, cancel).run(c.db_import, *arguments))
+            if _is_path(into):
+                target = text(os.fspath(cast(Path, into)), "into")
+                return cast(Report, watch.run(c.db_import_path, self._live(), source, target, given))
+            return cast(Report, watch.run(c.db_import, self._live(), source, integer(cast(int, into), "into"), given))
 
 
 def _given(**members: object) -> dict[str, object]:

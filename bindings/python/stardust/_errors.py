@@ -65,6 +65,13 @@ class Invalid(Error, ValueError):
     pass
 
 
+class DataDroppedWarning(RuntimeWarning):
+    """A file was written but not closed, so nothing of it was stored.
+
+    It is no ResourceWarning, since Python hides those by default.
+    """
+
+
 _BY_CODE: dict[str, tuple[type[Error], int]] = {
     "name_taken": (Exists, errno.EEXIST),
     "other_kind": (Exists, errno.EEXIST),

@@ -1,7 +1,8 @@
 """File objects for paths in a database.
 
 A file that is written is committed by close(), and discarded if its with statement ends in
-an exception.
+an exception. One that is never closed is never committed: it is dropped with a warning, when it
+is collected or its database is closed.
 """
 
 from __future__ import annotations
@@ -10,11 +11,14 @@ import codecs
 import io
 import os
 import re
-from typing import IO, TYPE_CHECKING, Any, cast
+import sys
+import warnings
+from collections import UserString
+from typing import IO, TYPE_CHECKING, Any, Callable, cast
 
 from ._calls import new_handle, tree_path
-from ._errors import invalid
-from ._library import APPEND, EXCLUSIVE, c
+from ._errors import DataDroppedWarning, invalid
+from ._library import APPEND, EXCLUSIVE, SHARED, c
 from ._stream import Stream
 from ._types import Path
 
@@ -22,18 +26,35 @@ if TYPE_CHECKING:
     from ._database import View
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
-_FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND}
+_FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
 
 
-class _Reader(Stream):
-    name: str | bytes
+class _Name(UserString):
+    """A file's path in the database. It prints and compares as a str, but is none.
+
+    pandas, tarfile and others take a file whose name is a str for the local file of that name.
+    """
 
 
-class _Upload(Stream):
+class _File(Stream):
+    """The raw file beneath one that is read or written."""
+
+    name: _Name
+    after_close: Callable[[], None] | None = None
+
+    def close(self) -> None:
+        after_close, self.after_close = self.after_close, None
+        super().close()
+        if after_close:
+            after_close()
+
+
+class Upload(_File):
     """The raw file beneath one that is written."""
 
-    name: str | bytes
     is_text = False
+    worth_a_warning = True
+    opened_at = ("", 0)  # the program's file and line
 
     def close(self) -> None:
         try:
@@ -43,10 +64,23 @@ class _Upload(Stream):
             self.discard()
 
     def discard(self) -> None:
-        Stream.close(self)
+        super().close()
+
+    def warn_if_open(self) -> None:
+        """Says, once, that the file will not be stored."""
+        if self._handle and self.worth_a_warning and not c.forked:
+            self.worth_a_warning = False
+            message = f"{str(self.name)!r} was not closed, so what was written to it is dropped; close it, or use a with statement"
+            warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
+
+    def drop(self) -> None:
+        try:
+            self.warn_if_open()
+        finally:
+            self.discard()
 
     def __del__(self) -> None:
-        self.discard()  # collected ahead of its buffer, it lacks what that holds
+        self.drop()
 
     def seekable(self) -> bool:
         return self.is_text  # else TextIOWrapper refuses tell(), and misplaces byte order marks
@@ -57,30 +91,68 @@ class _Upload(Stream):
         return self.tell()
 
 
-class _Writer(io.BufferedWriter):
+class Written:
+    """The rule for the end of a binary file that is written: only a call of close() commits."""
+
+    _upload: Upload
+    _wrapper_is_collected = False
+
+    def _commit(self) -> None:
+        raise NotImplementedError
+
     def discard(self) -> None:
-        cast(_Upload, self.raw).discard()
+        """Closes the file and stores nothing."""
+        self._upload.discard()
+
+    def close(self) -> None:
+        if self._wrapper_is_collected:
+            self._wrapper_is_collected = False
+            return
+        try:
+            if not self._upload.closed:
+                self._commit()
+        finally:
+            self.discard()
+
+    def _dealloc_warn(self, _: object) -> None:
+        # An io.TextIOWrapper that is being collected calls this, and then close(). That is not the program's close.
+        self._wrapper_is_collected = True
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
         if failure:
             self.discard()
         self.close()
 
+    def __del__(self) -> None:
+        self._upload.drop()
 
-class _Draft(io.BytesIO):
+
+class _Writer(Written, io.BufferedWriter):  # type: ignore[misc]
+    def __init__(self, upload: Upload, buffer_size: int) -> None:
+        self._upload = upload
+        io.BufferedWriter.__init__(self, upload, buffer_size)
+
+    def _commit(self) -> None:
+        self.flush()
+        self._upload.close()
+
+
+class _Draft(Written, io.BytesIO):  # type: ignore[misc]
     """A file that is both read and written, which is in memory until it is committed."""
 
     mode = "rb+"
 
-    def __init__(self, content: bytes, upload: _Upload, letter: str) -> None:
-        super().__init__(content)
-        self.name = upload.name
+    def __init__(self, content: bytes, upload: Upload, letter: str) -> None:
         self._upload, self._appends = upload, letter == "a"
+        io.BytesIO.__init__(self, content)
+        self.name = upload.name
         self._original = content if letter == "r" else None
         self._kept = len(content) if self._appends else 0  # bytes that the upload has already
         self.seek(self._kept)
+        upload.worth_a_warning = letter in "wx"  # the others may only be read
 
     def write(self, data: Any) -> int:
+        self._upload.worth_a_warning = True
         if self._appends:
             self.seek(0, os.SEEK_END)
         return super().write(data)
@@ -93,6 +165,7 @@ class _Draft(io.BytesIO):
         size = self.tell() if size is None else size
         if 0 <= size < self._kept:
             raise io.UnsupportedOperation("a file that is appended to keeps its content")
+        self._upload.worth_a_warning = True
         missing = size - len(self.getvalue())
         if missing > 0:  # BytesIO only shrinks
             position = self.tell()
@@ -101,39 +174,35 @@ class _Draft(io.BytesIO):
             self.seek(position)
         return super().truncate(size)
 
-    def close(self) -> None:
-        try:
-            if not self.closed and self.getvalue() != self._original:
-                self._upload.write(self.getvalue()[self._kept:])
-                self._upload.close()
-        finally:
-            self.discard()
+    def _commit(self) -> None:
+        if self.getvalue() != self._original:
+            self._upload.write(self.getvalue()[self._kept:])
+            self._upload.close()
 
     def discard(self) -> None:
-        self._upload.discard()
-        super().close()
-
-    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        if failure:
-            self.discard()
-        self.close()
+        super().discard()
+        io.BytesIO.close(self)
 
 
 class _Text(io.TextIOWrapper):
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        if failure and isinstance(self.buffer, (_Writer, _Draft)):
+        if failure and isinstance(self.buffer, Written):
             self.buffer.discard()
         self.close()
+
+    def __del__(self) -> None:
+        """Leaves the file's end to the buffer, which has all that was written."""
 
 
 def open_file(
     view: View, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
+    after_close: Callable[[], None] | None = None,
 ) -> IO[Any]:
-    """Opens a file as the built-in open does."""
+    """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
     if not re.fullmatch(r"\+?[bt]?[rwxa]", "".join(sorted(mode, key="+btrwxa".find))):
         raise invalid(f"invalid mode: {mode!r}")
     is_text = "b" not in mode
-    if is_text:  # a failure must come before there is a file that the collector would commit
+    if is_text:  # a failure must come before there is a file that would be dropped with a warning
         io.TextIOWrapper(io.BytesIO(), encoding or "utf-8", errors, newline)
         codecs.lookup_error(errors or "strict")
     elif (encoding, errors, newline) != (None, None, None):
@@ -141,15 +210,19 @@ def open_file(
     size = buffering if buffering > 1 else _BUFFER
     letter = mode.strip("+bt")
     binary: Any
+    raw: _File
     if "+" in mode:
         content = _content(view, path, letter)
-        binary = _Draft(content, _upload(view, path, letter), letter)
+        raw = _upload(view, path, letter)
+        binary = _Draft(content, raw, letter)
     elif letter == "r":
-        binary = io.BufferedReader(_reader(view, path), size)
+        raw = _reader(view, path)
+        binary = io.BufferedReader(raw, size)
     else:
-        upload = _upload(view, path, letter)
-        upload.is_text = is_text
-        binary = _Writer(upload, size)
+        raw = _upload(view, path, letter)
+        raw.is_text = is_text
+        binary = _Writer(raw, size)
+    raw.after_close = after_close
     if not is_text:
         return cast(IO[bytes], binary)
     file = _Text(binary, encoding or "utf-8", errors, newline, write_through=True)
@@ -164,15 +237,25 @@ def _content(view: View, path: Path, letter: str) -> bytes:
     return b""
 
 
-def _reader(view: View, path: Path) -> _Reader:
+def _reader(view: View, path: Path) -> _File:
     with tree_path(path) as name:
-        reader = _Reader(new_handle(view._function("open_file"), view._live(), name), False, view)
-    reader.name = os.fspath(path)
+        reader = _File(new_handle(view._function("open_file"), view._live(), name), False, view)
+    reader.name = _Name(os.fsdecode(path))
     return reader
 
 
-def _upload(view: View, path: Path, letter: str) -> _Upload:
+def _upload(view: View, path: Path, letter: str) -> Upload:
     with tree_path(path) as name:
-        upload = _Upload(new_handle(c.db_create_file, view._writable(), name, _FLAGS[letter]), True, view)
-    upload.name = os.fspath(path)
+        upload = Upload(new_handle(c.db_create_file, view._writable(), name, _FLAGS[letter]), True, view)
+    upload.name = _Name(os.fsdecode(path))
+    upload.opened_at = _caller()
+    view._uploads.add(upload)
     return upload
+
+
+def _caller() -> tuple[str, int]:
+    """Returns the file and line from which this package was called."""
+    frame = sys._getframe()
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame = frame.f_back
+    return frame.f_code.co_filename, frame.f_lineno

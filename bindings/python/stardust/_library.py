@@ -8,7 +8,7 @@ from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint3
 from typing import Any
 
 DUST, JSON = 0, 1
-EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY = 1, 2, 4, 8
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED = 1, 2, 4, 8, 16
 _NAME = "libstardust.so.1"
 
 
@@ -54,7 +54,9 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_backup": [result, handle, text, watch],
         "db_check": [result, handle, watch],
         "db_import": [result, handle, text, c_int64, handle, watch],
+        "db_import_path": [result, handle, text, text, handle, watch],
         "db_export": [result, handle, c_int64, text, handle, watch],
+        "db_resolve": [result, handle, text, POINTER(c_int64)],
         "db_stat": [result, handle, text],
         "db_list": [result, handle, text, text, c_size_t],
         "db_open_file": [result, handle, text, out],
@@ -63,6 +65,12 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_make_directory": [result, handle, text, flags],
         "db_move": [result, handle, text, text, flags],
         "db_remove": [result, handle, text, flags],
+        "db_attributes": [result, handle, c_int64],
+        "db_patch": [result, handle, c_int64, handle, c_int64],
+        "db_find_revision": [result, handle, text, POINTER(c_int64)],
+        "db_set_tag": [result, handle, text, c_int64],
+        "db_remove_tag": [result, handle, text],
+        "db_tags": [result, handle],
         "db_history": [result, handle, text],
         "db_forget": [result, handle, handle, handle],
         "db_compact": [result, handle, handle],
@@ -75,6 +83,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "snapshot_revision": [result, handle, POINTER(c_int64)],
         "snapshot_call": [result, handle, text, text, handle, out],
         "snapshot_export": [result, handle, c_int64, text, handle, watch],
+        "snapshot_resolve": [result, handle, text, POINTER(c_int64)],
+        "snapshot_attributes": [result, handle, c_int64],
         "snapshot_stat": [result, handle, text],
         "snapshot_list": [result, handle, text, text, c_size_t],
         "snapshot_open_file": [result, handle, text, out],
@@ -97,8 +107,8 @@ def _load() -> dict[str, Any]:
     bundled = os.path.join(os.path.dirname(os.path.abspath(__file__)), _NAME)
     library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
     version = library.stardust_abi_version()
-    if not 1002 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1002 to 1999")
+    if not 1003 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1003 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import os
+from datetime import date
 from typing import Any, Dict, Literal, Mapping, Optional, Sequence, TypedDict, Union
 
 Path = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
 Request = Optional[Union[str, Mapping[str, Any], Sequence[Any]]]  # a str is DUST
 Report = Dict[str, Any]
+Place = Union[Path, int]  # a path in the database, or an entity
+Revision = Union[int, str, date]  # a number, "latest", a tag or a time
+Attributes = Dict[str, Any]
 Bytes = Union[bytes, bytearray, memoryview]
 
 
@@ -42,6 +46,14 @@ class _Version(Node):
 class Version(_Version, total=False):
     """A node as it was from the revision since, up to until; that is 0 while it lasts."""
 
+    time: str
+
+
+class Tag(TypedDict):
+    """A name of a revision, with the time when it was set."""
+
+    name: str
+    revision: int
     time: str
 
 

@@ -79,7 +79,9 @@ void features(const char *dir, const char *argument) {
 	seen.db = db = open_objects(file);
 
 	/* A second writer is refused, a reader is not. */
-	result = stardust_db_open(file, 0, &reader_db);
+	options = dust("lockTimeout 0");
+	result = stardust_db_open(file, options, &reader_db);
+	stardust_document_release(options);
 	EXPECT(stardust_result_error(result, &error) == STARDUST_CONFLICT && strcmp(error.code, "in_use") == 0);
 	stardust_result_release(result);
 	options = dust("plugins {objects {}} readOnly true");

@@ -84,6 +84,42 @@ static void refusals(stardust_db db) {
 	SAYS("lastRevision 8", stardust_db_info(db));
 }
 
+static void shared_appends(stardust_db db) {
+	stardust_stream stream = 0;
+	OK(stardust_db_create_file(db, "/log", STARDUST_APPEND | STARDUST_SHARED, &stream));
+	OK(stardust_stream_write(stream, "last", 4));
+	OK(stardust_db_write_file(db, "/log", "first", 5, STARDUST_APPEND));
+	SAYS("size 9", stardust_stream_finish(stream));
+	stardust_stream_close(stream);
+}
+
+static void attribute_refusals(stardust_db db, const char *dir) {
+	char path[4096];
+	int64_t number = -1;
+	stardust_document patch = dust("\"stardust/object/digest\" {#sha256 e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855}");
+	stardust_db bare = 0;
+
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_resolve(db, "/log", NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_resolve(db, NULL, &number));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_find_revision(db, NULL, &number));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_find_revision(db, "latest", NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_set_tag(db, NULL, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_remove_tag(db, NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_import_path(db, dir, NULL, 0, NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_patch(db, 1, 0, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_snapshot_attributes(db, 1));
+	EXPECT(number == -1);
+
+	snprintf(path, sizeof path, "%s/bare.stardust", dir);
+	OK(stardust_db_open(path, 0, &bare));
+	EXPECT(has_code("plugin_required", stardust_db_patch(bare, 1, patch, 0)));
+	OK(stardust_db_close(bare));
+	FAILS(STARDUST_CLOSED, stardust_db_patch(bare, 1, patch, 0));
+	FAILS(STARDUST_CLOSED, stardust_db_attributes(bare, 1));
+	FAILS(STARDUST_CLOSED, stardust_db_tags(bare));
+	stardust_document_release(patch);
+}
+
 void paths(const char *dir, const char *argument) {
 	uint64_t handles = stardust_live_handles();
 	char path[4096];
@@ -100,6 +136,8 @@ void paths(const char *dir, const char *argument) {
 	SAYS("[]", stardust_db_history(db, "/a/e"));
 	SAYS("sizeAfter", stardust_db_compact(db, 0));
 	SAYS("[]", stardust_db_keys(db));
+	shared_appends(db);
+	attribute_refusals(db, dir);
 	OK(stardust_db_close(db));
 	FAILS(STARDUST_CLOSED, stardust_db_stat(db, "/"));
 	FAILS(STARDUST_CLOSED, stardust_db_keys(db));

@@ -1,0 +1,118 @@
+"""Files that are left open, or are many. Run by the tests of cmd/libstardust."""
+
+import gc
+import io
+import json
+import os
+import subprocess
+import sys
+import tarfile
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+
+import stardust
+from test_stardust import Case
+
+WRITING = "w", "wb", "a", "ab", "r+", "r+b", "w+b", "a+b"
+
+
+def write(file):
+    file.write(b"new" if "b" in file.mode else "new")
+    file.flush()
+
+
+class Unclosed(Case):
+    def setUp(self):
+        super().setUp()
+        self.db.write_text("/f", "old")
+
+    def dropped(self, call):
+        """Returns the warnings of a call, and expects it to store nothing."""
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            call()
+            gc.collect()
+        with stardust.Database(self.directory / "db", read_only=True) as db:
+            self.assertEqual(db.read_text("/f"), "old")
+        return [(one.category, one.filename, "'/f'" in str(one.message)) for one in caught]
+
+    def test_a_file_that_is_collected_is_dropped_with_a_warning(self):
+        def in_a_cycle(mode):
+            cycle = [self.db.open("/f", mode)]
+            cycle.append(cycle)
+            write(cycle[0])
+
+        def failed_dump():
+            with self.assertRaises(TypeError):
+                json.dump({"a": 1, "b": object()}, self.db.open("/f", "w"))
+
+        calls = [failed_dump, lambda: io.TextIOWrapper(self.db.open("/f", "wb")).write("new")]
+        calls += [lambda mode=mode: write(self.db.open("/f", mode)) for mode in WRITING]
+        calls += [lambda mode=mode: in_a_cycle(mode) for mode in WRITING]
+        for number, call in enumerate(calls):
+            self.assertEqual(self.dropped(call), [(stardust.DataDroppedWarning, __file__, True)], number)
+        self.assertEqual(self.dropped(lambda: self.db.open("/f", "r+").read()), [])
+
+    def test_closing_the_database_warns_once_of_each(self):
+        files = [self.db.open("/f", mode) for mode in WRITING]
+        for file in files:
+            write(file)
+        self.assertEqual(len(self.dropped(self.db.close)), len(WRITING))
+        self.assertEqual(self.dropped(files.clear), [])
+
+    def test_the_warning_shows_by_default_when_the_program_ends(self):
+        self.db.close()
+        program = "import stardust, sys; db = stardust.Database(sys.argv[1]); file = db.open('/f', 'w'); file.write('new')"
+        ended = subprocess.run([sys.executable, "-c", program, self.directory / "db"], capture_output=True, text=True, check=True)
+        self.assertIn("DataDroppedWarning: '/f' was not closed", ended.stderr)
+        self.dropped(lambda: None)
+
+    def test_a_wrapper_that_is_collected_leaves_the_file_to_its_with_statement(self):
+        with self.db.open("/f", "wb") as file:
+            json.dump("one", io.TextIOWrapper(file))
+            file.write(b" two")
+        self.assertEqual(self.db.read_text("/f"), '"one" two')
+
+    def test_no_file_passes_for_a_local_one(self):
+        for mode in ("r", "rb", *WRITING):
+            with self.db.open("/f", mode) as file:
+                self.assertEqual((file.name, f"{file.name}"), ("/f", "/f"))
+                self.assertRaises(TypeError, os.fspath, file.name)
+                self.assertRaises(io.UnsupportedOperation, file.fileno)
+        local = self.directory / "local"  # tarfile leaves out what it takes for the archive itself
+        local.write_text("content")
+        with self.db.open(local, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
+            tar.add(local, "member")
+        with self.db.open(local, "rb") as file, tarfile.open(fileobj=file) as tar:
+            self.assertEqual(tar.getnames(), ["member"])
+
+
+class Many(Case):
+    def test_appends_of_several_threads_all_arrive(self):
+        def append(number):
+            with self.db.open("/log", "a+" if number % 4 == 0 else "a") as file:
+                print(number, file=file)
+
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(append, range(40)))
+        self.assertEqual(sorted(map(int, self.db.read_text("/log").split())), list(range(40)))
+
+    def test_one_thread_has_more_files_open_than_fit_in_memory(self):
+        content = os.urandom(1 << 20)
+        with stardust.Database(self.directory / "small", {"plugins": {"objects": {}}, "memoryBudget": 32 << 20}) as db:
+            files = [db.open(str(number), "wb") for number in range(40)]
+            for file in files:
+                file.write(file.name.encode() + content)
+            for file in reversed(files):
+                file.close()
+            files = [db.open(str(number), "rb") for number in range(40)]
+            beginnings = [file.read(10) for file in files]
+            for beginning, file in zip(beginnings, files):
+                self.assertTrue(beginning + file.read() == file.name.encode() + content)
+                file.close()
+
+    def test_a_database_in_use_is_refused_at_once_on_request(self):
+        error = self.refused(OSError, lambda: stardust.Database(self.directory / "db", lock_timeout=0))
+        self.assertEqual(error.code, "in_use")
+        self.refused(ValueError, lambda: stardust.Database(self.directory / "db", lock_timeout=-1))
+        self.refused(TypeError, lambda: stardust.Database(self.directory / "db", lock_timeout="1"))

@@ -1,0 +1,202 @@
+"""fsspec's own tests, and the tools that use it. The tests of cmd/libstardust run them on the installed wheel."""
+
+import gzip
+import os
+import pickle
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import duckdb
+import fsspec
+import pandas
+import pyarrow
+import pyarrow.dataset
+import pyarrow.parquet
+import pytest
+from fsspec.tests import abstract
+
+import stardust
+
+pytestmark = pytest.mark.filterwarnings("error::stardust.DataDroppedWarning", "error::pytest.PytestUnraisableExceptionWarning")
+
+TABLE = pandas.DataFrame({"year": [2025, 2025, 2026], "sold": [1, 2, 3]})
+
+
+class Fixtures(abstract.AbstractFixtures):
+    @pytest.fixture
+    def fs(self, tmp_path_factory):
+        return fsspec.filesystem("stardust", database=tmp_path_factory.mktemp("database") / "db")
+
+    @pytest.fixture
+    def fs_path(self):
+        return "/top"
+
+
+class TestCopy(abstract.AbstractCopyTests, Fixtures):
+    pass
+
+
+class TestGet(abstract.AbstractGetTests, Fixtures):
+    pass
+
+
+class TestPut(abstract.AbstractPutTests, Fixtures):
+    pass
+
+
+class TestOpen(abstract.AbstractOpenTests, Fixtures):
+    pass
+
+
+class TestPipe(abstract.AbstractPipeTests, Fixtures):
+    pass
+
+
+@pytest.fixture
+def fs(tmp_path, monkeypatch):
+    """Gives the file system of "db" in the working directory, and expects nothing else to appear there or stay open."""
+    monkeypatch.chdir(tmp_path)
+    yield fsspec.filesystem("stardust", database="db")
+    deadline = time.monotonic() + 30
+    while stardust.live_handles() or set(os.listdir()) - {"db"}:  # pyarrow lets go of files on its own threads
+        assert time.monotonic() < deadline, os.listdir()
+        time.sleep(0.01)
+
+
+def test_the_package_is_the_installed_one():
+    assert os.path.exists(os.path.join(os.path.dirname(stardust.__file__), "libstardust.so.1"))
+
+
+@pytest.mark.parametrize("mode", ["wb", "xb", "ab", "w+b"])
+def test_pandas_writes_to_a_file_of_the_database_and_not_to_the_local_one(tmp_path, monkeypatch, mode):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "sales.parquet").write_text("a local file")
+    with stardust.Database("db") as db:
+        with db.open("sales.parquet", mode) as file:
+            TABLE.to_parquet(file)
+        with db.open("sales.parquet", "rb") as file:
+            assert pandas.read_parquet(file).equals(TABLE)
+        with db.open("sales.parquet", "rb") as file:
+            assert pyarrow.parquet.read_table(file).num_rows == 3
+    assert (tmp_path / "sales.parquet").read_text() == "a local file"
+
+
+@pytest.mark.parametrize("name, form", [("a.parquet", "parquet"), ("a.csv", "csv"), ("a.csv.gz", "csv"), ("a.feather", "feather")])
+def test_pandas_takes_urls(fs, name, form):
+    write, read = getattr(TABLE, "to_" + form), getattr(pandas, "read_" + form)
+    write(f"stardust://sales/{name}::./db", **({"index": False} if form == "csv" else {}))
+    assert fs.ls("sales", detail=False) == [f"/sales/{name}"]
+    assert read(f"stardust://sales/{name}::./db").equals(TABLE)
+    assert read(f"stardust:///sales/{name}", storage_options={"database": "db"}).equals(TABLE)
+
+
+@pytest.mark.parametrize("top", ["sales", "/sales"])
+def test_pyarrow_writes_and_reads_datasets(fs, top):
+    table = pyarrow.table({"shop": [number % 100 for number in range(1000)], "sold": range(1000)})
+    options = {"filesystem": fs, "format": "parquet"}
+    for _ in range(2):
+        pyarrow.dataset.write_dataset(
+            table, top, partitioning=["shop"], partitioning_flavor="hive", existing_data_behavior="delete_matching", **options,
+        )
+    found = pyarrow.dataset.dataset(top, partitioning="hive", **options).to_table(filter=pyarrow.dataset.field("shop") == 7)
+    assert sorted(found["sold"].to_pylist()) == list(range(7, 1000, 100))
+    assert len(pandas.read_parquet("stardust://sales::./db")) == 1000
+
+
+def test_a_program_ends_right_after_it_has_read(fs):
+    TABLE.to_parquet("stardust://a.parquet::./db")
+    program = "import pandas; pandas.read_parquet('stardust://a.parquet::./db')"
+    for _ in range(3):
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+
+
+def test_duckdb_writes_and_reads(fs):
+    with duckdb.connect() as sql:
+        sql.register_filesystem(fs)
+        sql.register("sales", TABLE)
+        for _ in range(2):
+            sql.execute("copy sales to 'stardust://./top.csv'")
+            sql.execute("copy sales to 'stardust://sales/all.csv'")
+            sql.execute("copy sales to 'stardust://sales/all.parquet'")
+            sql.execute("copy sales to 'stardust://sales/years' (format parquet, partition_by year, overwrite_or_ignore)")
+        for source in "all.csv", "all.parquet", "years/*/*.parquet":
+            assert sql.sql(f"select sum(sold) from 'stardust://sales/{source}' where year = 2025").fetchall() == [(3,)]
+    assert fs.ls("sales", detail=False) == ["/sales/all.csv", "/sales/all.parquet", "/sales/years"]
+
+
+def test_an_earlier_revision_is_read_and_not_written(fs):
+    fs.pipe("f", b"old")
+    revision = fs.info("f")["revision"]
+    with stardust.Database("db") as db:
+        db.set_tag("before")
+    fs.pipe({"f": b"new", "g": b""})
+    for as_of in revision, "before":
+        past = pickle.loads(pickle.dumps(fsspec.filesystem("stardust", database="db", as_of=as_of)))
+        assert (past.cat("f"), past.find("/")) == (b"old", ["/f"])
+        for change in past.touch, past.rm, past.mkdir:
+            with pytest.raises(PermissionError):
+                change("f")
+    with fsspec.open("stardust://f::./db", as_of="before") as file:
+        assert file.read() == b"old"
+
+
+def test_it_works_beside_the_program_s_own_database_and_from_threads(fs):
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda number: (fs.pipe(f"d/{number}", b"x"), fs.cat(f"d/{number}")), range(24)))
+    with stardust.Database("db", lock_timeout=0) as db:
+        fs.pipe("one", b"1")
+        fsspec.filesystem("stardust", database=db).pipe("two", b"2")
+        assert (db.listdir(), len(db.listdir("d"))) == (["d", "one", "two"], 24)
+
+
+def test_only_a_file_that_is_closed_is_stored(fs):
+    with fs.open("a.gz", "wt", compression="infer") as file:
+        file.write("text")
+    assert gzip.decompress(fs.cat("a.gz")) == b"text"
+    with pytest.raises(KeyError), fs.open("failed", "wb") as file:
+        raise KeyError
+    for mode, compression, data in ("w", None, "text"), ("wb", None, b"data"), ("wb", "gzip", b"data"):
+        with pytest.warns(stardust.DataDroppedWarning):
+            fs.open("unclosed", mode, compression=compression).write(data)
+    with pytest.raises(KeyError), fs.transaction:
+        fs.pipe("undone", b"")
+        raise KeyError
+    with fs.transaction:
+        fs.write_text("deferred", "text")
+        assert not fs.exists("deferred")
+    assert fs.ls("/", detail=False) == ["/a.gz", "/deferred"]
+
+
+def test_a_move_keeps_the_node_and_a_removal_needs_recursive(fs):
+    fs.pipe("a/b/f", b"x")
+    with stardust.Database("db") as db:
+        db.patch("a/b/f", {"owner": "ada"})
+        fs.mv("a/b/f", "a/b/")
+        fs.mv("a", "c/d", recursive=True)
+        fs.mv("c/d/b/f", "c")
+        assert db.attributes("c/f")["owner"] == "ada"
+    with pytest.raises(IsADirectoryError):
+        fs.rm("c/d")
+    with pytest.raises(FileNotFoundError):
+        fs.rm(["c/f", "none"])
+    fs.rm("c/d", recursive=True)
+    assert fs.find("/", withdirs=True) == ["/", "/c", "/c/f"]
+
+
+def test_mistakes_are_named_and_make_no_database(fs):
+    with pytest.raises(ValueError, match="name the database"):
+        pandas.read_csv("stardust://db/a.csv")
+    with pytest.raises(ValueError, match="local file"):
+        fsspec.open("stardust://a.csv::memory://db")
+    for call in fs.cat, fs.ls, fs.rm, fs.rmdir:
+        with pytest.raises(FileNotFoundError):
+            call("a")
+    assert (fs.exists("a"), fs.glob("*"), os.listdir()) == (False, [], [])
+    right, wrong = (fsspec.filesystem("stardust", database="db", passphrase=word) for word in ("right", "wrong"))
+    right.pipe("a", b"secret")
+    with right.open("a"):
+        for call in wrong.exists, wrong.find, fs.cat:
+            with pytest.raises(PermissionError):
+                call("a")
