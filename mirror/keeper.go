@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// keepInterval is how often the keeper looks for missing objects to download. A failure is
-	// followed by a pause that doubles from there up to maxKeepPause.
+	// keepInterval is how often the keeper looks for missing objects to download.
 	keepInterval = time.Second
-	maxKeepPause = 30 * time.Second
 	// damagePause follows damage in the remote, which only whole downloads show.
 	damagePause = 15 * time.Minute
 	// keepLogInterval is how often failing objects are logged.
 	keepLogInterval = time.Minute
 )
+
+// keepBackoff gives the pauses after failed downloads and listings.
+var keepBackoff = objectstore.Backoff{Init: keepInterval, Max: 30 * time.Second}
 
 // keeper knows which objects of a Retention are not local, and has them downloaded. The methods
 // of a nil keeper do nothing. It may be used concurrently.
@@ -42,7 +43,7 @@ type keeper struct {
 type absence struct {
 	failed  bool
 	awaited bool // by the keeper
-	pause   time.Duration
+	pauses  int // so far
 	due     time.Time // of the next download
 }
 
@@ -69,8 +70,8 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 		if now := k.m.options.Clock.Now(); errors.Is(err, errDamagedRemote) {
 			a.due = now.Add(damagePause)
 		} else if !now.Before(a.due) {
-			a.pause = min(max(keepInterval, 2*a.pause), maxKeepPause)
-			a.due = now.Add(a.pause)
+			a.due = now.Add(keepBackoff.Bound(a.pauses))
+			a.pauses++
 		}
 	})
 }
@@ -147,7 +148,7 @@ func (k *keeper) run(ctx context.Context) {
 // keepListing lists the prefixes at once and at every remote scan, and sooner after a failure.
 func (k *keeper) keepListing(ctx context.Context) {
 	o := &k.m.options
-	for pause := time.Duration(0); ; {
+	for failures := 0; ; {
 		err := k.list(ctx)
 		if ctx.Err() != nil {
 			return
@@ -159,12 +160,12 @@ func (k *keeper) keepListing(ctx context.Context) {
 		wait := o.RemoteScanInterval
 		switch {
 		case err != nil:
-			pause = min(max(keepInterval, 2*pause), maxKeepPause)
-			wait = min(wait, pause)
+			wait = min(wait, keepBackoff.Bound(failures))
+			failures++
 		case o.WithoutRemoteScan:
 			return
 		default:
-			pause = 0
+			failures = 0
 		}
 		if o.Clock.Sleep(ctx, wait) != nil {
 			return

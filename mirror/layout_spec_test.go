@@ -177,6 +177,42 @@ func TestMetaIsInPlaceBeforeTheObject(t *testing.T) {
 	})
 }
 
+func TestNoKillLeavesOneVersionsBytesUnderAnothersMetadata(t *testing.T) {
+	for step, finished := 1, false; !finished; step++ {
+		bubble(t, func(e *env) {
+			e.put("a/x", "first")
+			e.reopen() // so that there is a startup index
+			etags := map[string]string{}
+			for meta := range e.h.Entries() {
+				etags["first"] = meta.ETag
+			}
+			steps := 0
+			e.onDisk(func(vfs.Op, string) error {
+				steps++
+				if steps == step {
+					e.disk.Kill()
+				}
+				return nil
+			})
+			_, _ = e.m.Put(e.Context(), "a/x", objectstore.Bytes([]byte("later")), nil) // the process may die in it
+			finished = steps < step
+			e.onDisk(nil)
+			_ = e.m.Close() // likewise
+			stored, err := objectstore.Head(e.Context(), e.remote.Store, "a/x")
+			if err != nil {
+				t.Fatal(err)
+			}
+			etags["later"] = stored.ETag
+			e.open()
+			for meta := range e.h.Entries() {
+				if data, err := e.read("a/x", nil); err != nil || meta.ETag != etags[data] {
+					t.Errorf("killed at step %d: %q under the ETag %s, %v", step, data, meta.ETag, err)
+				}
+			}
+		})
+	}
+}
+
 func TestTemporaryNumbersAreOfTheMirrorNotOfTheProcess(t *testing.T) {
 	names := func() (all []string) {
 		bubble(t, func(e *env) {

@@ -27,19 +27,19 @@ func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.L
 // listOnce makes one list call, and notes in the options and retries how far it
 // got. It returns false when the consumer stops.
 func (m *Mirror) listOnce(ctx context.Context, options *objectstore.ListOptions, retries *int, yield func(objectstore.ObjectMeta, error) bool) (more bool, err error) {
-	w := watch(ctx, m.options.StallTimeout)
-	defer w.stop()
-	for object, err := range m.remote.List(w.ctx, options) {
+	call := watch(ctx, m.options.StallTimeout)
+	defer call.Stop()
+	for object, err := range m.remote.List(call, options) {
 		if err != nil {
-			return true, w.error(err)
+			return true, explainStall(call, err)
 		}
-		w.pause()
+		call.Pause()
 		*retries = 0
 		options.Offset = string(object.Path)
 		if !yield(object, nil) {
 			return false, nil
 		}
-		w.progress()
+		call.Reset()
 	}
 	return true, nil
 }
@@ -59,8 +59,8 @@ func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path
 
 // headOnce is one attempt to get an object's metadata and attributes.
 func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
-	w := watch(ctx, m.options.StallTimeout)
-	defer w.stop()
-	result, err := m.remote.Get(w.ctx, path, &objectstore.GetOptions{Head: true})
-	return result, w.error(err)
+	call := watch(ctx, m.options.StallTimeout)
+	defer call.Stop()
+	result, err := m.remote.Get(call, path, &objectstore.GetOptions{Head: true})
+	return result, explainStall(call, err)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -16,24 +17,24 @@ type source struct {
 	body    io.ReadCloser
 	at, end int64 // of the object
 	whole   bool  // it was asked for without a range, so its driver checks it
-	watch   *watchdog
-	paused  bool // the watchdog is paused while received bytes are processed
+	call    *silence.Timer
+	paused  bool // the timer is paused while received bytes are processed
 }
 
 // open makes a GET the source, with stall as its stall timeout. The source closes the
 // result's Body.
 func (s *source) open(ctx context.Context, remote objectstore.Store, path objectstore.Path, options *objectstore.GetOptions, stall time.Duration) (*objectstore.GetResult, error) {
-	w := watch(ctx, stall)
-	result, err := remote.Get(w.ctx, path, options)
+	call := watch(ctx, stall)
+	result, err := remote.Get(call, path, options)
 	if err != nil {
-		err = w.error(err)
-		w.stop()
+		err = explainStall(call, err)
+		call.Stop()
 		return nil, err
 	}
-	w.progress()
-	*s = source{body: result.Body, at: result.Start, end: result.End, whole: options.Range == nil, watch: w}
+	call.Reset()
+	*s = source{body: result.Body, at: result.Start, end: result.End, whole: options.Range == nil, call: call}
 	if result.Body == nil {
-		w.stop()
+		call.Stop()
 	}
 	return result, nil
 }
@@ -42,12 +43,13 @@ func (s *source) open(ctx context.Context, remote objectstore.Store, path object
 // io.ErrUnexpectedEOF.
 func (s *source) read(p []byte) (int, error) {
 	if s.paused {
-		s.watch.progress()
+		s.call.Reset()
 	}
 	n, err := s.body.Read(p)
 	s.at += int64(n)
-	if s.paused = n > 0; s.paused {
-		s.watch.pause()
+	s.paused = n > 0
+	if s.paused {
+		s.call.Pause()
 	}
 	switch {
 	case err == io.EOF && s.at < s.end:
@@ -55,7 +57,7 @@ func (s *source) read(p []byte) (int, error) {
 	case err == io.EOF:
 		err = nil // finish will see it again
 	}
-	return n, s.watch.error(err)
+	return n, explainStall(s.call, err)
 }
 
 // finish checks, once everything was read, that the body ends there: it may
@@ -65,7 +67,7 @@ func (s *source) finish() error {
 		return nil
 	}
 	if s.paused {
-		s.watch.progress()
+		s.call.Reset()
 	}
 	var one [1]byte
 	n, err := io.ReadFull(s.body, one[:])
@@ -73,7 +75,7 @@ func (s *source) finish() error {
 	case n > 0:
 		return fmt.Errorf("body is longer than its %d bytes", s.end)
 	case err != io.EOF:
-		return s.watch.error(err)
+		return explainStall(s.call, err)
 	}
 	s.close()
 	return nil
@@ -83,14 +85,14 @@ func (s *source) close() {
 	if s.body != nil {
 		_ = s.body.Close()
 		s.body = nil
-		s.watch.stop()
+		s.call.Stop()
 	}
 }
 
 // Read implements io.Reader for readAll.
 func (s *source) Read(p []byte) (int, error) {
-	if err := s.watch.ctx.Err(); err != nil {
-		return 0, s.watch.error(err) // a Body need not look at its context
+	if err := s.call.Err(); err != nil {
+		return 0, explainStall(s.call, err) // a Body need not look at its context
 	}
 	return s.read(p)
 }

@@ -91,7 +91,7 @@ func (s *simulation) wait() bool {
 			return false
 		}
 		l := s.life
-		s.published, s.publishFailed = "", false
+		s.published, s.publishFailed, s.opened = "", false, ""
 		switch {
 		case l == nil:
 			s.startLife()

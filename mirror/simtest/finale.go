@@ -43,7 +43,7 @@ func (s *simulation) waitClosed(l *life) bool {
 	if s.failed() {
 		return false
 	}
-	s.published, s.publishFailed = "", false
+	s.published, s.publishFailed, s.opened = "", false, ""
 	if l.closed && l.exited == s.config.clients {
 		s.closedLife(l)
 		return !s.failed()

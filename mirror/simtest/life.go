@@ -45,6 +45,7 @@ type simulation struct {
 	// the scheduler's last choice; publishFailed: it could not be.
 	published     string
 	publishFailed bool
+	opened        string // the file that was opened last, since then too
 }
 
 // life is the mirror from its Open to its Close or a crash.

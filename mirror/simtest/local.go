@@ -64,10 +64,16 @@ func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
 			return true
 		}
 	case vfs.OpOpen:
+		s.opened = base
 		return l.built && (isMeta || strings.HasSuffix(base, ".obj"))
 	case vfs.OpRead:
 		return l.built && isMeta
 	case vfs.OpRemove:
+		if l.built && base == s.opened && strings.HasSuffix(base, ".obj") {
+			// The replacement of a copy begins: it has found the earlier file.
+			s.published = base
+			return true
+		}
 		if s.published != "" && s.clearsAfterPublish(base) {
 			return true
 		}
@@ -129,7 +135,7 @@ func (s *simulation) passQuietly(l *life, op vfs.Op, base string) error {
 	if l.dead || s.hasEnded(l) {
 		err = errCrashed
 	}
-	if err != nil && op == vfs.OpRename {
+	if err != nil && (op == vfs.OpRename || op == vfs.OpRemove && base == s.published) {
 		s.publishFailed = true
 	}
 	text := ""

@@ -8,14 +8,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-const (
-	// A full disk is tried again after firstPause, then after twice as long each
-	// time, up to maxPause.
-	firstPause = time.Second
-	maxPause   = time.Minute
-	// maxLacking bounds how many paths a Room remembers.
-	maxLacking = 100_000
-)
+// maxLacking bounds how many paths a Room remembers.
+const maxLacking = 100_000
+
+// roomBackoff gives the pauses after which a full disk is tried again.
+var roomBackoff = objectstore.Backoff{Init: time.Second, Max: time.Minute}
 
 // Room remembers the paths whose copies did not fit on the disk, so that they aren't
 // downloaded again by every call while nothing has changed. They are tried again after
@@ -27,8 +24,8 @@ type Room struct {
 	mu      sync.Mutex
 	lacking map[objectstore.Path]struct{}
 	cause   error
-	pause   time.Duration // the last one; zero while the disk has room
-	until   time.Time     // its end
+	pauses  int       // since the disk last had room
+	until   time.Time // the end of the last one
 }
 
 // Check returns nil when a copy of path may be tried, and else an Error that is
@@ -51,7 +48,7 @@ func (r *Room) Note(path objectstore.Path, err error) {
 	case err == nil:
 		if _, lacked := r.lacking[path]; lacked {
 			delete(r.lacking, path)
-			r.pause, r.until = 0, time.Time{}
+			r.pauses, r.until = 0, time.Time{}
 		}
 	case ok && failure.Is(objectstore.ErrNoSpace) && !failure.Untried:
 		if len(r.lacking) >= maxLacking {
@@ -64,8 +61,8 @@ func (r *Room) Note(path objectstore.Path, err error) {
 		r.cause = failure.Source
 		// Concurrent attempts share one pause.
 		if now := r.clock.Now(); !now.Before(r.until) {
-			r.pause = min(max(firstPause, 2*r.pause), maxPause)
-			r.until = now.Add(r.pause)
+			r.until = now.Add(roomBackoff.Bound(r.pauses))
+			r.pauses++
 		}
 	}
 }

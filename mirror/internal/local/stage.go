@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"errors"
+	"io/fs"
 
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -104,19 +105,24 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 	return e, nil
 }
 
-// publish renames the files into place and makes e the path's entry.
+// publish renames the files into place and makes e the path's entry. An earlier object file is
+// removed first, or a kill between the renames would leave its bytes under the new metadata.
+// Startup drops a .meta file that is alone.
 func (s *Staged) publish(metaTemp string, e *Entry) error {
 	d := s.d
 	d.swap.Lock()
 	defer d.swap.Unlock()
+	if err := s.removeEarlier(); err != nil {
+		d.CleanTemp(s.Path, metaTemp)
+		return Fail("remove the earlier copy", s.Path, err)
+	}
 	if err := d.FS.Rename(metaTemp, d.Join(s.Name.Meta())); err != nil {
 		d.CleanTemp(s.Path, metaTemp)
+		s.removeHalves()
 		return Fail("rename the .meta file into place", s.Path, err)
 	}
 	if err := d.FS.Rename(s.Temp, d.Join(s.Name.object())); err != nil {
-		// A new .meta with an old object: neither is worth keeping.
-		_, _ = d.Remove(s.Path)
-		_ = d.unlink(s.Path, s.Name)
+		s.removeHalves()
 		return Fail("rename the object into place", s.Path, err)
 	}
 	s.done = true
@@ -130,6 +136,30 @@ func (s *Staged) publish(metaTemp string, e *Entry) error {
 		d.Layout.release(s.Path, old.hashed)
 	}
 	return nil
+}
+
+// removeEarlier removes the object file that has this copy's name, if there is one. The map may
+// have lost track of it, so the disk is asked.
+func (s *Staged) removeEarlier() error {
+	name := s.d.Join(s.Name.object())
+	file, err := s.d.FS.Open(name)
+	if err == nil {
+		_ = file.Close() // it was not read
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		err = s.d.FS.Remove(name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// removeHalves removes what is left of the earlier copy and of this one after a failed publish.
+// Failures are logged where they happen.
+func (s *Staged) removeHalves() {
+	_, _ = s.d.Remove(s.Path)
+	_ = s.d.unlink(s.Path, s.Name)
 }
 
 // writeMeta writes the .meta file under a temporary name, which it returns.
