@@ -24,10 +24,10 @@ groups:
         annotations: {summary: "The local disk is full or fails; the program goes on, slower"}
       - alert: MirrorDamage
         expr: increase(stardust_mirror_heals_total[1d]) > 0
-        annotations: {summary: "Damaged blocks were downloaded again; check the disk"}
+        annotations: {summary: "Damaged copies were dropped, and their reads went on in the bucket; check the disk"}
       - alert: MirrorDamageNotHealed
         expr: increase(stardust_mirror_heal_failures_total[10m]) > 0
-        annotations: {summary: "A damaged block could not be downloaded: reads fail"}
+        annotations: {summary: "A read met a damaged copy, and the bucket could not take its place"}
       - alert: MirrorDownloadsFail
         expr: increase(stardust_mirror_download_failures_total[15m]) > 0
         annotations: {summary: "Downloads fail; /readyz has the last error"}

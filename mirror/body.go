@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -106,20 +107,6 @@ func (b *body) Close() error {
 	return b.reader.close()
 }
 
-// fileBody is a body whose reader has a file of the operating system: it is an
-// objectstore.FileBody.
-type fileBody struct {
-	body
-	file *os.File
-}
-
-// File implements objectstore.FileBody.
-func (b *fileBody) File() *os.File {
-	// A seek within a regular file can't fail.
-	_, _ = b.file.Seek(b.start, io.SeekStart)
-	return b.file
-}
-
 // plainReader reads an open file, unchecked.
 type plainReader struct {
 	m    *Mirror
@@ -128,30 +115,45 @@ type plainReader struct {
 }
 
 func (r *plainReader) readAt(p []byte, off int64) error {
-	n, err := r.h.File.ReadAt(p, off)
-	if n == len(p) {
+	err := r.m.readCopy(r.h, p, off)
+	if err == nil {
 		return nil
 	}
-	if err == io.EOF {
-		// Someone has truncated the file. Without its entry, the next fetch and the
-		// next read that may download will bring it back.
-		if r.m.local.Forget(r.path, r.h.Entry) {
-			r.m.local.Tally.Dropped.Add(1)
-			r.m.logger.Warn("local copy is truncated", "path", r.path)
-		}
-		err = fmt.Errorf("the file ends at byte %d, the object has %d: %w", off+int64(n), r.h.Entry.Size, io.ErrUnexpectedEOF)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		r.forgetTruncated()
 	}
 	r.m.local.Tally.Errors.Add(1)
 	return r.m.fail("read", r.path, local.Fail("read the local copy", r.path, err))
 }
 
+// forgetTruncated drops a copy whose file somebody has truncated. Without its entry, the next fetch
+// and the next read that may download will bring it back.
+func (r *plainReader) forgetTruncated() {
+	if r.m.local.Forget(r.path, r.h.Entry) {
+		r.m.local.Tally.Dropped.Add(1)
+		r.m.logger.Warn("local copy is truncated", "path", r.path)
+	}
+}
+
 func (r *plainReader) close() error { return r.m.local.Files.Release(r.h) }
 
 // plainBody is everything that a read without verification needs, in one
-// allocation.
+// allocation. With a file of the operating system it is an objectstore.FileBody.
 type plainBody struct {
-	fileBody
+	body
+	file   *os.File
 	reader plainReader
+}
+
+// File implements objectstore.FileBody.
+func (b *plainBody) File() *os.File {
+	// Whoever sends the file cannot tell us that it ended early. A seek within a regular file
+	// can't fail.
+	if size, _ := b.file.Seek(0, io.SeekEnd); size < b.reader.h.Entry.Size {
+		b.reader.forgetTruncated()
+	}
+	_, _ = b.file.Seek(b.start, io.SeekStart)
+	return b.file
 }
 
 // openBody returns the result of a read of [start, end) of the local copy of path
@@ -175,7 +177,7 @@ func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, h *local.O
 // describe fills in a GetResult without a Body.
 func describe(result *objectstore.GetResult, path objectstore.Path, e *local.Entry, start, end int64) {
 	result.Meta = e.Meta(path)
-	result.Start, result.End = start, end
+	result.Start, result.End, result.Headers = start, end, e.Headers()
 	if e.Attributes != nil {
 		result.Attributes = e.Attributes.Clone()
 	}

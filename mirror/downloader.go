@@ -17,6 +17,7 @@ import (
 // downloader runs flights, at most limit remote GETs at a time. Flights whose
 // turn has come wait here for a slot: those that someone waits for first.
 type downloader struct {
+	m        *Mirror
 	remote   objectstore.Store
 	local    *local.Dir
 	ordering *ordering
@@ -27,10 +28,6 @@ type downloader struct {
 	limit    int
 	stall    time.Duration // how long a GET may stall; zero means no limit
 	buffers  sync.Pool     // of *[]byte
-	// admit is the policy's; nil admits all.
-	admit func(path objectstore.Path, size int64) bool
-	// noSpace tells the policy that an object did not fit; it ignores other errors.
-	noSpace  func(err error, size int64)
 	keeper   *keeper
 	priority priority
 	detach   bool // Options.DetachDownloads
@@ -42,17 +39,14 @@ type downloader struct {
 	busy    int // slots in use
 	running map[*flight]context.CancelFunc
 	closed  bool
-	// Downloads without a slot: those that back off, those of them that wait for one again,
-	// and those that a read follows.
-	resting   int
-	resuming  []chan struct{}
-	immediate int
+	// Downloads without a slot: those that back off, and those of them that wait for one again.
+	resting  int
+	resuming []chan struct{}
 }
 
 // demand says how a download is wanted.
 type demand struct {
 	force      bool
-	stale      *local.Entry // a local copy that won't do; may be nil
 	background bool
 	prefetch   bool   // nobody learns of a failure
 	detached   bool   // as all are with Options.DetachDownloads
@@ -62,7 +56,7 @@ type demand struct {
 // satisfied reports whether a local copy, nil if there is none, makes the
 // download needless.
 func (d *demand) satisfied(current *local.Entry) bool {
-	return current != nil && !d.force && current != d.stale
+	return current != nil && !d.force
 }
 
 // launch has path downloaded, by a flight of its own or one that it joins. It
@@ -75,9 +69,9 @@ func (d *downloader) launch(path objectstore.Path, how demand) *flight {
 	}
 	d.keeper.note(path)
 	f := &flight{
-		path: path, done: make(chan struct{}), yielded: make(chan struct{}),
+		path: path, done: make(chan struct{}),
 		interest: 1, detached: how.detached || d.detach,
-		force: how.force, stale: how.stale, background: how.background, prefetched: how.prefetch,
+		force: how.force, background: how.background, prefetched: how.prefetch,
 	}
 	if f.detached && f.background {
 		f.interest = 0
@@ -161,7 +155,7 @@ func (d *downloader) work() {
 			return
 		}
 		d.mu.Unlock()
-		d.run(f, true)
+		d.run(f)
 	}
 }
 
@@ -202,11 +196,11 @@ func (d *downloader) giveBack() {
 }
 
 // run runs a flight whose turn has come, unless it was canceled.
-func (d *downloader) run(f *flight, slotted bool) {
+func (d *downloader) run(f *flight) {
 	if !d.ordering.begin(f.turn) {
 		return
 	}
-	f.slotted = slotted
+	f.slotted = true
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	release := func() { d.ordering.finish(f.turn) }

@@ -23,6 +23,7 @@ func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed 
 	}
 	outcomes := make(chan outcome, len(paths))
 	for _, path := range paths {
+		m.dropped.remove(path)
 		m.evictions.enqueue(path, &eviction{done: func(did bool, err error) { outcomes <- outcome{did, err} }})
 	}
 	var failed error
@@ -48,6 +49,7 @@ func (m *Mirror) evict(paths []objectstore.Path) {
 		return
 	}
 	for _, path := range paths {
+		m.dropped.remove(path)
 		m.evictions.evict(path)
 	}
 }
@@ -61,11 +63,4 @@ func (m *Mirror) sweep() {
 		m.evictions.enqueue(path, &eviction{guarded: true, done: func(bool, error) { wg.Done() }})
 	}
 	wg.Wait()
-}
-
-// noSpace lets the policy make space if err says that a copy of size bytes did not fit.
-func (m *Mirror) noSpace(err error, size int64) {
-	if maker, ok := m.policy.(SpaceMaker); ok && isLocalFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
-		maker.MakeSpace(max(size, 0), Handle{m})
-	}
 }

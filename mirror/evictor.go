@@ -28,8 +28,9 @@ type eviction struct {
 	// decision was made; nil: a file without an entry.
 	guarded bool
 	only    *local.Entry
-	// binding evictions follow a write. No later operation cancels them, they happen at
-	// the close, too, and they leave a copy whose ETag is keep.
+	// binding evictions remove what must not be served. No later operation cancels them, and they
+	// happen at the close, too. One that is not guarded follows a write, and leaves a copy whose
+	// ETag is keep.
 	binding bool
 	keep    string
 	// done is told whether a copy was removed, and why it could not be; may be
@@ -59,7 +60,7 @@ func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 			e.tell(false, nil)
 		},
 	}
-	if e.binding {
+	if e.binding && !e.guarded {
 		// Reads must not find a copy that an earlier download brought, however long the line is.
 		e.turn.waits = func() { v.forget(path, e.keep) }
 		e.turn.start = func() { v.forget(path, e.keep); v.push(e) }

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -24,12 +23,11 @@ type flight struct {
 
 	mu         sync.Mutex
 	state      flightState
-	force      bool         // download even if there is a local copy
-	stale      *local.Entry // download even if this is the local copy
-	background bool         // nobody waits: others go first
-	prefetched bool         // somebody prefetches: a failure is to be counted
-	queued     bool         // with the downloader
-	joined     bool         // somebody joined since the remote was asked
+	force      bool // download even if there is a local copy
+	background bool // nobody waits: others go first
+	prefetched bool // somebody prefetches: a failure is to be counted
+	queued     bool // with the downloader
+	joined     bool // somebody joined since the remote was asked
 	interest   int
 	watchers   []*Fetch
 	cancel     context.CancelFunc // while running
@@ -37,11 +35,9 @@ type flight struct {
 
 	// detached: it goes on without interest, until another operation waits for its path.
 	detached bool
-	yielded  chan struct{} // closed when one does
-	failure  error         // what the last retry was for
+	failure  error // what the last retry was for
 
 	slotted                 bool // it runs in one of the downloader's slots; set before it begins
-	growing                 growing
 	size, received, retries atomic.Int64
 }
 
@@ -66,10 +62,7 @@ func (f *flight) join(other *flight, promote func(*flight)) bool {
 	// Objects are written once, so its bytes are as good; but an answer that there
 	// is no object is not: see askAgain.
 	f.joined = f.joined || f.state == flightRunning
-	f.force = f.force || other.force || f.stale != nil && other.stale != nil && f.stale != other.stale
-	if f.stale == nil {
-		f.stale = other.stale
-	}
+	f.force = f.force || other.force
 	f.interest += other.interest
 	f.detached = f.detached || other.detached
 	f.prefetched = f.prefetched || other.prefetched
@@ -86,7 +79,7 @@ func (f *flight) join(other *flight, promote func(*flight)) bool {
 // satisfied reports whether a local copy, nil if there is none, makes the
 // download needless. f.mu is held, or f is not in line yet.
 func (f *flight) satisfied(current *local.Entry) bool {
-	return current != nil && !f.force && current != f.stale
+	return current != nil && !f.force
 }
 
 // replaces reports whether the download is to replace a copy, which a read waits
@@ -94,7 +87,7 @@ func (f *flight) satisfied(current *local.Entry) bool {
 func (f *flight) replaces() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.force || f.stale != nil
+	return f.force
 }
 
 // begin starts the download; cancel is called when nobody is interested in it
@@ -150,18 +143,6 @@ func (f *flight) retrying(n int, err error) {
 	}
 }
 
-// hold adds a caller's interest, which leave ends. It returns false when the flight is over or
-// abandoned.
-func (f *flight) hold() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state != flightWaiting && f.state != flightRunning {
-		return false
-	}
-	f.interest++
-	return true
-}
-
 // awaited reports whether more than its being detached keeps the flight going.
 func (f *flight) awaited() bool {
 	f.mu.Lock()
@@ -188,11 +169,6 @@ func (f *flight) leave(watcher *Fetch, cancelTurn func(*turn) bool) {
 func (f *flight) yield(cancelTurn func(*turn) bool) {
 	f.mu.Lock()
 	f.detached = false
-	select {
-	case <-f.yielded:
-	default:
-		close(f.yielded)
-	}
 	f.stopIfUnwanted(cancelTurn)
 }
 
@@ -221,22 +197,11 @@ func (f *flight) end(e *local.Entry, err error, release func()) {
 	watchers := f.watchers
 	f.watchers = nil
 	f.mu.Unlock()
-	f.growing.end(err)
 	release()
 	close(f.done)
 	for _, w := range watchers {
 		w.landed(err)
 	}
-}
-
-// notFound returns the error of a flight that has ended because there is no object, and else nil.
-func (f *flight) notFound() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state == flightEnded && errors.Is(f.err, objectstore.ErrNotFound) {
-		return f.err
-	}
-	return nil
 }
 
 // progress describes a flight that runs.

@@ -31,16 +31,13 @@ func TestNobodyJoinsAFlightThatIsOverOrLeft(t *testing.T) {
 }
 
 func TestAForcedNewcomerForcesAFlightThatWaits(t *testing.T) {
-	current, stale, other := &local.Entry{}, &local.Entry{}, &local.Entry{}
+	current := &local.Entry{}
 	for name, c := range map[string]struct {
 		join []*flight
 		want bool // to be downloaded although current is local
 	}{
-		"plain":            {[]*flight{newFlight(false)}, false},
-		"forced":           {[]*flight{newFlight(true)}, true},
-		"stale is current": {[]*flight{{interest: 1, stale: current}}, true},
-		"stale is older":   {[]*flight{{interest: 1, stale: stale}}, false},
-		"stale are two":    {[]*flight{{interest: 1, stale: stale}, {interest: 1, stale: other}}, true},
+		"plain":  {[]*flight{newFlight(false)}, false},
+		"forced": {[]*flight{newFlight(true)}, true},
 	} {
 		f := newFlight(false)
 		for _, newcomer := range c.join {

@@ -121,9 +121,12 @@ func TestAFullDiskIsTriedAgainNowAndThenOnly(t *testing.T) {
 			e.sleep(100 * time.Millisecond)
 		}
 		// The pauses are 1, 2, 4, 8, 16 and 32 s, then a minute each. Each is followed by
-		// one round of concurrent downloads.
-		if n, most := e.remote.count("get", "")-objects, 16*mirror.DefaultDownloadConcurrency; n == 0 || n > most {
-			t.Errorf("%d GETs in ten minutes, at most %d wanted", n, most)
+		// one round of concurrent attempts, which ask for the size and find no room for it.
+		if n, most := e.remote.count("head", ""), 16*mirror.DefaultDownloadConcurrency; n == 0 || n > most {
+			t.Errorf("%d HEADs in ten minutes, at most %d wanted", n, most)
+		}
+		if n := e.remote.count("get", "") - objects; n != 0 {
+			t.Errorf("%d GETs of objects that do not fit", n)
 		}
 		e.wantNoTemps()
 	})
@@ -195,21 +198,20 @@ func TestAWriteThatFoundNoSpaceIsNotDownloadedAtOnce(t *testing.T) {
 	})
 }
 
-// A read of a damaged copy has nothing to fall back on.
-func TestADamagedCopyIsReplacedEvenAfterAFullDisk(t *testing.T) {
-	bubbleWith(t, func(o *mirror.Options) { o.Verify = true }, func(e *env) {
-		e.put("a/old", big(100_000))
-		e.failOn(vfs.OpWrite, ".obj.", syscall.ENOSPC)
-		e.damage("old.obj", 7)
-		e.policy.routeReads(mirror.ReadLocal)
-		if _, err := e.read("a/old", nil); err == nil {
-			t.Fatal("a damaged copy was served")
-		}
-		e.onDisk(nil)
-		if got, err := e.read("a/old", nil); err != nil || got != big(100_000) {
-			t.Errorf("read %.10q, %v", got, err)
-		}
-	})
+func TestAReadOfADamagedCopyNeedsNeitherRoomNorADescriptor(t *testing.T) {
+	for op, failure := range map[vfs.Op]error{vfs.OpWrite: syscall.ENOSPC, vfs.OpCreate: syscall.EMFILE} {
+		bubbleWith(t, verifying, func(e *env) {
+			e.put("a/old", big(100_000))
+			e.failOn(op, ".obj.", failure)
+			e.damage("old.obj", 7)
+			e.policy.routeReads(mirror.ReadLocal)
+			e.within(0, func() { e.wantRead("a/old", nil, big(100_000)) })
+			e.wantRead("a/old", nil, big(100_000))
+			e.onDisk(nil)
+			e.sleep(time.Minute)
+			e.wantLocal("a/old", big(100_000))
+		})
+	}
 }
 
 func TestAUsedUpQuotaIsAFullDisk(t *testing.T) {

@@ -20,6 +20,8 @@ type call struct {
 // fail them and change the bodies that are read.
 type hookStore struct {
 	listed func() // runs for every object listed; may be nil
+	// anyETag ignores If-Match, for tests whose body hook changes the ETag.
+	anyETag bool
 	*memory.Store
 
 	mu    sync.Mutex
@@ -74,7 +76,10 @@ func (h *hookStore) Get(ctx context.Context, path objectstore.Path, options *obj
 	if err := h.before(ctx, c); err != nil {
 		return nil, err
 	}
-	result, err := h.Store.Get(ctx, path, options)
+	if h.anyETag {
+		c.options.IfMatch = ""
+	}
+	result, err := h.Store.Get(ctx, path, &c.options)
 	if err == nil && h.body != nil {
 		h.mu.Lock()
 		defer h.mu.Unlock()

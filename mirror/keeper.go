@@ -42,8 +42,8 @@ type keeper struct {
 // absence is what is known of a missing object.
 type absence struct {
 	failed  bool
-	awaited bool // by the keeper
-	pauses  int // so far
+	awaited bool      // by the keeper
+	pauses  int       // so far
 	due     time.Time // of the next download
 }
 

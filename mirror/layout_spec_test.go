@@ -17,7 +17,8 @@ func TestDirectoryLooksAsTheSpecSays(t *testing.T) {
 	bubble(t, func(e *env) {
 		e.put("path/to/db/compacted/01M05WR6EZ6ZF44TGFNN5HFTDD.sst", "sst")
 		e.store("path/to/other/db/compacted/01M05WRF0MG8EZY9HJEY36JE4B.sst", "other")
-		open := e.gateOn("get", "path/to/other/db/compacted/01M05WRF0MG8EZY9HJEY36JE4B.sst")
+		gate := make(chan struct{})
+		e.remote.body = func(_ call, result *objectstore.GetResult) { result.Body = &gated{result.Body, gate} }
 		fetch := e.h.Fetch("path/to/other/db/compacted/01M05WRF0MG8EZY9HJEY36JE4B.sst")
 		synctest.Wait()
 		want := []string{
@@ -28,7 +29,7 @@ func TestDirectoryLooksAsTheSpecSays(t *testing.T) {
 		if got := e.files(); !slices.Equal(got, want) {
 			t.Errorf("files %q, want %q", got, want)
 		}
-		open(nil)
+		close(gate)
 		if err := fetch.Wait(e.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -9,11 +9,9 @@ import (
 )
 
 // LRU is a Policy that keeps the objects read or written last, up to a number
-// of bytes: a whole-file cache. Reads download what isn't local. What is being
-// downloaded or read counts only once it is installed, so the disk needs room
-// beyond the limit for the downloads in flight; when it fills
-// earlier, the LRU keeps less. Make one with [NewLRU]; one LRU
-// serves one Mirror.
+// of bytes: a whole-file cache. Reads download what isn't local. The limit covers the bytes of
+// downloads and writes in flight too, but not the .meta files. When the disk fills
+// earlier, the LRU keeps less. Make one with [NewLRU]; one LRU serves one Mirror.
 type LRU struct {
 	BasePolicy
 	limit int64
@@ -22,6 +20,8 @@ type LRU struct {
 	order *list.List // of *lruItem, the last used in front
 	items map[objectstore.Path]*list.Element
 	bytes int64
+	// reserved are the bytes of temporary files.
+	reserved int64
 	// room is the limit, or less after the disk was full.
 	room int64
 	// large are some of the objects that are larger than the limit.
@@ -104,8 +104,7 @@ func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 	l.mu.Lock()
 	l.drop(path)
 	if size > l.limit {
-		// This is a write, mirrored before its size is known here: only this copy is
-		// evicted.
+		// It was kept under a greater limit: only this copy is evicted.
 		l.items[path] = l.order.PushBack(&lruItem{path, size})
 	} else {
 		l.items[path] = l.order.PushFront(&lruItem{path, size})
@@ -141,6 +140,40 @@ func (l *LRU) surplus() (paths []objectstore.Path) {
 		paths = append(paths, item.path)
 	}
 	return paths
+}
+
+// Reserve implements Limiter: it evicts the least recently used copies until the bytes fit.
+func (l *LRU) Reserve(size int64, evict func(objectstore.Path) bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reserved+size > l.limit {
+		return false
+	}
+	l.reserved += size
+	tried := map[objectstore.Path]bool{}
+	for l.bytes+l.reserved > l.limit {
+		victim := l.order.Back()
+		for victim != nil && tried[victim.Value.(*lruItem).path] {
+			victim = victim.Prev()
+		}
+		if victim == nil {
+			l.reserved -= size
+			return false
+		}
+		path := victim.Value.(*lruItem).path
+		tried[path] = true
+		l.mu.Unlock()
+		evict(path)
+		l.mu.Lock()
+	}
+	return true
+}
+
+// Release implements Limiter.
+func (l *LRU) Release(size int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reserved -= size
 }
 
 // Removed implements LocalWatcher.

@@ -23,6 +23,7 @@ import (
 type Mirror struct {
 	name    string
 	remote  objectstore.Store
+	witness witness // the remote, for reads
 	policy  Policy
 	options Options
 	logger  *slog.Logger
@@ -34,7 +35,10 @@ type Mirror struct {
 	retry     *retrier
 	scanner   *scanner
 	keeper    *keeper // nil without Options.Retention
-	ranges    rangeCounts
+	drafts    *drafts
+	reads     readCounts
+	dropped   pathSet // see drop
+	md5s      md5Tally
 	startup   local.StartupResult
 	uploads   uploads
 	counters  counters
@@ -60,22 +64,36 @@ func (m *Mirror) String() string { return m.name }
 // Handle returns the handle that the policy works with.
 func (m *Mirror) Handle() Handle { return Handle{m} }
 
-// List implements objectstore.Store: it lists the remote.
+// List implements objectstore.Store: it lists the remote, and drops the copies of other versions
+// than it yields.
 func (m *Mirror) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
-	if m.closed.Load() {
-		return func(yield func(objectstore.ObjectMeta, error) bool) {
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		if m.closed.Load() {
 			yield(objectstore.ObjectMeta{}, m.fail(objectstore.OpList, "", objectstore.ErrClosed))
+			return
+		}
+		for object, err := range m.remote.List(ctx, options) {
+			if err == nil {
+				m.Compare(ctx, object)
+			}
+			if !yield(object, err) {
+				return
+			}
 		}
 	}
-	return m.remote.List(ctx, options)
 }
 
-// ListWithDelimiter implements objectstore.Store: it lists the remote.
+// ListWithDelimiter implements objectstore.Store: it lists the remote, and drops the copies of
+// other versions than it returns.
 func (m *Mirror) ListWithDelimiter(ctx context.Context, options *objectstore.ListOptions) (*objectstore.ListResult, error) {
 	if m.closed.Load() {
 		return nil, m.fail(objectstore.OpList, "", objectstore.ErrClosed)
 	}
-	return m.remote.ListWithDelimiter(ctx, options)
+	result, err := m.remote.ListWithDelimiter(ctx, options)
+	if err == nil {
+		m.Compare(ctx, result.Objects...)
+	}
+	return result, err
 }
 
 // Copy fails with [Unsupported]: it could overwrite a mirrored path.
@@ -124,6 +142,7 @@ func (m *Mirror) stats() Stats {
 	s.Downloads, _ = m.downloads.progress()
 	s.Uploads, s.UploadBytes = m.uploads.totals()
 	s.ClaimedNames = m.local.Layout.Count()
+	s.PartialCopies = m.drafts.countIdle()
 	s.Leftovers = m.local.Leftovers.Count()
 	warmth := m.keeper.warmth()
 	s.Missing, s.Failing = warmth.Missing, warmth.Failing
@@ -143,7 +162,7 @@ func (m *Mirror) enter(op string, path objectstore.Path) (leave func(), err erro
 	return m.gate.leave, nil
 }
 
-// takeTurn waits for a turn on every path, all taken at this moment. The
+// takeTurn waits for the turn of a write or delete on every path, all taken at this moment. The
 // caller calls the function returned to end them.
 func (m *Mirror) takeTurn(ctx context.Context, kind turnKind, paths ...objectstore.Path) (release func(), err error) {
 	turns := make([]*turn, len(paths))
@@ -171,6 +190,8 @@ func (m *Mirror) takeTurn(ctx context.Context, kind turnKind, paths ...objectsto
 	}
 	return func() {
 		for _, t := range turns {
+			m.drafts.retire(t.path)
+			m.dropped.remove(t.path)
 			m.ordering.finish(t)
 		}
 	}, nil
@@ -191,6 +212,7 @@ func (m *Mirror) Close() error {
 	m.downloads.close()
 	m.gate.close()
 	m.background.Wait()
+	m.drafts.close()
 	m.sweep()
 	m.evictions.close()
 	m.uploads.close()

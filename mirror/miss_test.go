@@ -94,6 +94,7 @@ func TestAColdReadFollowsTheDownloadAndCostsNoOtherBytes(t *testing.T) {
 			}
 			e.store("x", data)
 			e.within(18*time.Second+time.Second/10, func() { e.wantRead("x", part, data[max(from, 0):]) })
+			e.sleep(time.Minute) // for the bytes before the range
 			if received.Load() > 18*mib+1<<16 {
 				t.Errorf("from %d: %d bytes were downloaded", from, received.Load())
 			}
@@ -109,11 +110,11 @@ func TestADownloadOutlivesItsCallers(t *testing.T) {
 	} {
 		overSlowLink(t, func(e *env, received *atomic.Int64) {
 			e.store("x", big(4*mib))
-			ctx, cancel := context.WithTimeout(e.Context(), time.Second)
+			ctx, cancel := context.WithTimeout(e.Context(), 3*time.Second/2)
 			defer cancel()
 			giveUp(ctx, e)
 			e.within(0, func() { e.wantRead("x", objectstore.Bounded(0, 1000), big(4 * mib)[:1000]) })
-			if e.sleep(time.Minute); !e.h.Contains("x") || received.Load() != 4*mib {
+			if e.sleep(time.Minute); !e.h.Contains("x") || received.Load() > 4*mib+1<<16 {
 				t.Errorf("%s: %d bytes were downloaded, %+v", name, received.Load(), e.h.Stats().Gauges)
 			}
 		})

@@ -27,7 +27,7 @@ func (m *Mirror) PutMultipart(ctx context.Context, path objectstore.Path, option
 	}
 	var p *parts
 	if route == MultipartMirror {
-		if p, err = newParts(ctx, m.local, path, options.Attributes, m.options.KeepUploads); err != nil {
+		if p, err = m.newParts(ctx, path, options.Attributes); err != nil {
 			return nil, m.fail(objectstore.OpCreateMultipart, path, err)
 		}
 	}
@@ -165,13 +165,9 @@ func (m *Mirror) completeParts(
 		}
 		return result, nil
 	}
-	md.Modified, md.ETag, md.Version = m.options.Clock.Now(), result.ETag, result.Version
-	if addsMetadata { // which only some remotes keep
-		if now, err := m.headOnce(ctx, path); err == nil && now.Meta.ETag == result.ETag {
-			md.Attributes = now.Attributes
-		}
-	}
-	if err := m.finishWrite(ctx, op, path, s, md, nil); err != nil {
+	// Only some remotes keep the metadata that a completion adds.
+	m.describeWritten(ctx, path, &md, result, addsMetadata || result.MoreHeaders)
+	if err := m.finishWrite(ctx, op, path, s, md, result, nil); err != nil {
 		return nil, err
 	}
 	return result, nil
@@ -189,10 +185,13 @@ func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstor
 	if err == nil {
 		_, err = m.downloads.download(ctx, &flight{path: path})
 	}
-	if err != nil {
-		m.dropStale(path)
-		return m.committed(op, path, result, err)
+	if err == nil {
+		bump(&m.counters.MirrorWrites, 1)
+		return nil
 	}
-	bump(&m.counters.MirrorWrites, 1)
-	return nil
+	m.dropStale(path)
+	if isNotLocal(err) {
+		return nil // the policy has no room for it
+	}
+	return m.committed(op, path, result, err)
 }

@@ -37,7 +37,7 @@ func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 	}
 	var p *parts
 	if route == MultipartMirror {
-		if p, err = newParts(ctx, m.local, path, options.Attributes, m.options.KeepUploads); err != nil {
+		if p, err = m.newParts(ctx, path, options.Attributes); err != nil {
 			return "", m.fail(objectstore.OpCreateMultipart, path, err)
 		}
 	}
@@ -50,6 +50,12 @@ func (m *Mirror) CreateMultipart(ctx context.Context, path objectstore.Path, opt
 		m.uploads.add(uploadKey{path: path, id: id}, p)
 	}
 	return id, nil
+}
+
+// HasUpload reports whether the parts of an upload that CreateMultipart began are being kept for a
+// local copy. Other uploads gain nothing from going through the mirror.
+func (m *Mirror) HasUpload(path objectstore.Path, id string) bool {
+	return m.uploads.get(uploadKey{path: path, id: id}) != nil
 }
 
 // UploadPart implements objectstore.MultipartStore.

@@ -13,13 +13,13 @@ import (
 // condition suppresses the body.
 func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Head {
-		return m.remote.Get(ctx, path, options)
+		return m.witness.Get(ctx, path, options)
 	}
 	whole := *options
 	whole.Range = nil
 	// The caller retries it, also after a stall.
 	var src source
-	result, err := src.open(ctx, m.remote, path, &whole, m.options.StallTimeout)
+	result, err := src.open(ctx, m.witness, path, &whole, m.options.StallTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -76,6 +76,7 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 		remote: remote, policy: policy, options: o, logger: o.Logger,
 		ordering: newOrdering(),
 	}
+	m.witness, m.drafts = witness{remote, m}, newDrafts(m)
 	m.local = local.New(o.VFS, dir, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
 	if o.Retention != nil {
 		m.keeper = newKeeper(m, *o.Retention)
@@ -83,6 +84,7 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 	watcher, watches := policy.(LocalWatcher)
 	m.local.Installed = func(path objectstore.Path, size int64) {
 		m.keeper.drop(path)
+		m.dropped.remove(path)
 		if watches {
 			watcher.Installed(path, size, Handle{m})
 		}
@@ -102,13 +104,10 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 		},
 	}
 	m.downloads = &downloader{
-		remote: remote, local: m.local, ordering: m.ordering, retry: m.retry,
+		m: m, remote: remote, local: m.local, ordering: m.ordering, retry: m.retry,
 		stats: &m.counters, logger: o.Logger, fail: m.fail, limit: o.DownloadConcurrency, stall: o.StallTimeout,
-		running: map[*flight]context.CancelFunc{}, noSpace: m.noSpace, keeper: m.keeper, detach: o.DetachDownloads,
+		running: map[*flight]context.CancelFunc{}, keeper: m.keeper, detach: o.DetachDownloads,
 		priority: priority{clock: o.Clock},
-	}
-	if admitter, ok := policy.(Admitter); ok {
-		m.downloads.admit = admitter.Admit
 	}
 	m.evictions = &evictor{local: m.local, ordering: m.ordering, stats: &m.counters}
 	m.scanner = &scanner{m: m}
@@ -147,6 +146,9 @@ func (m *Mirror) run(rest *local.Recovery) {
 	}
 	if m.keeper != nil {
 		m.background.Go(func() { m.keeper.run(ctx) })
+	}
+	if m.options.StreamMisses {
+		m.background.Go(func() { m.drafts.expire(ctx) })
 	}
 	if m.options.RecreateDir {
 		m.background.Go(func() { m.watchDir(ctx) })

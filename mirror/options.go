@@ -65,11 +65,10 @@ type Options struct {
 	// called concurrently; nil means math/rand/v2.
 	Random func() float64
 	// Verify makes every local read check the CRC32C of the 64 KiB blocks
-	// that it touches; a damaged block is replaced by a refetch within the
-	// read, which fails instead if the object is being written just then. With it, a
-	// read's Body is not an objectstore.FileBody, since the kernel would send unchecked
-	// bytes. The checksums are of the bytes as they arrived: those are compared with the
-	// remote's CRC, and with a checksum of another kind if one response brought them all.
+	// that it touches. A damaged copy is dropped, and the read goes on in the remote,
+	// in the same version. With it, a read's Body is not an objectstore.FileBody, since the
+	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: those
+	// are compared with the remote's CRC, or else with an ETag that is an MD5.
 	Verify bool
 	// Identity is the name of the remote that is kept in LOCK: a directory of
 	// another remote is refused. Empty means the remote's String. Copies in a
@@ -87,10 +86,11 @@ type Options struct {
 	// that the remote would answer.
 
 	// StreamMisses answers a [ReadThrough] miss without waiting for the object's download.
-	// A read of the whole object follows the download, which begins at once, beyond
-	// DownloadConcurrency, and outlives it. A range comes from the remote, and the object is
-	// downloaded once about a third of it was read, or if it has at most 1 MiB. The Body of
-	// a miss is no io.ReaderAt. While one is slow, detached downloads for which nobody waits pause.
+	// The read makes its own GET, or follows one that is about to bring its bytes. Those of a
+	// whole read, and of a range of at least 256 KiB, become part of the copy. The rest is
+	// downloaded once reads have taken about a third of the object, or if it has at most 1 MiB.
+	// The Body of a miss is no io.ReaderAt. While one is slow, detached downloads for which
+	// nobody waits pause.
 	StreamMisses bool
 	// DetachDownloads lets a download go on when its callers have given up, until a write,
 	// delete or eviction of its path waits for it. It holds no slot while it backs off, and

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/invariants"
@@ -235,21 +234,18 @@ func (o *ordering) idle(path objectstore.Path) bool {
 	return len(o.lines[path]) == 0
 }
 
-// only returns the flight of a path that has no other operation, or nil.
-func (o *ordering) only(path objectstore.Path) *flight {
+// tryTurn begins a turn on a path that has no operation. It reports false if the path has one. The
+// caller calls release to end the turn.
+func (o *ordering) tryTurn(path objectstore.Path) (release func(), ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if line := o.lines[path]; len(line) == 1 {
-		return line[0].flight
+	if len(o.lines[path]) > 0 {
+		return nil, false
 	}
-	return nil
-}
-
-// writing reports whether a write of a path is running or waiting.
-func (o *ordering) writing(path objectstore.Path) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.ContainsFunc(o.lines[path], func(t *turn) bool { return t.kind == turnWrite })
+	t := &turn{path: path, kind: turnDelete, state: turnBegun}
+	o.lines[path] = []*turn{t}
+	o.counts[t.kind]++
+	return func() { o.finish(t) }, true
 }
 
 // load returns the number of paths with operations, and of turns by kind.

@@ -27,12 +27,14 @@ type parts struct {
 	attributes objectstore.Attributes
 
 	bytes atomic.Int64 // of the parts kept
+	room  reservation
 
-	mu     sync.Mutex
-	slot   int64 // the size of the first part
-	taken  map[int]bool
-	active map[int]int // parts being written, by number
-	kept   map[int]*part
+	mu      sync.Mutex
+	slot    int64 // the size of the first part
+	written int64 // bytes of all temporary files so far
+	taken   map[int]bool
+	active  map[int]int // parts being written, by number
+	kept    map[int]*part
 	// unsure: it is not known which bytes of a part the remote kept, so the
 	// object must be downloaded.
 	unsure bool
@@ -65,8 +67,9 @@ type part struct {
 }
 
 // newParts begins the local side of an upload.
-// It returns nil when the disk fails and keep says to go on without.
-func newParts(ctx context.Context, d *local.Dir, path objectstore.Path, attributes objectstore.Attributes, keep bool) (*parts, error) {
+// It returns nil when the disk fails and Options.KeepUploads says to go on without.
+func (m *Mirror) newParts(ctx context.Context, path objectstore.Path, attributes objectstore.Attributes) (*parts, error) {
+	d, keep := m.local, m.options.KeepUploads
 	s, err := d.Stage(ctx, path)
 	if err != nil {
 		if keep && isLocalFailure(err) {
@@ -76,7 +79,7 @@ func newParts(ctx context.Context, d *local.Dir, path objectstore.Path, attribut
 		return nil, err
 	}
 	return &parts{
-		d: d, s: s, keep: keep, attributes: attributes.Clone(),
+		d: d, s: s, keep: keep, attributes: attributes.Clone(), room: reservation{m: m},
 		taken: map[int]bool{}, active: map[int]int{}, kept: map[int]*part{}, used: d.Files.Clock.Now(),
 	}, nil
 }
@@ -120,6 +123,9 @@ func (p *parts) begin(ctx context.Context, number int, size int64) (*part, error
 		return nil, objectstore.ErrUploadNotFound
 	}
 	p.used = p.d.Files.Clock.Now()
+	if !p.makeRoom(size) {
+		return nil, nil
+	}
 	to := &part{number: number, size: size}
 	if p.slot == 0 {
 		p.slot = size
@@ -186,6 +192,18 @@ func (p *parts) fail(err error) error {
 	return nil
 }
 
+// makeRoom reserves room for more bytes. If the policy has none, the upload goes on without a local
+// side. p.mu is held.
+func (p *parts) makeRoom(more int64) bool {
+	p.written += more
+	if p.room.growTo(p.written) {
+		return true
+	}
+	p.expired = true
+	p.clear()
+	return false
+}
+
 // drop removes a part's own file, which nobody else uses.
 func (p *parts) drop(x *part) {
 	if x.file != "" {
@@ -228,7 +246,11 @@ func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*local
 	}
 	// The file is truncated, so it must contain no other part that is still to be read
 	// or written.
-	w, err := p.join(ctx, list, size, inPlace && len(list) == len(p.kept) && !p.busy() && !p.s.Closed)
+	inPlace = inPlace && len(list) == len(p.kept) && !p.busy() && !p.s.Closed
+	if !inPlace && !p.makeRoom(size) {
+		return nil, 0, nil, nil
+	}
+	w, err := p.join(ctx, list, size, inPlace)
 	if err != nil {
 		return nil, 0, nil, p.fail(err)
 	}
@@ -394,4 +416,5 @@ func (p *parts) removeFiles() {
 		p.whole.s.Discard()
 	}
 	p.s.Discard()
+	p.room.release()
 }

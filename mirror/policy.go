@@ -17,7 +17,8 @@ const (
 	// Policy.Observe before the caller gets a result. The object is held in
 	// memory meanwhile, so use it for small objects only.
 	ReadObserve
-	// ReadLocal reads the local copy only. A miss is [NotLocal].
+	// ReadLocal reads the local copy only. A miss is [NotLocal], unless the mirror has dropped
+	// the copy as damaged or stale: then it is a ReadThrough.
 	ReadLocal
 	// ReadRefetch downloads the whole object again, replaces the local copy,
 	// and serves the call from it.
@@ -145,6 +146,18 @@ type Admitter interface {
 	// downloaded. False gives up the download: the read is answered by the remote, and
 	// a Fetch of the path fails with [NotLocal]. It must be cheap and never wait.
 	Admit(path objectstore.Path, size int64) bool
+}
+
+// A Limiter is an optional interface of a [Policy] that bounds the bytes of copies and temporary
+// files together. What it has no room for is read from and written to the remote alone, and a Fetch
+// of it fails with [NotLocal].
+type Limiter interface {
+	// Reserve runs before size bytes are written to a temporary file, and reports whether they may
+	// be. To make room it may call evict, which removes a copy at once unless its path is busy, and
+	// reports whether it did. It must hold no lock during that call, and never wait otherwise.
+	Reserve(size int64, evict func(objectstore.Path) bool) bool
+	// Release gives reserved bytes back, after their file was removed or has become a copy.
+	Release(size int64)
 }
 
 // A SpaceMaker is an optional interface of a [Policy] that can give up copies when the disk

@@ -22,26 +22,26 @@ type priority struct {
 	until atomic.Pointer[time.Time] // nil before the first slow read
 }
 
-// giveWay pauses while a slow read goes on and nobody waits for f.
-func (p *priority) giveWay(ctx context.Context, f *flight) {
+// giveWay pauses while a slow read goes on and nobody waits for the download.
+func (p *priority) giveWay(ctx context.Context, awaited func() bool) {
 	for paused := time.Duration(0); paused < maxGiveWay; paused += slowRead / 10 {
 		until := p.until.Load()
-		if until == nil || !p.clock.Now().Before(*until) || f.awaited() || p.clock.Sleep(ctx, slowRead/10) != nil {
+		if until == nil || !p.clock.Now().Before(*until) || awaited() || p.clock.Sleep(ctx, slowRead/10) != nil {
 			return
 		}
 	}
 }
 
-// timedBody is the body of a miss, which tells a priority when it is slow.
-type timedBody struct {
-	io.ReadCloser
+// timedReader reads the body of a miss, and tells a priority when it is slow.
+type timedReader struct {
+	io.Reader
 	priority *priority
 	waited   time.Duration
 }
 
-func (b *timedBody) Read(p []byte) (int, error) {
+func (b *timedReader) Read(p []byte) (int, error) {
 	before := b.priority.clock.Now()
-	n, err := b.ReadCloser.Read(p)
+	n, err := b.Reader.Read(p)
 	now := b.priority.clock.Now()
 	if took := now.Sub(before); took >= time.Millisecond { // less is the time of copying
 		if b.waited += took; b.waited >= slowRead {

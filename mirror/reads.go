@@ -34,7 +34,7 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 	switch route {
 	case ReadRemote:
 		bump(&m.counters.RemoteReads, 1)
-		return m.remote.Get(ctx, path, options)
+		return m.witness.Get(ctx, path, options)
 	case ReadObserve:
 		bump(&m.counters.RemoteReads, 1)
 		return m.getObserved(ctx, path, options)
@@ -50,12 +50,14 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 	}
 }
 
-// getLocal reads the local copy only.
+// getLocal reads the local copy only, unless the mirror itself has dropped it.
 func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := m.serve(ctx, path, options)
 	switch {
 	case err != nil:
 		return nil, m.fail(objectstore.OpGet, path, err)
+	case result == nil && options.Version == "" && (m.dropped.has(path) || m.local.Contains(path)):
+		return m.getThrough(ctx, path, options)
 	case result == nil:
 		bump(&m.counters.NotLocal, 1)
 		return nil, m.fail(objectstore.OpGet, path, &NotLocal{path})
@@ -144,6 +146,13 @@ func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, optio
 func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	for try := range maxReadTries {
 		result, err := m.serve(ctx, path, options)
+		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {
+			// The caller may know a newer version than the copy.
+			if err := m.confirm(ctx, path); err != nil {
+				return nil, err
+			}
+			result, err = m.serve(ctx, path, options)
+		}
 		switch {
 		case isLocalFailure(err):
 			return m.getAround(ctx, path, options, err)
@@ -157,7 +166,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 		case options.Head, m.local.Contains(path) && options.Version != "":
 			// Metadata is not worth a download, and a download would not bring another
 			// version.
-			return m.remote.Get(ctx, path, options)
+			return m.witness.Get(ctx, path, options)
 		}
 		if err := m.local.Room.Check(path); err != nil && !m.options.StreamMisses {
 			return m.getAround(ctx, path, options, err) // needs no slot for a download
@@ -166,18 +175,14 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 			bump(&m.counters.ReadThroughs, 1)
 		}
 		if m.options.StreamMisses {
-			result, err := m.getMiss(ctx, path, options)
-			if err == nil {
-				result.Body = &timedBody{ReadCloser: result.Body, priority: &m.downloads.priority}
-			}
-			return result, err
+			return m.getMiss(ctx, path, options)
 		}
 		if err := m.await(ctx, m.downloads.launch(path, demand{})); err != nil {
 			switch {
 			case isNotLocal(err):
-				return m.remote.Get(ctx, path, options) // not admitted
+				return m.witness.Get(ctx, path, options) // not admitted
 			case options.Version != "" && errors.Is(err, objectstore.ErrNotFound):
-				return m.remote.Get(ctx, path, options) // a deleted object may keep its versions
+				return m.witness.Get(ctx, path, options) // a deleted object may keep its versions
 			case isLocalFailure(err):
 				return m.getAround(ctx, path, options, err)
 			}
@@ -194,7 +199,7 @@ func (m *Mirror) getAround(ctx context.Context, path objectstore.Path, options *
 		level = slog.LevelDebug // the failure itself was already logged
 	}
 	m.logger.Log(ctx, level, "local read failed; falling back to the remote", "path", path, "error", cause)
-	return m.remote.Get(ctx, path, options)
+	return m.witness.Get(ctx, path, options)
 }
 
 // await waits for a flight, which may be nil, and leaves it when ctx ends.

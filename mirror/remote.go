@@ -47,7 +47,7 @@ func (m *Mirror) listOnce(ctx context.Context, options *objectstore.ListOptions,
 // head asks the remote for an object's metadata, and retries transient errors.
 func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path) (objectstore.ObjectMeta, error) {
 	for retries := 0; ; {
-		result, err := m.headOnce(ctx, path)
+		result, err := m.headOnce(ctx, path, objectstore.Extensions{})
 		if err == nil {
 			return result.Meta, nil
 		}
@@ -58,9 +58,9 @@ func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path
 }
 
 // headOnce is one attempt to get an object's metadata and attributes.
-func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
+func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions) (*objectstore.GetResult, error) {
 	call := watch(ctx, m.options.StallTimeout)
 	defer call.Stop()
-	result, err := m.remote.Get(call, path, &objectstore.GetOptions{Head: true})
+	result, err := m.remote.Get(call, path, &objectstore.GetOptions{Head: true, Extensions: extensions})
 	return result, explainStall(call, err)
 }

@@ -275,10 +275,9 @@ func justBefore(path objectstore.Path) string {
 	return stem
 }
 
-// differsFrom reports whether the copy's size or ETag shows it to be of another version.
+// differsFrom reports whether the copy is of another version.
 func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
-	e := x.entry
-	return e != nil && (e.Size != object.Size || e.ETag() != "" && object.ETag != "" && !e.IsOf(object.ETag))
+	return x.entry != nil && differs(x.entry.Meta(x.path), *object)
 }
 
 // renew refetches a copy that was listed as another version, and counts it in result. It

@@ -60,6 +60,17 @@ func (s *source) read(p []byte) (int, error) {
 	return n, explainStall(s.call, err)
 }
 
+// readToEnd is read, and finish with the last bytes. It closes a source that has ended well.
+func (s *source) readToEnd(p []byte) (n int, err error) {
+	if s.at < s.end {
+		n, err = s.read(p)
+	}
+	if err == nil {
+		err = s.finish()
+	}
+	return n, err
+}
+
 // finish checks, once everything was read, that the body ends there: it may
 // report that its bytes were wrong.
 func (s *source) finish() error {
@@ -89,7 +100,7 @@ func (s *source) close() {
 	}
 }
 
-// Read implements io.Reader for readAll.
+// Read implements io.Reader.
 func (s *source) Read(p []byte) (int, error) {
 	if err := s.call.Err(); err != nil {
 		return 0, explainStall(s.call, err) // a Body need not look at its context

@@ -47,6 +47,7 @@ type Gauges struct {
 	UploadBytes      int64 `json:"uploadBytes" metric:"upload_bytes" help:"Bytes of the parts of those uploads, which are not among those of local copies."`
 	ClaimedNames     int   `json:"claimedNames" metric:"claimed_names" help:"Local file names in use, by copies or copies in the making."`
 	Leftovers        int   `json:"leftovers" metric:"leftovers" help:"Local copies whose files could not be removed yet: they take space that is not counted."`
+	PartialCopies    int   `json:"partialCopies" metric:"partial_copies" help:"Temporary files with ranges that were read, which wait for the rest of their objects."`
 	Missing          int   `json:"missing" metric:"missing_objects" help:"Objects that are to be kept and are not local."`
 	Failing          int   `json:"failing" metric:"failing_objects" help:"Missing objects whose last download failed; they are tried again."`
 }
@@ -68,11 +69,12 @@ type Counters struct {
 	PrefetchFailures    int64 `json:"prefetchFailures" metric:"prefetch_failures_total" help:"Prefetches that failed."`
 	Evictions           int64 `json:"evictions" metric:"evictions_total" help:"Local copies evicted."`
 	EvictionsCanceled   int64 `json:"evictionsCanceled" metric:"evictions_canceled_total" help:"Evictions canceled by a later operation."`
-	Heals               int64 `json:"heals" metric:"heals_total" help:"Damaged blocks found and replaced by a refetch."`
-	HealFailures        int64 `json:"healFailures" metric:"heal_failures_total" help:"Damaged blocks that could not be replaced."`
+	Heals               int64 `json:"heals" metric:"heals_total" help:"Reads that met a damaged copy and went on in the remote."`
+	HealFailures        int64 `json:"healFailures" metric:"heal_failures_total" help:"Reads that met a damaged copy and failed."`
 	LocalErrors         int64 `json:"localErrors" metric:"local_errors_total" help:"Local I/O that failed."`
 	ScanRemoved         int64 `json:"scanRemoved" metric:"scan_removed_total" help:"Local copies that remote scans removed."`
 	ScanFailures        int64 `json:"scanFailures" metric:"scan_failures_total" help:"Remote scans that failed."`
+	StaleCopies         int64 `json:"staleCopies" metric:"stale_copies_total" help:"Local copies dropped because an answer showed that others had overwritten or deleted their objects."`
 	StaleEntriesDropped int64 `json:"staleEntriesDropped" metric:"stale_entries_dropped_total" help:"Local copies found missing or cut when read."`
 
 	// EvictionsCancelled equals EvictionsCanceled.

@@ -52,7 +52,7 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 		return ""
 	}
 	// One attempt: if the remote doesn't answer, the copy is dropped.
-	now, err := m.headOnce(ctx, path)
+	now, err := m.headOnce(ctx, path, objectstore.Extensions{})
 	if err != nil {
 		return ""
 	}
@@ -66,7 +66,7 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 	if e == nil || !e.IsOf(etag) {
 		return false
 	}
-	now, err := m.headOnce(ctx, path)
+	now, err := m.headOnce(ctx, path, objectstore.Extensions{})
 	return err != nil || !now.Attributes.Equal(*cmp.Or(e.Attributes, &objectstore.Attributes{}))
 }
 
@@ -86,16 +86,48 @@ func (m *Mirror) dropDoubtful(ctx context.Context, path objectstore.Path, err er
 // begin later don't see such a copy. When ctx ends it returns at once, and the
 // removal goes on.
 func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	if isRefusal(err) || m.ordering.settled(path, func() bool { return !m.local.Contains(path) }) {
+	if isRefusal(err) || !m.mayHaveCopy(path) {
 		return
 	}
 	etag := m.validETag(ctx, path, result, err)
 	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
-		// Reads must not find it while the removal waits for its turn.
-		m.local.Forget(path, e)
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
-	// A download may be under way that began before the write.
+	m.removeAllBut(ctx, path, etag)
+}
+
+// Invalidate tells the mirror of a request that went past it, may have changed the object at path,
+// and has ended with err. Unless err is a plain refusal, such as objectstore.ErrPermissionDenied,
+// no read that begins later gets the copy. When ctx ends it returns at once, and the removal goes on.
+func (m *Mirror) Invalidate(ctx context.Context, path objectstore.Path, err error) {
+	if isRefusal(err) || !m.gate.enter() {
+		return
+	}
+	defer m.gate.leave()
+	if m.mayHaveCopy(path) {
+		m.removeAllBut(ctx, path, "")
+	}
+	m.keeper.note(path)
+}
+
+// Deleted is [Mirror.Invalidate] for a request that is known to have deleted the object.
+func (m *Mirror) Deleted(ctx context.Context, path objectstore.Path) {
+	m.Invalidate(ctx, path, nil)
+	m.keeper.deleted(path)
+}
+
+// mayHaveCopy retires the draft of a path whose object has changed, and reports whether the path
+// has a copy, or an operation that may bring one.
+func (m *Mirror) mayHaveCopy(path objectstore.Path) bool {
+	m.drafts.retire(path)
+	return !m.ordering.settled(path, func() bool { return !m.local.Contains(path) })
+}
+
+// removeAllBut removes the copy of a path, unless it has an ETag, which may be empty.
+func (m *Mirror) removeAllBut(ctx context.Context, path objectstore.Path, etag string) {
+	// Reads must not find it while the removal waits for its turn.
+	m.evictions.forget(path, etag)
+	// An operation may be in line that began before the write.
 	done := make(chan struct{})
 	m.evictions.enqueue(path, &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }})
 	select {

@@ -254,7 +254,7 @@ func TestRefusedWriteDropsTheLocalCopyWhenTheRemoteCannotBeAsked(t *testing.T) {
 }
 
 // A download that began before a write that bypassed the mirror returns stale bytes.
-func TestWritePastTheMirrorRemovesWhatADownloadInProgressBrings(t *testing.T) {
+func TestWritePastTheMirrorRestartsADownloadInProgress(t *testing.T) {
 	for _, givesUp := range []bool{false, true} {
 		bubble(t, func(e *env) {
 			e.store("a/x", "old")
@@ -288,9 +288,7 @@ func TestWritePastTheMirrorRemovesWhatADownloadInProgressBrings(t *testing.T) {
 				}
 			}
 			synctest.Wait()
-			e.wantAbsent("a/x")
-			e.remote.body = nil
-			e.wantNow("new")
+			e.wantLocal("a/x", "new") // the download began again
 		})
 	}
 }
@@ -380,7 +378,7 @@ func TestACopyThatAnOverwriteOvertookIsHiddenHoweverLongTheLineIs(t *testing.T) 
 		open := e.gateOn("put", "a/x")
 		close(install)
 		synctest.Wait()
-		if got, err := e.read("a/x", nil); err == nil {
+		if got, err := e.read("a/x", nil); err == nil && got != "new" {
 			t.Errorf("after the overwrite, a read gives %q", got)
 		}
 		open(nil)

@@ -5,14 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 
-	"github.com/stardustdb/stardust/internal/crc"
-	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 const (
@@ -21,208 +16,106 @@ const (
 	segmentSize = 8 << 20
 	// copySize is how much of a body is held in memory at a time.
 	copySize = 256 << 10
-	// maxRanged is how often a download starts over because the object changed,
-	// before it stops using ranges; maxChanges, before it fails.
-	maxRanged  = 3
-	maxChanges = 10
-	// maxSameDamage is how often in a row the same wrong bytes may arrive. Then it is not
-	// the network that damages them.
-	maxSameDamage = 3
-	// detachedRetries is how often a detached download is retried before its first byte, and
-	// how often any is retried without progress before it counts as failing.
-	detachedRetries = 3
 )
-
-var errDamagedRemote = errors.New("the remote's object is damaged, and must be written again")
-
-// startOverError says that a download must begin again from the first byte.
-type startOverError struct {
-	cause   error
-	changed bool // the object changed, so there is nothing to wait for
-	// wrong are the block checksums of an object that arrived whole, and fails its CRC.
-	wrong []uint32
-}
-
-func (s *startOverError) Error() string { return "download must start over: " + s.cause.Error() }
-func (s *startOverError) Unwrap() error { return s.cause }
-
-// download downloads a flight's object into a temporary file and installs it. It
-// retries after transient errors, resumes after interruptions, and starts over when the
-// object changes meanwhile: the copy never mixes versions. A copy that does not have
-// the length or the checksum that the remote promised is never installed.
-func (d *downloader) download(ctx context.Context, f *flight) (e *local.Entry, err error) {
-	defer func() {
-		d.local.Room.Note(f.path, err)
-		d.noSpace(err, f.size.Load())
-	}()
-	s, err := d.local.Stage(ctx, f.path)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Discard()
-	defer func() {
-		if isLocalFailure(err) {
-			d.local.Tally.Errors.Add(1)
-		}
-	}()
-	changes, retries := 0, 0
-	var damage repeatedDamage
-	for {
-		md, err := d.attempt(ctx, f, s, changes < maxRanged, &retries)
-		if err == nil {
-			return s.Install(ctx, md)
-		}
-		if ctx.Err() == nil && !isLocalFailure(err) {
-			f.growing.fail(err)
-		}
-		var again *startOverError
-		switch {
-		case errors.Is(err, objectstore.ErrNotFound) && f.askAgain():
-		case !errors.As(err, &again):
-			return nil, err
-		case again.changed:
-			if f.received.Load() > 0 {
-				retries = 0
-			}
-			if changes++; changes > maxChanges {
-				return nil, fmt.Errorf("the object changed %d times during its download; mirrored paths must be written once: %w", changes, again.cause)
-			}
-		case damage.count(again.wrong) == maxSameDamage:
-			return nil, objectstore.NonRetryable(fmt.Errorf("%w: %w", errDamagedRemote, again.cause))
-		default:
-			if err := d.pause(ctx, f, &retries, again.cause); err != nil {
-				return nil, err
-			}
-		}
-		f.received.Store(0)
-		if err := s.W.Truncate(0); err != nil {
-			return nil, local.Fail("empty the temporary file", f.path, err)
-		}
-	}
-}
-
-// pause waits before the retry of a remote call that failed with err.
-func (d *downloader) pause(ctx context.Context, f *flight, retries *int, err error) error {
-	if *retries >= detachedRetries && ctx.Err() == nil {
-		if d.detach && f.size.Load() < 0 && !f.replaces() {
-			return err // nothing is lost, and nobody may be left to end it
-		}
-		d.keeper.failed(f.path, err)
-	}
-	delay, final := d.retry.delay(ctx, retries, err)
-	if final != nil {
-		return final
-	}
-	f.growing.halt(err)
-	if d.detach && f.slotted {
-		defer d.rest(ctx)()
-	}
-	if err := d.retry.clock.Sleep(ctx, delay); err != nil {
-		return err
-	}
-	f.retrying(*retries, err)
-	return nil
-}
-
-// extensions are those of a download's GETs. A retry decorator below would back off with the slot held.
-func (d *downloader) extensions() (e objectstore.Extensions) {
-	if d.detach {
-		e = objectstore.WithExtension(e, retry.Once{})
-	}
-	return e
-}
-
-// attempt downloads the object from its first byte.
-func (d *downloader) attempt(ctx context.Context, f *flight, s *local.Staged, ranged bool, retries *int) (local.Metadata, error) {
-	var result *objectstore.GetResult
-	var src source
-	for {
-		var err error
-		if result, err = src.open(ctx, d.remote, f.path, &objectstore.GetOptions{Extensions: d.extensions()}, d.stall); err == nil {
-			break
-		}
-		if err := d.pause(ctx, f, retries, err); err != nil {
-			return local.Metadata{}, err
-		}
-	}
-	size := result.Meta.Size
-	f.size.Store(size)
-	t := &transfer{
-		d: d, f: f, s: s, size: size, etag: result.Meta.ETag,
-		ranged: ranged && result.Meta.ETag != "" && !strings.HasPrefix(result.Meta.ETag, "W/"),
-		last:   segmentCount(size), sums: map[int64]segmentSums{},
-	}
-	if result.CRC != nil {
-		t.crc = crc.Kind(result.CRC.Algorithm)
-	}
-	if size < 0 || result.Start != 0 || result.End != size || result.Body == nil {
-		src.close()
-		return local.Metadata{}, fmt.Errorf("remote answered bytes %d to %d of %d for the whole object", result.Start, result.End, size)
-	}
-	if d.admit != nil && !d.admit(f.path, size) {
-		src.close()
-		return local.Metadata{}, &NotLocal{f.path}
-	}
-	f.growing.begin(s.W, result)
-	err := t.run(ctx, &src)
-	// A driver can check only an answer that has the whole object and is read to its end, and its
-	// error does not tell wrong bytes from a connection that broke just then.
-	if t.crc.Known() && (err != nil || !src.whole || src.at < size) && int64(len(t.sums)) == segmentCount(size) {
-		err = cmp.Or(t.check(result.CRC.Sum), err)
-	}
-	if err != nil {
-		return local.Metadata{}, err
-	}
-	return local.Metadata{
-		Size: size, Modified: result.Meta.LastModified, ETag: result.Meta.ETag, Version: result.Meta.Version,
-		Attributes: result.Attributes, Blocks: t.blocks(),
-	}, nil
-}
 
 // segmentCount returns how many segments an object has; an empty one has one.
 func segmentCount(size int64) int64 { return max(1, (size+segmentSize-1)/segmentSize) }
 
-// transfer is one attempt to download an object. The first GET's body is read
-// from the front; helpers, when slots are free, get segments from the back.
+// transfer is one attempt to complete a draft. One worker takes segments from the front; helpers,
+// when slots are free, take them from the back. Each skips the bytes that reads have brought.
 type transfer struct {
 	d      *downloader
 	f      *flight
-	s      *local.Staged
+	draft  *draft
 	size   int64
 	etag   string
-	ranged bool     // ranges under If-Match may be asked for
-	crc    crc.Kind // of the remote's checksum, if it has one
-	helped bool     // ranges were given to helpers; only the reader of the whole body uses it
+	ranged bool // ranges under If-Match may be asked for
+	// Only the front worker uses these.
+	sum    *wholeSum // with an MD5, of the bytes that have passed in order
+	helped bool      // segments were given to helpers
 
 	mu          sync.Mutex
-	first, last int64 // segments [first, last) are not taken
-	sums        map[int64]segmentSums
-	err         error // of a helper
+	first, last int64            // segments [first, last) are not taken
+	segmentCRCs map[int64]uint64 // of the remote's kind, where they were summed on the way
+	err         error            // of a helper
 }
 
-// segmentSums are the checksums of a segment: ours, by block, and the remote's kind.
-type segmentSums struct {
-	blocks []uint32
-	crc    uint64
-	// unsummed says that crc was left out, in the hope that the driver checks the whole object.
-	unsummed bool
+// worker is the GET with which one goroutine of a transfer feeds the draft. The zero value has none.
+type worker struct {
+	source
+	feed  *feed
+	front bool
 }
 
-// run copies all segments.
-func (t *transfer) run(ctx context.Context, src *source) error {
+func (w *worker) close() {
+	w.source.close()
+	w.feed.end()
+	w.feed = nil
+}
+
+func (d *downloader) newTransfer(f *flight, draft *draft, ranged bool) *transfer {
+	object, _ := draft.version()
+	f.size.Store(object.Size)
+	return &transfer{
+		d: d, f: f, draft: draft, size: object.Size, etag: object.ETag, ranged: ranged && isStrong(object.ETag),
+		sum: d.m.newWholeSum(draft), last: segmentCount(object.Size), segmentCRCs: map[int64]uint64{},
+	}
+}
+
+// segment returns the bytes of a segment.
+func (t *transfer) segment(number int64) span {
+	return span{number * segmentSize, min((number+1)*segmentSize, t.size)}
+}
+
+// run makes room for the object, completes the draft and checks it. If its bytes are wrong, it
+// spoils the draft.
+func (t *transfer) run(ctx context.Context, front *worker) error {
+	draft := t.draft
+	if !draft.room.growTo(t.size) {
+		return &NotLocal{t.f.path}
+	}
+	if err := draft.staged.Allocate(t.size); err != nil {
+		return err
+	}
+	err := t.copyAll(ctx, front)
+	if err == nil && !draft.await(ctx, 0, func() bool { return draft.complete() || draft.state != draftOpen }) {
+		err = ctx.Err() // a read's feed was writing the last bytes
+	}
+	draft.mu.Lock()
+	complete, mixed, verified, failure := draft.complete(), draft.fedByReads, draft.verified, draft.failure
+	draft.mu.Unlock()
+	// A driver can check only an answer that has the whole object and is read to its end, and its
+	// error does not tell wrong bytes from a connection that broke just then.
+	driverChecked := err == nil && front.whole && front.at == t.size && !mixed
+	switch {
+	case !complete:
+		return cmp.Or(err, failure)
+	case verified && err == nil:
+	case t.sum.crc.Known() && !driverChecked:
+		err = cmp.Or(t.checkCRC(mixed), err)
+	case t.sum.md5 != nil && err == nil:
+		err = t.checkMD5(ctx, mixed)
+	}
+	if _, wrong := errors.AsType[*startOverError](err); wrong {
+		draft.spoil(err)
+	}
+	return err
+}
+
+// copyAll copies all segments.
+func (t *transfer) copyAll(ctx context.Context, front *worker) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var helpers sync.WaitGroup
-	err := t.work(ctx, src, t.front, func() {
-		for t.ranged && t.left() > 1 && !t.f.growing.followed() && t.d.lend() {
+	front.front = true
+	err := t.work(ctx, front, t.front, func() {
+		for t.ranged && t.left() > 1 && !t.draft.isRead() && t.d.lend() {
 			t.helped = true
 			helpers.Go(func() {
 				defer t.d.giveBack()
-				if err := t.work(ctx, &source{}, t.back, func() {}); err != nil {
+				if err := t.work(ctx, &worker{}, t.back, func() {}); err != nil {
 					t.mu.Lock()
-					if t.err == nil {
-						t.err = err
-					}
+					t.err = cmp.Or(t.err, err)
 					t.mu.Unlock()
 					cancel()
 				}
@@ -241,8 +134,8 @@ func (t *transfer) run(ctx context.Context, src *source) error {
 }
 
 // work copies the segments that take returns.
-func (t *transfer) work(ctx context.Context, src *source, take func() (int64, bool), before func()) error {
-	defer src.close()
+func (t *transfer) work(ctx context.Context, w *worker, take func() (int64, bool), before func()) error {
+	defer w.close()
 	buffer := t.d.buffer()
 	defer t.d.buffers.Put(buffer)
 	for {
@@ -251,7 +144,7 @@ func (t *transfer) work(ctx context.Context, src *source, take func() (int64, bo
 			return nil
 		}
 		before()
-		if err := t.copy(ctx, segment, src, *buffer); err != nil {
+		if err := t.copySegment(ctx, segment, w, *buffer); err != nil {
 			return err
 		}
 	}
@@ -279,7 +172,7 @@ func (t *transfer) front() (int64, bool) {
 // back takes the last segment left, unless another flight waits for the slot or a read
 // for the front.
 func (t *transfer) back() (int64, bool) {
-	if t.d.wanted() || t.f.growing.followed() {
+	if t.d.wanted() || t.draft.isRead() {
 		return 0, false
 	}
 	t.mu.Lock()
@@ -297,121 +190,190 @@ func (t *transfer) left() int64 {
 	return t.last - t.first
 }
 
-// copy copies one segment, from src if it is at the right place, otherwise by ranged
-// GETs, resuming after interruptions.
-func (t *transfer) copy(ctx context.Context, segment int64, src *source, buffer []byte) error {
-	begin := segment * segmentSize
-	at, end := begin, min(begin+segmentSize, t.size)
-	var sums local.BlockSummer
-	var sum uint64
-	unsummed := src.whole && src.at == begin && !t.helped
+// copySegment copies what the draft lacks of one segment.
+func (t *transfer) copySegment(ctx context.Context, segment int64, w *worker, buffer []byte) error {
+	bytes := t.segment(segment)
+	for at := bytes.from; ; {
+		gap := t.nextGap(ctx, w, span{at, bytes.to})
+		if gap.from == gap.to && (t.size > 0 || w.body == nil) {
+			return nil
+		}
+		// The CRC is left out where the driver will probably check the whole object.
+		summed := gap == bytes && !(w.whole && w.at == bytes.from && !t.helped)
+		sum, err := t.copyGap(ctx, gap, w, buffer, summed)
+		if err != nil {
+			return err
+		}
+		if summed {
+			t.mu.Lock()
+			t.segmentCRCs[segment] = sum
+			t.mu.Unlock()
+		}
+		if gap.to == bytes.to {
+			return nil
+		}
+		at = gap.to
+	}
+}
+
+// nextGap returns the first of the wanted bytes that the worker must bring. Where the feed of a read
+// is about to bring them, it hurries that feed and waits for it instead.
+func (t *transfer) nextGap(ctx context.Context, w *worker, wanted span) span {
+	if !t.ranged {
+		return wanted
+	}
+	d := t.draft
+	ofRead := func(f *feed) bool { return f.cancel != nil }
+	var followed *feed
+	follow := func(f *feed) {
+		if f != nil {
+			f.hurried++
+		}
+		if followed != nil {
+			followed.hurried--
+			followed.stopIfUnfollowed()
+		}
+		followed = f
+	}
+	for {
+		var gap span
+		d.change(func() {
+			gap = d.unfed(wanted, ofRead)
+			if gap.from == gap.to || ctx.Err() != nil || d.state != draftOpen {
+				follow(nil)
+			} else {
+				follow(d.feedNear(gap.from, segmentSize, ofRead))
+			}
+		})
+		if followed != nil || gap.from != wanted.from {
+			w.close() // its bytes have come another way
+		}
+		if followed == nil {
+			return gap
+		}
+		followed.awaitProgress(ctx, gap.from, false)
+	}
+}
+
+// copyGap copies some bytes, from the worker's GET if that is at the right place, otherwise by
+// ranged GETs, resuming after interruptions. With summed, it returns their CRC.
+func (t *transfer) copyGap(ctx context.Context, gap span, w *worker, buffer []byte, summed bool) (sum uint64, _ error) {
+	at := gap.from
 	retries, disownments := 0, 0
 	for {
-		err := t.reach(ctx, src, at, end)
-		for err == nil && at < end {
+		err := t.reach(ctx, w, span{at, gap.to})
+		for err == nil && at < gap.to {
 			var received []byte
-			received, err = t.receive(ctx, src, buffer[:min(copySize-at%copySize, end-at)])
-			// Whole blocks are cheaper to write than what the network happens to bring, and small
-			// enough to stay in the core's cache between the sums and the write.
-			for p := range slices.Chunk(received, local.BlockSize) {
-				sums.Write(p)
-				if !unsummed {
-					sum = t.crc.Update(sum, p)
-				}
-				if err := t.s.Write(p, at); err != nil {
-					return err
-				}
-				t.f.growing.wrote(at, at+int64(len(p)))
-				at += int64(len(p))
+			received, err = t.receive(ctx, w, buffer[:min(copySize-at%copySize, gap.to-at)])
+			if summed {
+				sum = t.sum.crc.Update(sum, received)
+			}
+			if w.front && t.sum.md5 != nil && t.sum.length == at {
+				t.sum.write(received)
+			}
+			if err := w.feed.write(received); err != nil {
+				return 0, err
+			}
+			at += int64(len(received))
+			if len(received) > 0 {
 				retries = 0
 			}
 		}
 		if err == nil {
-			err = src.finish()
-		}
-		if at == end {
-			t.mu.Lock()
-			t.sums[segment] = segmentSums{sums.Sum(), sum, unsummed}
-			t.mu.Unlock()
+			err = w.finish()
 		}
 		if err == nil {
-			return nil
-		}
-		src.close()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if at == end { // the source says that its bytes were wrong
-			if src.whole && at == t.size {
-				// Ranges would bring the same bytes, without a checksum.
-				return &startOverError{cause: err}
+			if w.body == nil {
+				w.close()
 			}
-			t.f.growing.reset(begin)
-			at, sums, sum = begin, local.BlockSummer{}, 0
+			return sum, nil
+		}
+		if at == gap.to && ctx.Err() == nil { // the source says that its bytes were wrong
+			if err := t.disown(w, gap, err); err != nil {
+				return 0, err
+			}
+			at, sum = gap.from, 0
 			// So they don't count as progress.
 			retries, disownments = disownments, disownments+1
 		}
+		w.feed.broke(ctx, err)
+		w.close()
 		var again *startOverError
 		switch {
-		case errors.As(err, &again):
-			return err
+		case ctx.Err() != nil:
+			return 0, ctx.Err()
+		case errors.As(err, &again), errors.Is(err, errReplaced):
+			return 0, err
 		case isChanged(err):
-			return &startOverError{cause: err, changed: true}
+			return 0, &startOverError{cause: err, changed: true}
 		case !t.ranged:
-			return &startOverError{cause: err}
+			return 0, &startOverError{cause: err}
 		}
 		if err := t.d.pause(ctx, t.f, &retries, err); err != nil {
-			return err
+			return 0, err
 		}
 	}
 }
 
-// receive fills the buffer from src, and returns the part that it filled before an error. For
-// a read that follows, it returns what has come.
-func (t *transfer) receive(ctx context.Context, src *source, buffer []byte) (_ []byte, err error) {
-	have := 0
-	for have < len(buffer) && err == nil {
-		t.d.priority.giveWay(ctx, t.f)
-		if err = ctx.Err(); err != nil {
-			break // a Body need not look at its context
-		}
-		var n int
-		n, err = src.read(buffer[have:])
-		have += n
-		t.f.received.Add(int64(n))
-		bump(&t.d.stats.DownloadedBytes, int64(n))
-		if have > 0 && t.f.growing.followed() {
-			break
-		}
+// disown takes back the bytes of a GET that failed after its last one. It returns an error if the
+// download must start over for that.
+func (t *transfer) disown(w *worker, gap span, cause error) error {
+	// Ranges of a whole object would bring the same bytes, without a checksum.
+	if w.whole && gap.to == t.size || !t.draft.takeBack(gap) {
+		t.draft.spoil(cause)
+		return &startOverError{cause: cause}
 	}
-	return buffer[:have], err
-}
-
-// reach moves src to the offset at.
-func (t *transfer) reach(ctx context.Context, src *source, at, end int64) error {
-	if src.body != nil && src.at == at {
-		return nil
-	}
-	src.close()
-	result, err := src.open(ctx, t.d.remote, t.f.path, &objectstore.GetOptions{
-		Range: objectstore.Bounded(at, end), IfMatch: t.etag, Extensions: t.d.extensions(),
-	}, t.d.stall)
-	if err != nil {
-		return err
-	}
-	if result.Body == nil || result.Start != at || result.End != end || result.Meta.Size != t.size || result.Meta.ETag != t.etag {
-		src.close()
-		return &startOverError{changed: true, cause: fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
-			result.Start, result.End, result.Meta.Size, result.Meta.ETag, at, end, t.size, t.etag)}
+	if w.front && t.sum.md5 != nil {
+		t.sum.md5.Reset()
+		t.sum.length = 0
 	}
 	return nil
 }
 
-// blocks returns the block checksums of the whole object.
-func (t *transfer) blocks() []uint32 {
-	blocks := make([]uint32, 0, local.BlockCount(t.size))
-	for segment := range segmentCount(t.size) {
-		blocks = append(blocks, t.sums[segment].blocks...)
+// receive fills the buffer from the worker's GET, and returns the part that it filled before an
+// error. While the draft is read, it returns what has come.
+func (t *transfer) receive(ctx context.Context, w *worker, buffer []byte) (_ []byte, err error) {
+	have := 0
+	for have < len(buffer) && err == nil {
+		read := t.draft.isRead()
+		if have > 0 && read {
+			break
+		}
+		if !read {
+			t.d.priority.giveWay(ctx, func() bool { return t.f.awaited() || t.draft.isRead() })
+		}
+		err = ctx.Err() // a Body need not look at its context
+		if !read && t.draft.holds(func() bool { return t.draft.retired }) {
+			err = cmp.Or(err, errReplaced)
+		}
+		if err != nil {
+			break
+		}
+		var n int
+		n, err = w.read(buffer[have:])
+		have += n
+		t.f.received.Add(int64(n))
+		bump(&t.d.stats.DownloadedBytes, int64(n))
 	}
-	return blocks
+	return buffer[:have], err
+}
+
+// reach gives the worker a GET that stands at the first of some bytes.
+func (t *transfer) reach(ctx context.Context, w *worker, bytes span) error {
+	if w.body != nil && w.at == bytes.from {
+		return nil
+	}
+	w.close()
+	t.draft.change(func() { w.feed = t.draft.addFeed(bytes) })
+	result, err := w.open(ctx, t.d.remote, t.f.path, &objectstore.GetOptions{
+		Range: objectstore.Bounded(bytes.from, bytes.to), IfMatch: t.etag, Extensions: t.d.extensions(),
+	}, t.d.stall)
+	if err != nil {
+		return err
+	}
+	if result.Body == nil || result.Start != bytes.from || result.End != bytes.to || result.Meta.Size != t.size || result.Meta.ETag != t.etag {
+		return &startOverError{changed: true, cause: fmt.Errorf("remote answered bytes %d to %d of %d with ETag %q for %d to %d of %d with ETag %q",
+			result.Start, result.End, result.Meta.Size, result.Meta.ETag, bytes.from, bytes.to, t.size, t.etag)}
+	}
+	return nil
 }

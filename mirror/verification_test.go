@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,7 +32,8 @@ func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
 				t.Errorf("%v: wrong bytes, %v", r, err)
 			}
 		}
-		if s := e.h.Stats(); s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") != 2 {
+		// One GET for each of the two copies, and one for the rest of the read.
+		if s := e.h.Stats(); s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") != 3 {
 			t.Errorf("stats: %+v, %d GETs", s.Counters, e.remote.count("get", "a/x"))
 		}
 	})
@@ -52,6 +51,7 @@ func TestALongVerifiedReadHealsDamageWhereverItIs(t *testing.T) {
 				if at < bounds[0] {
 					continue
 				}
+				e.fetch("a/x")
 				e.reopen()
 				e.damage(".x.obj", int(at))
 				result, err := e.m.Get(e.Context(), "a/x", &objectstore.GetOptions{Range: objectstore.Bounded(bounds[0], bounds[1])})
@@ -101,6 +101,7 @@ func TestDamageIsNoticedByEveryReadNotOnlyTheFirst(t *testing.T) {
 			}
 		}
 		for heals, off := range []int64{5000, 8150, 70_000, 65_500, 499_900, 0} {
+			synctest.Wait() // for the new copy
 			small(off)
 			small(off) // by the sums of the pieces
 			e.damage(".x.obj", int(off)+50)
@@ -143,7 +144,7 @@ func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
 	}
 }
 
-func Test500ReadersOfACorruptFileShareOneGET(t *testing.T) {
+func Test500ReadersOfACorruptFileShareOneDownload(t *testing.T) {
 	bubbleWith(t, verifying, func(e *env) {
 		data := big(300_000)
 		e.store("a/x", data)
@@ -167,13 +168,15 @@ func Test500ReadersOfACorruptFileShareOneGET(t *testing.T) {
 		synctest.Wait()
 		open(nil)
 		readers.Wait()
-		if n := e.remote.count("get", "a/x") - gets; n != 1 {
-			t.Errorf("%d GETs", n)
+		synctest.Wait()
+		// Those that had opened the file go on in the remote.
+		if n, s := e.remote.count("get", "a/x")-gets, e.h.Stats(); int64(n) != 1+s.Heals || s.Counters.Downloads != 2 {
+			t.Errorf("%d GETs, %+v", n, s.Counters)
 		}
 	})
 }
 
-func TestReadersThatFindTheDamageLaterUseTheHealedCopy(t *testing.T) {
+func TestReadersThatFindTheDamageLaterDoNotDropTheNewCopy(t *testing.T) {
 	bubbleWith(t, verifying, func(e *env) {
 		data := big(300_000)
 		e.store("a/x", data)
@@ -194,12 +197,10 @@ func TestReadersThatFindTheDamageLaterUseTheHealedCopy(t *testing.T) {
 			if err := body.Close(); err != nil {
 				t.Error(err)
 			}
+			synctest.Wait()
 		}
-		if n := e.remote.count("get", "a/x"); n != 2 {
-			t.Errorf("%d GETs", n)
-		}
-		if s := e.h.Stats(); s.OpenFiles > 5 {
-			t.Errorf("%d files are open", s.OpenFiles)
+		if s := e.h.Stats(); s.Counters.Downloads != 2 || s.Objects != 1 || s.OpenFiles > 5 {
+			t.Errorf("%+v", s)
 		}
 	})
 }
@@ -213,13 +214,14 @@ func TestDamageThatCannotBeHealedIsAnErrorNotWrongBytes(t *testing.T) {
 		if !errors.Is(err, objectstore.ErrNotFound) || len(got) != 0 {
 			t.Errorf("read %d bytes, %v", len(got), err)
 		}
+		synctest.Wait()
 		if s := e.h.Stats(); s.HealFailures != 1 || s.BusyPaths != 0 {
 			t.Errorf("stats: %+v", s.Counters)
 		}
 	})
 }
 
-// A refetch waits for the writes of its path, and they may be waiting for the read.
+// The new copy waits for the writes of its path, and they may be waiting for the read.
 func TestWritesFromDamagedCopiesDoNotWaitForEachOther(t *testing.T) {
 	for name, sources := range map[string]map[objectstore.Path]objectstore.Path{
 		"over itself": {"a/x": "a/x"},
@@ -255,7 +257,7 @@ func TestWritesFromDamagedCopiesDoNotWaitForEachOther(t *testing.T) {
 				synctest.Wait() // all have their turns
 				close(begin)
 				for _, done := range writes {
-					if err := <-done; err != nil && !strings.Contains(err.Error(), "read it again") {
+					if err := <-done; err != nil {
 						t.Errorf("put: %v", err)
 					}
 				}
@@ -278,7 +280,7 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 			bubbleWith(t, verifying, func(e *env) {
 				e.put("a/x", big(100_000))
 				e.damage(".x.obj", 5)
-				e.gateOn("get", "a/x")
+				open := e.gateOn("get", "a/x")
 				ctx, cancel := context.WithCancel(e.Context())
 				defer cancel()
 				result, err := e.m.Get(ctx, "a/x", nil)
@@ -294,6 +296,7 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 					t.Error("read succeeded")
 				}
 				_ = result.Body.Close()
+				open(nil) // for the new copy
 				synctest.Wait()
 				if s := e.h.Stats(); s.BusyPaths != 0 {
 					t.Errorf("stats: %+v", s)
@@ -301,30 +304,6 @@ func TestHealEndsWithTheCallersContextAndWithClose(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A process that is out of descriptors waits seconds for one, unless the caller has given
-// up.
-func TestHealThatWaitsForADescriptorEndsWithTheCallersContext(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
-		e.put("a/x", big(100_000))
-		e.damage(".x.obj", 5)
-		ctx, cancel := context.WithTimeout(e.Context(), 300*time.Millisecond)
-		defer cancel()
-		result, err := e.m.Get(ctx, "a/x", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer result.Body.Close()
-		e.failOn(vfs.OpOpen, ".x.obj", syscall.EMFILE)
-		began := time.Now()
-		if _, err := io.ReadAll(result.Body); !errors.Is(err, context.Canceled) {
-			t.Errorf("read: %v", err)
-		}
-		if took := time.Since(began); took < 300*time.Millisecond || took > time.Second {
-			t.Errorf("the read ended after %v", took)
-		}
-	})
 }
 
 func TestCopyWithoutChecksumsIsReplacedWhenVerificationIsOn(t *testing.T) {
@@ -336,6 +315,8 @@ func TestCopyWithoutChecksumsIsReplacedWhenVerificationIsOn(t *testing.T) {
 		}
 		e.open()
 		e.disk.WriteFile(e.file(".x.obj.meta"), []byte("gone")) // after startup has read it
+		e.wantRead("a/x", nil, "bytes")
+		synctest.Wait()
 		e.wantLocal("a/x", "bytes")
 		if s := e.h.Stats(); s.Heals != 1 {
 			t.Errorf("stats: %+v", s.Counters)

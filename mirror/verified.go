@@ -4,32 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxHeals is how often one read replaces its local copy before it gives up: a
-// disk that damages what was just written can't be helped.
-const maxHeals = 3
+var errClosedBody = errors.New("body is closed")
 
-// verifiedReader reads an open file and checks every block that it touches. A
-// damaged copy is replaced by a refetch, which all who find the damage share,
-// and the read continues in the new copy.
+// verifiedReader reads an open file and checks every block that it touches. Damage is a miss: the
+// copy is dropped, and the read goes on in the remote.
 type verifiedReader struct {
 	m    *Mirror
+	ctx  context.Context //nolint:containedctx // that of the Get whose body this is
 	path objectstore.Path
-	// ended says that the caller of Get gave up, which ends a refetch; the context
-	// itself is not kept.
-	ended <-chan struct{}
-	size  int64
-	etag  string
+	end  int64 // of the read
 
-	mu      sync.RWMutex // h is replaced with it locked
-	h       *local.OpenFile
-	gone    bool          // closed
-	closing chan struct{} // closed by close; made by the first refetch
+	mu     sync.RWMutex
+	h      *local.OpenFile // nil after damage, and after close
+	rest   *damagedRest    // nil before damage
+	closed bool
 }
 
 // verifiedBody is a body over a verifiedReader, in one allocation.
@@ -39,9 +34,7 @@ type verifiedBody struct {
 }
 
 func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, h *local.OpenFile, start, end int64) *objectstore.GetResult {
-	b := &verifiedBody{reader: verifiedReader{
-		m: m, path: path, ended: ctx.Done(), size: h.Entry.Size, etag: h.Entry.ETag(), h: h,
-	}}
+	b := &verifiedBody{reader: verifiedReader{m: m, ctx: ctx, path: path, end: end, h: h}}
 	b.body.reader, b.start, b.size = &b.reader, start, end-start
 	describe(&b.result, path, h.Entry, start, end)
 	b.result.Body = b
@@ -49,155 +42,142 @@ func (m *Mirror) openVerified(ctx context.Context, path objectstore.Path, h *loc
 }
 
 func (r *verifiedReader) readAt(p []byte, off int64) error {
+	var damage error
+	r.mu.RLock()
+	h := r.h
+	if h != nil {
+		damage = r.m.readCopy(h, p, off)
+	}
+	r.mu.RUnlock()
+	if h != nil && damage == nil {
+		return nil
+	}
+	rest := r.leaveCopy(damage)
+	if rest == nil {
+		return r.m.fail("read", r.path, errClosedBody)
+	}
+	if err := rest.readAt(p, off); err != nil {
+		bump(&r.m.counters.HealFailures, 1)
+		return r.m.fail("read", r.path, fmt.Errorf("the local copy is damaged, and the remote cannot take its place: %w", err))
+	}
+	if h != nil {
+		bump(&r.m.counters.Heals, 1)
+	}
+	return nil
+}
+
+// leaveCopy drops the damaged copy, once, and returns what is read in its place. It returns nil
+// if the body is closed.
+func (r *verifiedReader) leaveCopy(damage error) *damagedRest {
+	r.mu.Lock()
+	h := r.h
+	r.h = nil
+	if h != nil {
+		ctx, cancel := context.WithCancel(r.ctx)
+		r.rest = &damagedRest{ctx: ctx, cancel: cancel, busy: make(chan struct{}, 1), remote: remoteReader{
+			m: r.m, object: h.Entry.Meta(r.path), end: r.end, stall: r.m.options.StallTimeout,
+			cause: local.Fail("read the local copy", r.path, damage),
+		}}
+	}
+	rest, closed := r.rest, r.closed
+	r.mu.Unlock()
+	if h != nil {
+		_ = r.m.local.Files.Discard(h) // first, since an open file keeps its space
+		r.m.dropDamaged(r.path, h.Entry, damage)
+	}
+	if closed {
+		return nil
+	}
+	return rest
+}
+
+func (r *verifiedReader) close() error {
+	r.mu.Lock()
+	h, rest := r.h, r.rest
+	r.h, r.closed = nil, true
+	r.mu.Unlock()
+	if rest != nil {
+		rest.close()
+	}
+	if h == nil {
+		return nil
+	}
+	return r.m.local.Files.Release(h)
+}
+
+// damagedRest reads the remote in place of a damaged copy. Its caller's Get has succeeded, so
+// nobody else would repeat a call that fails.
+type damagedRest struct {
+	ctx    context.Context //nolint:containedctx // that of the Get whose body this is
+	cancel context.CancelFunc
+	busy   chan struct{} // has an element while remote is in use
+	remote remoteReader
+}
+
+func (r *damagedRest) readAt(p []byte, off int64) error {
+	r.busy <- struct{}{}
+	defer func() { <-r.busy }()
+	for retries := 0; len(p) > 0; {
+		if err := r.ctx.Err(); err != nil {
+			return err
+		}
+		n, err := r.remote.read(r.ctx, p, off)
+		p, off = p[n:], off+int64(n)
+		switch {
+		case n > 0:
+			retries = 0
+		case errors.Is(err, errReplaced):
+			return err
+		case err != nil:
+			if err := r.remote.m.retry.wait(r.ctx, &retries, err); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *damagedRest) close() {
+	r.cancel()
+	r.busy <- struct{}{}
+	defer func() { <-r.busy }()
+	r.remote.close()
+}
+
+// readCopy fills p from an open copy, and checks it with Options.Verify. An error means that the
+// copy is damaged.
+func (m *Mirror) readCopy(h *local.OpenFile, p []byte, off int64) error {
+	if !m.options.Verify {
+		n, err := h.File.ReadAt(p, off)
+		switch {
+		case n == len(p):
+			return nil
+		case err == io.EOF:
+			return fmt.Errorf("the file ends at byte %d, the object has %d: %w", off+int64(n), h.Entry.Size, io.ErrUnexpectedEOF)
+		}
+		return err
+	}
 	for len(p) > 0 {
 		block := off / local.BlockSize
 		from := off - block*local.BlockSize
+		var n int64
 		if from == 0 && len(p) > local.BlockSize {
-			good, err := r.readWhole(p[:len(p)-len(p)%local.BlockSize], block)
-			if err != nil {
-				return r.m.fail("read", r.path, err)
-			}
-			if p, off = p[good:], off+good; good > 0 {
-				continue
-			}
+			n = m.local.Files.ReadWhole(h, p[:len(p)-len(p)%local.BlockSize], block)
 		}
-		n := min(int64(len(p)), local.BlockSize-from)
-		if err := r.readBlock(p[:n], block, from); err != nil {
-			return r.m.fail("read", r.path, err)
+		if n == 0 {
+			n = min(int64(len(p)), local.BlockSize-from)
+			if err := m.local.Files.ReadChecked(h, p[:n], block, from); err != nil {
+				return err
+			}
 		}
 		p, off = p[n:], off+n
 	}
 	return nil
 }
 
-// readWhole fills p with whole blocks, as many as are good, which may be none.
-func (r *verifiedReader) readWhole(p []byte, block int64) (good int64, err error) {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	if r.gone {
-		return 0, errClosedBody
+// dropDamaged drops a copy that could not be read.
+func (m *Mirror) dropDamaged(path objectstore.Path, e *local.Entry, damage error) {
+	if m.drop(path, e) {
+		m.logger.Warn("local copy is damaged; dropping it", "path", path, "error", damage)
 	}
-	return r.m.local.Files.ReadWhole(r.h, p, block), nil
-}
-
-// readBlock fills p from a block, beginning at its byte from.
-func (r *verifiedReader) readBlock(p []byte, block, from int64) error {
-	for heals := 0; ; heals++ {
-		r.mu.RLock()
-		h := r.h
-		if r.gone {
-			r.mu.RUnlock()
-			return errClosedBody
-		}
-		damage := r.m.local.Files.ReadChecked(h, p, block, from)
-		r.mu.RUnlock()
-		if damage == nil {
-			return nil
-		}
-		if heals >= maxHeals {
-			bump(&r.m.counters.HealFailures, 1)
-			return local.Fail("read the local copy", r.path, damage)
-		}
-		r.m.logger.Warn("local copy is damaged", "path", r.path, "block", block, "error", damage)
-		if err := r.heal(h); err != nil {
-			bump(&r.m.counters.HealFailures, 1)
-			return fmt.Errorf("a damaged local copy can't be replaced: %w", err)
-		}
-		bump(&r.m.counters.Heals, 1)
-	}
-}
-
-var (
-	errClosedBody   = errors.New("body is closed")
-	errBeingWritten = errors.New("the object is being written; read it again when that has ended")
-)
-
-// heal downloads a good copy and reads from that instead of the damaged one.
-func (r *verifiedReader) heal(damaged *local.OpenFile) error {
-	r.mu.RLock()
-	replaced := r.h != damaged
-	r.mu.RUnlock()
-	if replaced {
-		return nil // another ReadAt of this body did it
-	}
-	if err := r.refetch(damaged.Entry); err != nil {
-		return err
-	}
-	h, err := r.m.local.Open(untilEnded{context.Background(), r.ended}, r.path, r.m.local.Index.Get(r.path))
-	switch {
-	case err != nil:
-		return err
-	case h == nil:
-		return &NotLocal{Path: r.path}
-	case h.Entry.Size != r.size || h.Entry.ETag() != r.etag:
-		return errors.Join(fmt.Errorf("the object changed: ETag %q, not %q", h.Entry.ETag(), r.etag), r.m.local.Files.Release(h))
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.gone || r.h != damaged {
-		return r.m.local.Files.Release(h)
-	}
-	r.h = h
-	return r.m.local.Files.Discard(damaged)
-}
-
-// refetch downloads the object again, unless another reader of the damaged copy
-// has replaced it already.
-func (r *verifiedReader) refetch(damaged *local.Entry) error {
-	// The download would come after the write, whose body may be this very read.
-	if r.m.ordering.writing(r.path) {
-		r.m.downloads.launch(r.path, demand{stale: damaged, background: true, prefetch: true})
-		return errBeingWritten
-	}
-	f := r.m.downloads.launch(r.path, demand{stale: damaged})
-	if f == nil {
-		return nil
-	}
-	r.mu.Lock()
-	if r.closing == nil {
-		r.closing = make(chan struct{})
-	}
-	closing, gone := r.closing, r.gone
-	r.mu.Unlock()
-	if gone {
-		f.leave(nil, r.m.ordering.cancel)
-		return errClosedBody
-	}
-	select {
-	case <-f.done:
-		return f.err
-	case <-r.ended:
-		f.leave(nil, r.m.ordering.cancel)
-		return context.Canceled
-	case <-closing:
-		f.leave(nil, r.m.ordering.cancel)
-		return errClosedBody
-	}
-}
-
-// untilEnded is a context that ends when the caller of Get gives up.
-type untilEnded struct {
-	context.Context //nolint:containedctx // Background, for what a context has beside its end
-	ended           <-chan struct{}
-}
-
-func (u untilEnded) Done() <-chan struct{} { return u.ended }
-
-func (u untilEnded) Err() error {
-	select {
-	case <-u.ended:
-		return context.Canceled
-	default:
-		return nil
-	}
-}
-
-func (r *verifiedReader) close() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.gone = true
-	if r.closing != nil {
-		close(r.closing)
-	}
-	return r.m.local.Files.Release(r.h)
 }

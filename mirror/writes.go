@@ -73,6 +73,11 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	defer release()
+	room := reservation{m: m}
+	defer room.release()
+	if !room.growTo(body.Size()) {
+		return m.putWithoutCopy(ctx, path, body, options)
+	}
 	s, err := m.local.Stage(ctx, path)
 	if err != nil && !isLocalFailure(err) {
 		return nil, m.fail(objectstore.OpPut, path, err)
@@ -91,29 +96,50 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		m.dropDoubtful(ctx, path, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	md := local.Metadata{
-		Size: body.Size(), Modified: m.options.Clock.Now(), ETag: result.ETag, Version: result.Version,
-		Attributes: options.Attributes, Blocks: tee.sums.Sum(),
-	}
-	if err := m.finishWrite(ctx, objectstore.OpPut, path, s, md, tee.err); err != nil {
+	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes, Blocks: tee.sums.Sum()}
+	m.describeWritten(ctx, path, &md, result, result.MoreHeaders)
+	if err := m.finishWrite(ctx, objectstore.OpPut, path, s, md, result, tee.err); err != nil {
 		return nil, err
 	}
 	return result, nil
 }
 
+// putWithoutCopy writes an object that the policy has no room for. The path's turn is held.
+func (m *Mirror) putWithoutCopy(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	result, err := m.remote.Put(ctx, path, body, options)
+	if err != nil {
+		m.dropDoubtful(ctx, path, err)
+		return nil, m.fail(objectstore.OpPut, path, err)
+	}
+	m.dropStale(path)
+	return result, nil
+}
+
+// describeWritten adds to the metadata of a copy what the remote has answered to its write. With
+// ask it makes a HEAD too, since the remote knows more of the object than it has said.
+func (m *Mirror) describeWritten(ctx context.Context, path objectstore.Path, md *local.Metadata, result *objectstore.PutResult, ask bool) {
+	md.Modified, md.ETag, md.Version, md.Headers = m.options.Clock.Now(), result.ETag, result.Version, result.Headers
+	if !ask {
+		return
+	}
+	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))
+	if err == nil && now.Meta.ETag == result.ETag && (now.Meta.Version == result.Version || now.Meta.Version == "" || result.Version == "") {
+		md.Modified, md.Attributes, md.Headers = now.Meta.LastModified, now.Attributes, now.Headers
+	}
+}
+
 // finishWrite installs the local copy of a write that the remote has, unless
 // the copy failed already. The path's turn is held.
-func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Path, s *local.Staged, md local.Metadata, failed error) error {
+func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Path, s *local.Staged, md local.Metadata, result *objectstore.PutResult, failed error) error {
 	if failed == nil {
 		// Giving up now would leave the write half done.
 		_, failed = s.Install(context.WithoutCancel(ctx), md)
 	}
-	m.local.Room.Note(path, failed)
+	m.noteOutcome(path, md.Size, failed)
 	if failed != nil {
 		m.dropStale(path)
-		m.noSpace(failed, md.Size)
 		m.keeper.failed(path, failed)
-		return m.committed(op, path, &objectstore.PutResult{ETag: md.ETag, Version: md.Version}, failed)
+		return m.committed(op, path, result, failed)
 	}
 	bump(&m.counters.MirrorWrites, 1)
 	return nil

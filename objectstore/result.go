@@ -79,8 +79,10 @@ type GetResult struct {
 	Body io.ReadCloser
 	// CRC is the checksum that the store keeps of the whole object, for a caller who
 	// puts the object together from several answers; Body itself fails at its end if it does
-	// not match. It may be nil, and is with a range.
+	// not match. It may be nil, and is with a range, and with Head unless [AskChecksum] is given.
 	CRC *CRC
+	// Headers are what else an S3 bucket says of the object.
+	Headers S3Headers
 }
 
 // CRC is a checksum of all the bytes of an object.
@@ -104,6 +106,10 @@ type FileBody interface {
 type PutResult struct {
 	ETag    string
 	Version string
+	// Headers are those of the bucket's answer to a write with S3Verbatim. MoreHeaders says that
+	// a read of the object may have others too.
+	Headers     S3Headers
+	MoreHeaders bool
 }
 
 // ListResult is what Store.ListWithDelimiter returns.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/need"
@@ -57,9 +58,15 @@ func alertCases() map[string]alertCase {
 			before: func(s *scene) { s.disk.SetCapacity(1000) }, during: getSST,
 		},
 		"the disk damages a copy": {alerts: []string{"MirrorDamage"}, during: rot},
-		"a damaged copy cannot be replaced": {
+		"the bucket fails while a damaged copy is read": {
 			alerts: []string{"MirrorDamageNotHealed", "MirrorDownloadsFail"},
-			during: func(s *scene) { s.fail(s.ssts[0], objectstore.ErrUnsupported); rot(s) },
+			during: func(s *scene) {
+				s.fail(s.ssts[0], objectstore.ErrUnsupported)
+				rot(s)
+				synctest.Wait()
+				s.fail(s.ssts[0], nil)
+				_ = s.Mirror().Handle().Fetch(objectstore.Path(s.ssts[0])).Wait(s.Context())
+			},
 		},
 		"the scan fails": {
 			alerts: []string{"MirrorScanFails"},

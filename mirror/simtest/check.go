@@ -83,7 +83,7 @@ func (s *simulation) check(fresh bool) {
 		s.failf("stuck: %+v", stats)
 	}
 	// An upload whose Complete failed may have joined its parts in a second file.
-	if least := int(stats.Objects) + stats.Uploads; stats.ClaimedNames < least || stats.ClaimedNames > least+stats.Uploads {
+	if least := int(stats.Objects) + stats.PartialCopies + stats.Uploads; stats.ClaimedNames < least || stats.ClaimedNames > least+stats.Uploads {
 		s.failf("leak: %d local names are in use, for %d local copies and %d uploads", stats.ClaimedNames, stats.Objects, stats.Uploads)
 	}
 	if stats.OpenFiles > max(s.config.maxIdle, 0) {
@@ -156,7 +156,12 @@ func (s *simulation) checkFiles(l *life, local map[objectstore.Path]objectstore.
 	}
 	// Open leaves alone what it could not read: two files each.
 	unread := 2 * l.mirror.Handle().Stats().Startup.Unreadable
+	partial := l.mirror.Handle().Stats().PartialCopies
 	for _, name := range slices.Sorted(maps.Keys(extra)) {
+		if isTemporary(name) && partial > 0 {
+			partial--
+			continue
+		}
 		if !isTemporary(name) && unread > 0 {
 			unread--
 			continue

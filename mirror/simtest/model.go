@@ -77,7 +77,7 @@ func (s *simulation) claim(ob *object) outcome {
 	switch {
 	case !last.done:
 		return unknown
-	case last.leaves == present && (ob.deleted || ob.vanished):
+	case last.leaves == present && (ob.deleted || ob.vanished || ob.rotten && s.config.verify):
 		return unknown // a scan, or a read, may have found out
 	case ob.loose == 0 && ob.looseEnded < last.issued:
 	case last.leaves == absent, s.life.localFaults > 0:
@@ -252,9 +252,9 @@ func (s *simulation) removed(path objectstore.Path) {
 	s.mutated(path)
 }
 
-// scanAsked is told that a scan has learned an object's ETag by a HEAD. If the object was
-// written more than once, the scan may refetch it, and removes the copy if that fails.
-func (s *simulation) scanAsked(l *life, path objectstore.Path) {
+// versionAsked is told of a HEAD or a read, whose answer has the object's ETag. If the object was
+// written more than once, the mirror may drop its copy and fetch it again.
+func (s *simulation) versionAsked(l *life, path objectstore.Path) {
 	if s.hasEnded(l) {
 		return
 	}

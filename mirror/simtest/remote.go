@@ -116,15 +116,15 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 		r.s.downloadBegins(r.l, path)
 	}
 	result, v, err := r.get(ctx, op, path, detail, options)
+	if !download {
+		r.s.versionAsked(r.l, path)
+	}
 	if err != nil {
 		if download {
 			r.s.downloadWent(path, false, true)
 			r.s.downloadEnds(r.l, path, 1)
 		}
 		return nil, err
-	}
-	if o := opOf(ctx); options.Head && (o == nil || o.kind == opScan) {
-		r.s.scanAsked(r.l, path)
 	}
 	if result.Body != nil {
 		result.End += v.lie

@@ -92,6 +92,13 @@ type Writer interface {
 	Close() error
 }
 
+// An Allocator is a [Writer] that can set disk space aside.
+type Allocator interface {
+	// Allocate extends the file to size bytes, above zero, for which no write will lack space. It
+	// keeps what was written. The error matches errors.ErrUnsupported if the file system cannot.
+	Allocate(size int64) error
+}
+
 // A Lock is a file held exclusively. It may hold a few bytes.
 type Lock interface {
 	// Contents returns the bytes in the file.

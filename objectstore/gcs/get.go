@@ -70,7 +70,11 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, options *object
 	if err != nil {
 		return nil, err
 	}
-	return &objectstore.GetResult{Meta: meta, Attributes: found.attributes(), Start: start, End: end}, nil
+	result := &objectstore.GetResult{Meta: meta, Attributes: found.attributes(), Start: start, End: end}
+	if _, asked := objectstore.ExtensionOf[objectstore.AskChecksum](options.Extensions); asked {
+		result.CRC = wire.CRC(crc.CRC32C, found.CRC32C)
+	}
+	return result, nil
 }
 
 func (s *Store) read(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -10,16 +9,10 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/minio/crc64nvme"
-
-	"github.com/stardustdb/stardust/internal/crc"
-	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/objectstore/internal/wire"
 )
 
 // crc64Header carries the checksum that S3 gives objects by default.
@@ -53,19 +46,6 @@ func checkCRC64(ctx context.Context, in middleware.DeserializeInput, next middle
 
 // hiddenCRC64 is the key under which an answer's metadata has the checksum that was hidden.
 type hiddenCRC64 struct{}
-
-// wholeCRC returns the checksum of all the bytes of an answer's object, or nil.
-func wholeCRC(output *s3.GetObjectOutput) *objectstore.CRC {
-	if output.ChecksumType == types.ChecksumTypeComposite {
-		return nil
-	}
-	hidden, _ := output.ResultMetadata.Get(hiddenCRC64{}).(string)
-	return cmp.Or(
-		wire.CRC(crc.CRC64NVME, hidden),
-		wire.CRC(crc.CRC32C, aws.ToString(output.ChecksumCRC32C)),
-		wire.CRC(crc.CRC32, aws.ToString(output.ChecksumCRC32)),
-	)
-}
 
 // crc64Body fails at its end when the bytes before are not those of a checksum.
 type crc64Body struct {

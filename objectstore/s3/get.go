@@ -134,8 +134,10 @@ func (s *Store) result(path objectstore.Path, output *s3.GetObjectOutput, wanted
 	if err != nil {
 		return nil, err
 	}
+	header := headerOf(output.ResultMetadata)
+	result.Headers = describe(header)
 	if wanted.Range == nil {
-		result.CRC = wholeCRC(output)
+		result.CRC = wholeCRC(header)
 	}
 	result.Attributes = attributesOf(headers{
 		output.ContentType, output.ContentEncoding, output.ContentDisposition,
@@ -145,11 +147,15 @@ func (s *Store) result(path objectstore.Path, output *s3.GetObjectOutput, wanted
 }
 
 func (s *Store) head(ctx context.Context, path objectstore.Path, sent, wanted *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	output, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{
+	input := &s3.HeadObjectInput{
 		Bucket: s.bucket, Key: key(path), VersionId: optional(sent.Version),
 		IfMatch: etagOption(sent.IfMatch), IfNoneMatch: etagOption(sent.IfNoneMatch),
 		IfModifiedSince: timeOption(sent.IfModifiedSince), IfUnmodifiedSince: lenient(sent.IfUnmodifiedSince),
-	})
+	}
+	if _, asked := objectstore.ExtensionOf[objectstore.AskChecksum](wanted.Extensions); asked {
+		input.ChecksumMode = types.ChecksumModeEnabled
+	}
+	output, err := s.client.HeadObject(ctx, input)
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +170,9 @@ func (s *Store) head(ctx context.Context, path objectstore.Path, sent, wanted *o
 	if err != nil {
 		return nil, err
 	}
+	header := headerOf(output.ResultMetadata)
 	return &objectstore.GetResult{
-		Meta: meta, Start: start, End: end,
+		Meta: meta, Start: start, End: end, CRC: wholeCRC(header), Headers: describe(header),
 		Attributes: attributesOf(headers{
 			output.ContentType, output.ContentEncoding, output.ContentDisposition,
 			output.ContentLanguage, output.CacheControl, output.Metadata,

@@ -30,7 +30,7 @@ type Entry struct {
 const noTime = math.MinInt64
 
 func newEntry(md Metadata) *Entry {
-	e := &Entry{Size: md.Size, modified: noTime, labels: string(appendLabels(nil, md.ETag, md.Version))}
+	e := &Entry{Size: md.Size, modified: noTime, labels: string(appendLabels(nil, md.ETag, md.Version, string(md.Headers)))}
 	if !md.Modified.IsZero() {
 		e.modified = md.Modified.UnixNano()
 	}
@@ -45,32 +45,47 @@ func newEntry(md Metadata) *Entry {
 // empty: unknown.
 func (e *Entry) IsOf(etag string) bool { return etag != "" && e.ETag() == etag }
 
-// appendLabels appends the length of an ETag as a varint, the ETag and the version.
-func appendLabels[T string | []byte](data []byte, etag, version T) []byte {
-	return append(append(binary.AppendUvarint(data, uint64(len(etag))), etag...), version...)
+// appendLabels appends an ETag and a version, each after its length as a varint, and headers.
+func appendLabels[T string | []byte](data []byte, etag, version, headers T) []byte {
+	data = append(binary.AppendUvarint(data, uint64(len(etag))), etag...)
+	data = append(binary.AppendUvarint(data, uint64(len(version))), version...)
+	return append(data, headers...)
 }
 
-func (e *Entry) splitLabels() (etag, version string) {
-	size, at := binary.Uvarint([]byte(e.labels))
-	return e.labels[at:][:size], e.labels[at:][size:]
+// cutLabel returns the first of some labels, and what follows it.
+func cutLabel(labels string) (label, rest string) {
+	size, at := binary.Uvarint([]byte(labels))
+	return labels[at:][:size], labels[at:][size:]
+}
+
+func (e *Entry) splitLabels() (etag, version, headers string) {
+	etag, rest := cutLabel(e.labels)
+	version, headers = cutLabel(rest)
+	return etag, version, headers
 }
 
 // ETag returns the object's ETag, or "".
 func (e *Entry) ETag() string {
-	etag, _ := e.splitLabels()
+	etag, _ := cutLabel(e.labels)
 	return etag
 }
 
 // Version returns the object's version, or "".
 func (e *Entry) Version() string {
-	_, version := e.splitLabels()
+	_, version, _ := e.splitLabels()
 	return version
+}
+
+// Headers returns what else an S3 bucket has said of the object.
+func (e *Entry) Headers() objectstore.S3Headers {
+	_, _, headers := e.splitLabels()
+	return objectstore.S3Headers(headers)
 }
 
 // Meta returns what the entry says about the object at path.
 func (e *Entry) Meta(path objectstore.Path) objectstore.ObjectMeta {
 	meta := objectstore.ObjectMeta{Path: path, Size: e.Size}
-	meta.ETag, meta.Version = e.splitLabels()
+	meta.ETag, meta.Version, _ = e.splitLabels()
 	if e.modified != noTime {
 		meta.LastModified = time.Unix(0, e.modified).UTC()
 	}

@@ -13,7 +13,7 @@ import (
 func sampleEntries() []Indexed {
 	attributes := &objectstore.Attributes{ContentType: "x", Metadata: map[string]string{"k\xff": "v", "": ""}}
 	return []Indexed{
-		{"a/x", &Entry{Size: 5, modified: 123, labels: "\x01ev", dataTime: 1, metaTime: 2, metaSize: 3}},
+		{"a/x", &Entry{Size: 5, modified: 123, labels: "\x01e\x01vExpires: 0\n", dataTime: 1, metaTime: 2, metaSize: 3}},
 		{"a/é\n", &Entry{Size: math.MaxInt64, modified: noTime, dataTime: math.MinInt64, metaTime: math.MaxInt64, hashed: true}},
 		{"b", &Entry{Attributes: attributes, modified: -5}},
 	}
@@ -27,6 +27,7 @@ func same(a, b *Entry) bool {
 		return false
 	}
 	return a.Size == b.Size && a.modified == b.modified && a.ETag() == b.ETag() && a.Version() == b.Version() &&
+		a.Headers() == b.Headers() &&
 		a.dataTime == b.dataTime && a.metaTime == b.metaTime && a.metaSize == b.metaSize && a.hashed == b.hashed
 }
 
@@ -84,7 +85,7 @@ func indexOf(t testing.TB, n int) []byte {
 	fs := vfs.NewSimulated()
 	var all []Indexed
 	for i := range n {
-		all = append(all, Indexed{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), labels: string(appendLabels(nil, "0123456789abcdef0123456789abcdef", ""))}})
+		all = append(all, Indexed{objectstore.Path(fmt.Sprintf("dir/%d", i)), &Entry{Size: int64(i), labels: string(appendLabels(nil, "0123456789abcdef0123456789abcdef", "", ""))}})
 	}
 	d := &Dir{FS: fs, Dir: "/", Files: &OpenFiles{fs: fs}}
 	if err := WriteIndex(d, all); err != nil {

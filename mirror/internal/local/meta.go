@@ -30,6 +30,7 @@ type Metadata struct {
 	ETag       string
 	Version    string
 	Attributes objectstore.Attributes
+	Headers    objectstore.S3Headers
 	// blocks are the CRC32C of the object's blocks, nil when not known.
 	Blocks []uint32
 }
@@ -44,7 +45,8 @@ type metaDocument struct {
 	ETag         string                  `json:"etag,omitempty"`
 	Version      string                  `json:"version,omitempty"`
 	Attributes   *objectstore.Attributes `json:"attributes,omitempty"`
-	// BytesAsRunes tells that ETag, version and attributes are not UTF-8:
+	Headers      string                  `json:"s3_headers,omitempty"`
+	// BytesAsRunes tells that ETag, version, attributes and headers are not UTF-8:
 	// each of their bytes is written as the rune of its value.
 	BytesAsRunes bool   `json:"bytes_as_runes,omitempty"`
 	BlockSize    int    `json:"block_size,omitempty"`
@@ -61,7 +63,7 @@ const (
 func encodeMeta(path objectstore.Path, md Metadata) ([]byte, error) {
 	doc := metaDocument{
 		Format: metaFormat, Path: string(path), Size: md.Size, LastModified: md.Modified.UTC(),
-		ETag: md.ETag, Version: md.Version,
+		ETag: md.ETag, Version: md.Version, Headers: string(md.Headers),
 	}
 	if !md.Attributes.Equal(objectstore.Attributes{}) {
 		doc.Attributes = &md.Attributes
@@ -125,6 +127,7 @@ func DecodeMeta(data []byte) (objectstore.Path, Metadata, error) {
 	}
 	md := Metadata{
 		Size: doc.Size, Modified: doc.LastModified, ETag: doc.ETag, Version: doc.Version, Blocks: blocks,
+		Headers: objectstore.S3Headers(doc.Headers),
 	}
 	if doc.Attributes != nil {
 		md.Attributes = *doc.Attributes
@@ -155,7 +158,7 @@ func (d *metaDocument) blocks() ([]uint32, error) {
 
 // mapStrings applies f to every string that came from the remote.
 func (d *metaDocument) mapStrings(f func(string) string) {
-	d.ETag, d.Version = f(d.ETag), f(d.Version)
+	d.ETag, d.Version, d.Headers = f(d.ETag), f(d.Version), f(d.Headers)
 	if d.Attributes == nil {
 		return
 	}
@@ -175,7 +178,7 @@ func (d *metaDocument) mapStrings(f func(string) string) {
 func allStrings(md Metadata) string {
 	a := md.Attributes
 	// A separator, so that two halves of a rune can't meet.
-	all := []string{md.ETag, md.Version, a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
+	all := []string{md.ETag, md.Version, string(md.Headers), a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
 	for key, value := range maps.All(a.Metadata) {
 		all = append(all, key, value)
 	}

@@ -17,6 +17,7 @@ const (
 	recordHashed = 1 << iota
 	recordModified
 	recordAttributes
+	recordHeaders
 )
 
 // appendRecord appends a local copy's record of the startup index.
@@ -31,10 +32,16 @@ func appendRecord(data []byte, path objectstore.Path, e *Entry) []byte {
 	if e.Attributes != nil {
 		flags |= recordAttributes
 	}
+	if e.Headers() != "" {
+		flags |= recordHeaders
+	}
 	data = append(data, flags)
 	data = appendText(data, string(path))
 	data = appendText(data, e.ETag())
 	data = appendText(data, e.Version())
+	if e.Headers() != "" {
+		data = appendText(data, string(e.Headers()))
+	}
 	data = binary.AppendUvarint(data, uint64(e.Size))
 	data = binary.AppendVarint(data, e.dataTime)
 	data = binary.AppendVarint(data, e.metaTime)
@@ -67,8 +74,12 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	r.data = data
 	flags := r.byte()
 	pathText, etag, version := r.text(), r.text(), r.text()
+	var headers []byte
+	if flags&recordHeaders != 0 {
+		headers = r.text()
+	}
 	// One string for all, as there may be millions.
-	r.joined = appendLabels(append(r.joined[:0], pathText...), etag, version)
+	r.joined = appendLabels(append(r.joined[:0], pathText...), etag, version, headers)
 	all := string(r.joined)
 	e = &Entry{
 		labels: all[len(pathText):], modified: noTime,
@@ -81,7 +92,7 @@ func (r *recordReader) record(data []byte) (path objectstore.Path, e *Entry, res
 	if flags&recordAttributes != 0 {
 		e.Attributes = r.attributes()
 	}
-	if r.bad || flags >= recordAttributes<<1 {
+	if r.bad || flags >= recordHeaders<<1 {
 		return "", nil, nil, errRecord
 	}
 	path, err = objectstore.KeyPath(all[:len(pathText)])

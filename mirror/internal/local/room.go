@@ -39,6 +39,14 @@ func (r *Room) Check(path objectstore.Path) error {
 	return &Error{Path: path, Op: "wait for space", Source: r.cause, Untried: true}
 }
 
+// Lacked reports whether the last copy of path did not fit.
+func (r *Room) Lacked(path objectstore.Path) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, lacked := r.lacking[path]
+	return lacked
+}
+
 // Note records the outcome of making a copy of path.
 func (r *Room) Note(path objectstore.Path, err error) {
 	r.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -23,6 +24,19 @@ type Staged struct {
 	info   vfs.Info // of the finished file
 	Closed bool     // finished
 	done   bool
+	// revoked is guarded by Dir.swap for publish, and may be set by many at once.
+	revoked atomic.Bool
+}
+
+// ErrRevoked is the error of an Install after Revoke.
+var ErrRevoked = errors.New("the copy was revoked before it was installed")
+
+// Revoke keeps the copy from being installed. When it returns, the copy either is in the map or
+// never will be. It may be called at any time, from any goroutine.
+func (s *Staged) Revoke() {
+	s.d.swap.RLock()
+	defer s.d.swap.RUnlock()
+	s.revoked.Store(true)
 }
 
 // Stage begins a local copy of path. The error is a Local, or wraps
@@ -96,7 +110,11 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 		return nil, err
 	}
 	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
-	if err := s.publish(metaTemp, e); err != nil {
+	err = s.publish(metaTemp, e)
+	if errors.Is(err, ErrRevoked) {
+		d.CleanTemp(s.Path, metaTemp)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if d.Installed != nil {
@@ -112,6 +130,9 @@ func (s *Staged) publish(metaTemp string, e *Entry) error {
 	d := s.d
 	d.swap.Lock()
 	defer d.swap.Unlock()
+	if s.revoked.Load() {
+		return ErrRevoked
+	}
 	if err := s.removeEarlier(); err != nil {
 		d.CleanTemp(s.Path, metaTemp)
 		return Fail("remove the earlier copy", s.Path, err)
