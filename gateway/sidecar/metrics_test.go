@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/need"
@@ -29,6 +28,7 @@ type alertCase struct {
 
 func alertCases() map[string]alertCase {
 	getSST := func(s *scene) { s.call(http.MethodGet, "/mirror/"+s.ssts[0], nil, nil) }
+	fetchSST := func(s *scene) { _ = s.Mirror().Handle().Fetch(objectstore.Path(s.ssts[0])).Wait(s.Context()) }
 	getWAL := func(err error) func(*scene) {
 		return func(s *scene) {
 			s.fail("/wal/", err)
@@ -63,9 +63,9 @@ func alertCases() map[string]alertCase {
 			during: func(s *scene) {
 				s.fail(s.ssts[0], objectstore.ErrUnsupported)
 				rot(s)
-				synctest.Wait()
+				fetchSST(s)
 				s.fail(s.ssts[0], nil)
-				_ = s.Mirror().Handle().Fetch(objectstore.Path(s.ssts[0])).Wait(s.Context())
+				fetchSST(s)
 			},
 		},
 		"the scan fails": {
