@@ -1,6 +1,7 @@
 package slatedb
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -34,9 +35,34 @@ func DecodeManifest(data []byte) (*Manifest, error) {
 		}
 		return manifestV2(buf)
 	default:
-		return nil, unsupported(object, version, 2)
+		return nil, unsupported(object, version, lastManifestVersion)
 	}
 }
+
+// lastManifestVersion is the highest format version of a manifest that is known.
+const lastManifestVersion = 2
+
+// decodeKnownPart is DecodeManifest, but it also takes a newer version that verifies as the last known
+// one. Such a manifest may reference SSTs in fields that are not seen.
+func decodeKnownPart(data []byte) (*Manifest, error) {
+	m, refusal := DecodeManifest(data)
+	if !errors.Is(refusal, ErrUnsupportedVersion) {
+		return m, refusal
+	}
+	version, buf, _ := frame("manifest", data) // it has a version
+	if version < lastManifestVersion || verify("manifest", buf, newSchema().manifestV2) != nil {
+		return nil, refusal
+	}
+	m, err := manifestV2(buf)
+	if err != nil {
+		return nil, refusal
+	}
+	m.FormatVersion = version
+	return m, nil
+}
+
+// isNewerFormat reports whether only a part of m is known. m may be nil.
+func (m *Manifest) isNewerFormat() bool { return m != nil && m.FormatVersion > lastManifestVersion }
 
 func manifestV1(buf []byte) *Manifest {
 	var t fb.ManifestV1

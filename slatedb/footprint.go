@@ -11,7 +11,9 @@ import (
 // is immutable except for the cache of the last selection.
 type footprint struct {
 	trees []treeFootprint
-	last  atomic.Pointer[selection]
+	// partial says that the manifest is of a newer format, and may have other SSTs too.
+	partial bool
+	last    atomic.Pointer[selection]
 }
 
 // treeFootprint is the SSTs of one tree.
@@ -30,7 +32,7 @@ type selection struct {
 func newFootprint(m *Manifest, root objectstore.Path, owners *owners) *footprint {
 	resolver := m.Resolver(root)
 	home := owners.number(root)
-	f := &footprint{}
+	f := &footprint{partial: m.isNewerFormat()}
 	for prefix, tree := range m.Trees() {
 		refs := make([]sstRef, 0, tree.size())
 		for view := range tree.SSTViews() {

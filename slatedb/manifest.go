@@ -21,7 +21,7 @@ type Manifest struct {
 	// is not used: SlateDB writes zero there. DecodeManifest, which sees no
 	// name, leaves ID zero.
 	ID uint64
-	// FormatVersion is 1 or 2.
+	// FormatVersion is 1 or 2. A segment predicate may see a higher one: see [Policy.Notice].
 	FormatVersion uint16
 	// Initialized is false while a clone is being made.
 	Initialized                 bool

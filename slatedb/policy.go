@@ -53,6 +53,8 @@ type PolicyStatus struct {
 	// Err says why the newest manifest seen could not be processed, which PassThrough hides
 	// from callers; nil if it was. The policy does not know that manifest's SSTs.
 	Err error
+	// Notice is what [Policy.Notice] returns.
+	Notice string
 }
 
 // Status returns what the policy has seen. It takes time proportional to the
@@ -65,8 +67,14 @@ func (p *Policy) Status() PolicyStatus {
 	}
 	status.Checkpoints = p.state.checkpointCount()
 	status.OtherRoots, status.Err = p.passed.others.Load(), p.Err()
+	status.Notice = formatNotice(v.newest)
 	return status
 }
+
+// Notice returns a sentence for the operator if the newest manifest has a newer format than this
+// package knows, and else "". The policy uses what it knows of such a manifest. It evicts nothing
+// for it, and reads SSTs through that are not local.
+func (p *Policy) Notice() string { return formatNotice(p.state.view().newest) }
 
 // Retention returns the SSTs that the policy retains, for mirror.Options.
 func (p *Policy) Retention() *mirror.Retention {

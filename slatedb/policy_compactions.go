@@ -51,20 +51,8 @@ func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID
 	return newSSTSet(refs)
 }
 
-// Run implements mirror.Policy: once the root is known it polls .compactions and
-// downloads the output of active compactions in the background, so that the
-// manifest which finally references it has little left to wait for (RFC 0034,
-// Warming). Errors are logged; the next poll tries again. It returns when ctx
-// ends.
-func (p *Policy) Run(ctx context.Context, handle mirror.Handle) error {
-	if p.options.WithoutCompactionsPoll {
-		return nil
-	}
-	select {
-	case <-p.state.rooted:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+// pollCompactions downloads the output of active compactions, until ctx ends.
+func (p *Policy) pollCompactions(ctx context.Context, handle mirror.Handle) error {
 	poll := compactionsPoll{policy: p, root: p.state.view().root}
 	for {
 		if err := poll.once(ctx, handle); err != nil && ctx.Err() == nil {

@@ -3,6 +3,7 @@ package slatedb
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 
@@ -19,7 +20,7 @@ const checkpointReads = 8
 // written. The numbers are the steps of RFC 0034, Manifest Processing.
 func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, handle mirror.Handle) error {
 	// 1. Decode.
-	m, err := decodeManifestAt(name.Path(), name.Number, data)
+	m, err := decodeManifestAt(name.Path(), name.Number, data, decodeKnownPart)
 	if err != nil {
 		return err
 	}
@@ -42,16 +43,21 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	selects := p.selector(m)
 	download := own.selected(selects)
 	retained := retainedSet{download}
+	partial := own.partial
 	for _, id := range wanted {
 		if f := checkpoints[id]; f != nil && f != own {
 			retained = append(retained, f.selected(selects))
+			partial = partial || f.partial
 		}
 	}
 
 	// 4 to 7. Advance, unless another manifest overtook this one.
+	noticed := p.state.view().newest.isNewerFormat()
 	advanced, current := p.state.advance(m, retained, checkpoints, func(gone sstSet) {
 		paths := p.state.owners.paths(gone)
-		handle.Evict(paths...)
+		if !partial { // or their copies stay until the objects are deleted
+			handle.Evict(paths...)
+		}
 		for _, path := range paths {
 			p.lost.remove(path)
 		}
@@ -59,11 +65,23 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	if !advanced {
 		return p.warmOlder(ctx, handle, m, own, current)
 	}
+	if own.partial && !noticed {
+		p.options.Logger.Warn(formatNotice(m), slog.Uint64("manifest", m.ID))
+	}
 	p.options.Logger.Debug("new manifest", slog.Uint64("manifest", m.ID),
 		slog.Int("ssts", len(download)), slog.Int("checkpoints", len(checkpoints)))
 
 	// 8. Have its SSTs local before the caller gets it.
 	return p.fetch(ctx, handle, download)
+}
+
+// formatNotice returns what an operator should know of a manifest's format, or "". m may be nil.
+func formatNotice(m *Manifest) string {
+	if !m.isNewerFormat() {
+		return ""
+	}
+	return fmt.Sprintf("the manifest has the format version %d and is read as version %d; an SST's copy stays until the SST is deleted",
+		m.FormatVersion, lastManifestVersion)
 }
 
 // warmOlder is step 6: a manifest that is not newer changes nothing and
@@ -140,7 +158,7 @@ func (p *Policy) readCheckpoint(ctx context.Context, root objectstore.Path, id u
 	if err != nil {
 		return nil, err
 	}
-	m, err := decodeManifestAt(path, id, data)
+	m, err := decodeManifestAt(path, id, data, decodeKnownPart)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,11 @@ type PolicyOptions struct {
 	// WithoutCompactionsPoll turns that poll off
 	// (with_compactions_poll_interval of None).
 	WithoutCompactionsPoll bool
-	// Clock is the clock that the poll waits by and that tells which
+	// FollowInterval is the time between looks for a newer manifest, by which the mirror follows a
+	// database that is written elsewhere, or made later. Zero or less means that it sees only the
+	// manifests that callers read and write.
+	FollowInterval time.Duration
+	// Clock is the clock that the polls wait by and that tells which
 	// checkpoints have expired (with_system_clock); nil means the system's.
 	Clock mirror.Clock
 	// Logger gets what an operator may want to know; nil discards it.

@@ -54,6 +54,8 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 		return mirror.ReadRemote, nil
 	case tag.Retry != NoRetry:
 		return mirror.ReadRefetch, nil
+	case p.state.view().newest.isNewerFormat():
+		return mirror.ReadThrough, nil
 	default:
 		return mirror.ReadLocal, nil
 	}

@@ -65,12 +65,12 @@ func ReadManifest(ctx context.Context, store objectstore.Store, root objectstore
 	if err != nil {
 		return nil, err
 	}
-	return decodeManifestAt(path, id, data)
+	return decodeManifestAt(path, id, data, DecodeManifest)
 }
 
 // decodeManifestAt decodes a manifest and gives it the ID in its name.
-func decodeManifestAt(path objectstore.Path, id uint64, data []byte) (*Manifest, error) {
-	m, err := DecodeManifest(data)
+func decodeManifestAt(path objectstore.Path, id uint64, data []byte, decode func([]byte) (*Manifest, error)) (*Manifest, error) {
+	m, err := decode(data)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", string(path), err)
 	}
@@ -104,18 +104,22 @@ func decodeCompactionsAt(path objectstore.Path, id uint64, data []byte) (*Compac
 // Through a mirror with a [Policy] this warms the mirror: when it returns, every
 // selected SST of the manifest is local.
 func LatestManifest(ctx context.Context, store objectstore.Store, root objectstore.Path) (*Manifest, error) {
-	return latest(ctx, store, ListManifests(ctx, store, root), func(id uint64) (*Manifest, error) {
+	m, err := latest(ctx, ListManifests(ctx, store, root), func(id uint64) (*Manifest, error) {
 		return ReadManifest(ctx, store, root, id)
-	}, root)
+	})
+	if errors.Is(err, ErrNoDatabase) {
+		return nil, fmt.Errorf("%w under %q in %v", err, string(root), store)
+	}
+	return m, err
 }
 
 // LatestCompactions reads the newest compactions object of the database at
 // root. It returns nil when there is none, as in a database that never had a
 // compactor.
 func LatestCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path) (*Compactions, error) {
-	cs, err := latest(ctx, store, ListCompactions(ctx, store, root), func(id uint64) (*Compactions, error) {
+	cs, err := latest(ctx, ListCompactions(ctx, store, root), func(id uint64) (*Compactions, error) {
 		return ReadCompactions(ctx, store, root, id)
-	}, root)
+	})
 	if errors.Is(err, ErrNoDatabase) {
 		return nil, nil
 	}
@@ -123,25 +127,26 @@ func LatestCompactions(ctx context.Context, store objectstore.Store, root object
 }
 
 // latest reads the last of a list. A collector may have deleted it since, but
-// only after a newer one was there, so the list is then read again.
-func latest[T any](ctx context.Context, store objectstore.Store, list iter.Seq2[Stored, error], read func(id uint64) (*T, error), root objectstore.Path) (*T, error) {
+// only after a newer one was there, so the list is then read again. The error
+// for an empty list is ErrNoDatabase.
+func latest[T any](ctx context.Context, list iter.Seq2[Stored, error], read func(id uint64) (T, error)) (none T, _ error) {
 	for previous := (Stored{}); ; {
 		var last Stored
 		for stored, err := range list {
 			if err != nil {
-				return nil, err
+				return none, err
 			}
 			last = stored
 		}
 		if last.Meta.Path == "" {
-			return nil, fmt.Errorf("%w under %q in %v", ErrNoDatabase, string(root), store)
+			return none, ErrNoDatabase
 		}
 		value, err := read(last.ID)
 		if !errors.Is(err, objectstore.ErrNotFound) || last.ID == previous.ID {
 			return value, err
 		}
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return none, err
 		}
 		previous = last
 	}

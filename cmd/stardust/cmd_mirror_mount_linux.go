@@ -63,8 +63,12 @@ func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
 	if f.policy.name != "slatedb" {
 		return f.policy.build()
 	}
-	root, err := f.policy.slateRoot()
-	return slatedb.NewPolicy(&slatedb.PolicyOptions{Root: root, PathTags: true, PassThrough: true, Logger: e.ServiceLogger()}), err
+	options, err := f.policy.slateOptions()
+	if err != nil {
+		return nil, err
+	}
+	options.PassThrough, options.FollowInterval, options.Logger = true, slatedb.DefaultCompactionsPollInterval, e.ServiceLogger()
+	return slatedb.NewPolicy(options), nil
 }
 
 func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {

@@ -19,7 +19,6 @@ import (
 	"github.com/stardustdb/stardust/gateway/sidecar"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // The environment variables that hold the endpoint's own keys.
@@ -97,7 +96,7 @@ active requests and exits.`,
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
 	flags.StringVar(&f.keyFile, "tls-key", "", "TLS private key file")
-	flags.DurationVar(&f.poll, "compactions-poll", 0, "slatedb: how often to poll for compaction output (0: 5s, negative: never)")
+	flags.DurationVar(&f.poll, "compactions-poll", 0, "slatedb: how often to look for new manifests and compaction output (0: 5s, negative: only for manifests, every 5s)")
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.BoolVar(&f.unchecked, "no-verification", false, "do not verify local copies on read")
 	flags.IntVar(&f.requests, "max-requests", 0, "maximum concurrent requests (0: 512)")
@@ -180,9 +179,13 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 		MaxConcurrentRequests: f.requests, Now: e.Now, Logger: e.ServiceLogger(),
 	}
 	if f.policy.name == "slatedb" {
-		root, err := f.policy.slateRoot()
-		options.Database = &slatedb.PolicyOptions{Root: root, CompactionsPollInterval: f.poll, WithoutCompactionsPoll: f.poll < 0}
-		return options, err
+		database, err := f.policy.slateOptions()
+		if err != nil {
+			return options, err
+		}
+		database.CompactionsPollInterval, database.WithoutCompactionsPoll = f.poll, f.poll < 0
+		options.Database = database
+		return options, nil
 	}
 	policy, err := f.policy.build()
 	if err == nil {

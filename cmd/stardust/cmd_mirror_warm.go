@@ -34,33 +34,47 @@ func newMirrorWarmCommand(e *env) *cobra.Command {
 	return cmd
 }
 
+// warmingPolicy returns the policy of a mirror that is open only to be warmed.
+func (p *policyFlags) warmingPolicy() (mirror.Policy, error) {
+	if p.name == "lru" {
+		return nil, ui.Usagef("--policy lru keeps what is read, so there is nothing to warm")
+	}
+	if p.name != "slatedb" {
+		return p.build()
+	}
+	options, err := p.slateOptions()
+	if err != nil {
+		return nil, err
+	}
+	if options.Root == nil {
+		return nil, ui.Usagef("--policy slatedb needs --root to know which database to warm")
+	}
+	options.WithoutCompactionsPoll = true
+	return slatedb.NewPolicy(options), nil
+}
+
 func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
-	policy, err := f.policy.build()
+	policy, err := f.policy.warmingPolicy()
 	if err != nil {
 		return err
-	}
-	root, err := f.policy.slateRoot()
-	if err != nil {
-		return err
-	}
-	if f.policy.name == "lru" {
-		return ui.Usagef("--policy lru keeps what is read, so there is nothing to warm")
-	}
-	if f.policy.name == "slatedb" && root == nil {
-		return ui.Usagef("--policy slatedb needs --root to know which database to warm")
 	}
 	return f.open(ctx, e, policy, func(m *mirror.Mirror) error {
 		watch := watchDownloads(ctx, e, m)
 		var err error
+		var notice string
 		switch policy := policy.(type) {
 		case *slatedb.Policy:
-			_, err = slatedb.LatestManifest(ctx, m, *root)
+			err = policy.Warm(ctx, m.Handle())
+			notice = policy.Notice()
 		case *mirror.Rules:
 			err = policy.Warm(ctx, m.Handle())
 		default:
 			err = mirror.Warm(ctx, m.Handle(), f.policy.prefix)
 		}
 		stats := watch.done()
+		if notice != "" {
+			e.Warn("%s", notice)
+		}
 		if err != nil {
 			return ui.Stopped(ctx, open.AboutStore(f.upstream, err), "what was downloaded stays; run the same command again to continue")
 		}

@@ -1,30 +1,35 @@
 package main
 
 import (
+	"bytes"
+	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
 
 // policyFlags say what a mirror keeps.
 type policyFlags struct {
-	name   string
-	root   string
-	rooted bool // --root was given, be it empty
-	prefix string
-	rules  []string
-	limit  byteSize
+	name     string
+	root     string
+	rooted   bool // --root was given, be it empty
+	segments []string
+	prefix   string
+	rules    []string
+	limit    byteSize
 }
 
 func (p *policyFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
 	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, / for its top; warms at startup")
+	flags.StringArrayVar(&p.segments, "segment", nil,
+		"slatedb: keep only segments that begin with this text or these 0xHEX bytes, '' for the root segment; may be repeated")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
 	flags.StringArrayVar(&p.rules, "keep", nil, "rules: keep paths that match this glob, such as '**/*.sst'; may be repeated")
 	flags.Var(&p.limit, "limit", "lru: keep up to this many bytes, such as 10GiB")
@@ -32,7 +37,7 @@ func (p *policyFlags) addFlags(cmd *cobra.Command) {
 
 // check refuses flags of policies that were not chosen.
 func (p *policyFlags) check(cmd *cobra.Command) error {
-	of := map[string]string{"root": "slatedb", "prefix": "all", "keep": "rules", "limit": "lru", "compactions-poll": "slatedb"}
+	of := map[string]string{"root": "slatedb", "segment": "slatedb", "prefix": "all", "keep": "rules", "limit": "lru", "compactions-poll": "slatedb"}
 	for flag, policy := range of {
 		if cmd.Flags().Changed(flag) && p.name != policy {
 			return ui.Usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
@@ -65,27 +70,43 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 // fromTop removes the / or ./ that a path may begin with.
 func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
 
-// slateRoot returns the root of the SlateDB, nil when it was not given.
-func (p *policyFlags) slateRoot() (*objectstore.Path, error) {
-	if p.root == "" && !p.rooted {
-		return nil, nil
-	}
-	root, err := parseRoot(p.root)
-	if err != nil {
-		return nil, err
-	}
-	return &root, nil
-}
-
-// build returns the policy that keeps what the flags say.
-func (p *policyFlags) build() (mirror.Policy, error) {
-	switch p.name {
-	case "slatedb":
-		root, err := p.slateRoot()
+// slateOptions returns what the flags say of the SlateDB.
+func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {
+	options := &slatedb.PolicyOptions{PathTags: true}
+	if p.root != "" || p.rooted {
+		root, err := parseRoot(p.root)
 		if err != nil {
 			return nil, err
 		}
-		return slatedb.NewPolicy(&slatedb.PolicyOptions{Root: root, PathTags: true, WithoutCompactionsPoll: true}), nil
+		options.Root = &root
+	}
+	if len(p.segments) == 0 {
+		return options, nil
+	}
+	starts := make([][]byte, len(p.segments))
+	for i, text := range p.segments {
+		starts[i] = []byte(text)
+		digits, isHex := strings.CutPrefix(text, "0x")
+		if !isHex {
+			continue
+		}
+		start, err := hex.DecodeString(digits)
+		if err != nil {
+			return nil, ui.Usagef("--segment %q: 0x must be followed by pairs of hexadecimal digits", text)
+		}
+		starts[i] = start
+	}
+	options.SegmentPredicate = func(_ *slatedb.Manifest, segment []byte) bool {
+		return slices.ContainsFunc(starts, func(start []byte) bool {
+			return bytes.HasPrefix(segment, start) && (len(start) > 0 || len(segment) == 0)
+		})
+	}
+	return options, nil
+}
+
+// build returns the policy that keeps what the flags say, unless that is a SlateDB.
+func (p *policyFlags) build() (mirror.Policy, error) {
+	switch p.name {
 	case "rules":
 		rules, err := p.buildRules()
 		return rules, err

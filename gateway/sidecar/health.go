@@ -17,13 +17,17 @@ const (
 type health struct {
 	state   state
 	missing int
-	err     error // why something is not local, or else of the latest call to the upstream
+	notice  string // for the operator, though nothing fails
+	err     error  // why something is not local, or else of the latest call to the upstream
 }
 
 // health returns how the sidecar is doing now.
 func (s *Sidecar) health() health {
 	start, warmth := s.start.Load(), s.mirror.Handle().Warmth()
 	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.manifestErr(), warmth.Err)}
+	if s.database != nil {
+		h.notice = s.database.Notice()
+	}
 	switch {
 	case !start.ready:
 		h.state = warming

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/throttle"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 const latestManifest = "db/manifest/00000000000000000018.manifest"
@@ -207,6 +208,33 @@ func TestSSTsThatTheDatabaseHasDroppedAreNotMissedForever(t *testing.T) {
 		s.wantState(mirror.DefaultRemoteScanInterval+time.Minute, 200, "warm", "")
 		if id := s.Status().Database.ManifestID; id != 19 {
 			s.Errorf("the newest manifest is %d", id)
+		}
+	})
+}
+
+func TestAStandbyFollowsADatabaseThatIsMadeLater(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.Database.Root, s.given.Database.WithoutCompactionsPoll = new(objectstore.Path("later")), true
+		s.start()
+		s.wantState(time.Minute, 200, "no database yet", "")
+		s.bucket.load(t, "d-v2/db", "later")
+		s.wantState(6*time.Second, 200, "warm", "")
+		status := s.Status()
+		if status.Objects == 0 || status.Objects != int64(status.Database.Retained) {
+			s.Fatalf("%+v, %+v", status, status.Database)
+		}
+
+		known, _, err := objectstore.ReadAll(s.Context(), s.bucket, slatedb.ManifestPath("later", status.Database.ManifestID))
+		if err != nil {
+			s.Fatal(err)
+		}
+		newer := objectstore.Bytes(append([]byte{0, 3}, known[2:]...))
+		if _, err := s.bucket.Put(s.Context(), slatedb.ManifestPath("later", status.Database.ManifestID+1), newer, nil); err != nil {
+			s.Fatal(err)
+		}
+		s.wantState(6*time.Second, 200, "warm", "notice: the manifest has the format version 3")
+		if page := s.call(http.MethodGet, "/status", nil, nil).body; !strings.Contains(page, "format version 3") {
+			s.Error("the status page has no notice")
 		}
 	})
 }

@@ -37,7 +37,8 @@ type Options struct {
 	// Database mirrors a SlateDB. Policy mirrors by another policy. Exactly one of
 	// them must be set. Without a root, the sidecar takes that of the first
 	// manifest that passes through, and has nothing to warm until then. Its tags
-	// are always derived from paths, and PassThrough is always on.
+	// are always derived from paths, and PassThrough is always on. A FollowInterval
+	// of zero is that of the compactions poll here; a negative one turns following off.
 	Database *slatedb.PolicyOptions
 	Policy   mirror.Policy
 	// WarmPrefix, with Policy, is the prefix of what must be local for the
@@ -47,7 +48,7 @@ type Options struct {
 	WarmPrefix string
 
 	// WithoutVerification serves local bytes unchecked. By default every
-	// local read checks its blocks, and damage is healed within the request.
+	// local read checks its blocks, and goes on in the upstream if they are damaged.
 	WithoutVerification bool
 	// Mirror are the mirror's other options; Verify is ignored, and KeepUploads, StreamMisses,
 	// DetachDownloads and RecreateDir are always on.
@@ -111,6 +112,9 @@ func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 	}
 	database := *o.Database
 	database.PathTags, database.PassThrough = true, true
+	if database.FollowInterval == 0 {
+		database.FollowInterval = cmp.Or(max(database.CompactionsPollInterval, 0), slatedb.DefaultCompactionsPollInterval)
+	}
 	if database.Logger == nil {
 		database.Logger = o.Logger
 	}

@@ -59,6 +59,9 @@ func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
 	if h.err != nil {
 		text += "failed and will be retried: " + h.err.Error() + "\n"
 	}
+	if h.notice != "" {
+		text += "notice: " + h.notice + "\n"
+	}
 	answer(w, status, text)
 }
 

@@ -26,6 +26,9 @@ func renderStatus(s Status, nonce string) string {
 	if s.Error != "" {
 		failed = `<p class="bad" id="error">Failed and will be retried: ` + html.EscapeString(s.Error) + `</p>`
 	}
+	if s.Notice != "" {
+		failed += `<p id="notice">Notice: ` + html.EscapeString(s.Notice) + `</p>`
+	}
 	scan := "none yet"
 	if !s.LastScan.IsZero() {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
@@ -46,7 +49,7 @@ func renderStatus(s Status, nonce string) string {
 		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
 		trouble("Failed downloads", c.DownloadFailures) +
 		trouble("Failed upstream scans", c.ScanFailures) +
-		trouble("Damaged blocks not healed", c.HealFailures) +
+		trouble("Reads of damaged copies that failed", c.HealFailures) +
 		trouble("Failures of the local disk", c.LocalErrors)
 	// One pass: what is filled in is not looked at again.
 	return strings.NewReplacer(

@@ -14,6 +14,8 @@ type Status struct {
 	State string `json:"state"`
 	// Error says why something is not local, or else why the latest call to the upstream failed.
 	Error string `json:"error,omitempty"`
+	// Notice is what the operator should know although nothing fails.
+	Notice string `json:"notice,omitempty"`
 
 	mirror.Gauges
 	Downloads []Download      `json:"downloads"`
@@ -49,7 +51,7 @@ func (s *Sidecar) Status() Status {
 		Gauges: stats.Gauges, Counters: stats.Counters, LastScan: stats.LastScan.Finished,
 		Downloads: make([]Download, 0, len(stats.Downloads)),
 	}
-	status.Error = textOf(health.err)
+	status.Error, status.Notice = textOf(health.err), health.notice
 	for _, d := range stats.Downloads {
 		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, textOf(d.Err)})
 	}

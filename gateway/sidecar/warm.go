@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"time"
 
 	"github.com/stardustdb/stardust/mirror"
@@ -28,8 +27,7 @@ const (
 )
 
 // warmUp makes the sidecar ready. It retries until that succeeds: an upstream that is down now
-// will be up again. Then it reads the latest manifest again while that could not be
-// processed or an SST is gone, since no client may: the database may have moved on.
+// will be up again.
 func (s *Sidecar) warmUp(ctx context.Context) {
 	clock := s.options.clock()
 	found, err := s.warmOnce(ctx)
@@ -52,11 +50,6 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 	s.start.Store(&startup{ready: true, found: found})
 	s.options.Logger.Info("ready", "state", string(s.health().state))
 	close(s.ready)
-	for s.database != nil && clock.Sleep(ctx, warmPause) == nil {
-		if s.manifestErr() != nil || errors.Is(s.mirror.Handle().Warmth().Err, objectstore.ErrNotFound) {
-			_, _ = s.readManifest(ctx, s.database.Status().Root) // the pages show what stays wrong
-		}
-	}
 }
 
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
@@ -65,17 +58,9 @@ func (s *Sidecar) warmOnce(ctx context.Context) (found bool, err error) {
 	if err := s.reach(ctx); err != nil || s.database == nil || s.options.Database.Root == nil {
 		return false, err
 	}
-	return s.readManifest(ctx, *s.options.Database.Root)
-}
-
-// readManifest reads the latest manifest through the mirror, which downloads its SSTs.
-func (s *Sidecar) readManifest(ctx context.Context, root objectstore.Path) (found bool, err error) {
-	_, err = slatedb.LatestManifest(ctx, persistentLists{s.mirror}, root)
-	switch {
-	case errors.Is(err, slatedb.ErrNoDatabase):
+	err = s.database.Warm(ctx, s.mirror.Handle())
+	if errors.Is(err, slatedb.ErrNoDatabase) {
 		return false, nil
-	case s.manifestErr() != nil:
-		return true, nil // clients get it all the same
 	}
 	return err == nil, err
 }
@@ -123,12 +108,4 @@ func (o *Options) prefix() string {
 		return retention.Prefixes[0]
 	}
 	return o.WarmPrefix
-}
-
-// persistentLists is a mirror whose lists survive stalled connections.
-type persistentLists struct{ *mirror.Mirror }
-
-// List implements objectstore.Store.
-func (p persistentLists) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
-	return p.Handle().ListRemote(ctx, options)
 }
