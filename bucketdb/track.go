@@ -95,7 +95,7 @@ func (t *tracker) run(ctx context.Context) error {
 
 // pollWait returns how long to wait for the next poll, after some in a row that found nothing.
 func pollWait(every time.Duration, idle int) time.Duration {
-	return objectstore.Backoff{Init: every, Max: 10 * every}.Bound(idle)
+	return clock.Backoff{Init: every, Max: 10 * every}.Wait(idle)
 }
 
 // look pulls new commits.

@@ -1,8 +1,9 @@
 package objectstore
 
 import (
-	"math"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/clock"
 )
 
 // Backoff says how long to wait between retries: a random time between zero and a bound
@@ -25,16 +26,7 @@ func (b Backoff) Bound(n int) time.Duration {
 	if b.Max <= 0 {
 		b.Max = 15 * time.Second
 	}
-	if b.Factor == 0 {
-		b.Factor = 2
-	}
-	bound := float64(b.Init) * math.Pow(max(1, b.Factor), float64(max(0, n)))
-	// The comparison is false for NaN too, and holds before a conversion that
-	// would overflow.
-	if bound < float64(b.Max) {
-		return time.Duration(bound)
-	}
-	return b.Max
+	return clock.Backoff(b).Wait(n)
 }
 
 // Delay returns the wait before retry n, counted from 0. random is from [0, 1): the

@@ -3,9 +3,11 @@ package commit
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -50,7 +52,8 @@ func (q *Queue) proposeAll(group []*request) {
 			continue
 		}
 		r.err = ErrLate
-		for patience := firstPatience; errors.Is(r.err, ErrLate); patience *= 2 {
+		for late := 0; errors.Is(r.err, ErrLate); late++ {
+			patience := clock.Backoff{Init: firstPatience, Max: math.MaxInt64}.Wait(late)
 			r.revision, r.err = q.holder.Turn(r.ctx, patience, func() (*Proposal, error) { return q.propose(r) })
 		}
 		close(r.finished)

@@ -100,12 +100,11 @@ func (s *Store) copyInside(ctx context.Context, source *objectstore.GetResult, t
 	if err != nil {
 		return writeError(err, mode)
 	}
-	status, wait := value(started.CopyStatus), firstPoll
-	for status == blob.CopyStatusTypePending {
-		if err := clock.Sleep(ctx, wait); err != nil {
+	status, backoff := value(started.CopyStatus), clock.Backoff{Init: firstPoll, Max: lastPoll}
+	for polls := 0; status == blob.CopyStatusTypePending; polls++ {
+		if err := clock.Sleep(ctx, backoff.Wait(polls)); err != nil {
 			return err
 		}
-		wait = min(2*wait, lastPoll)
 		p, err := s.blob(to).GetProperties(ctx, nil)
 		if err != nil {
 			return err

@@ -131,6 +131,6 @@ func Create(ctx context.Context, store objectstore.Store, path objectstore.Path,
 
 // Again is a batchlog.RetryFunc that waits longer after each attempt, until ctx ends.
 func Again(ctx context.Context, attempt int) bool {
-	backoff := objectstore.Backoff{Init: 50 * time.Millisecond, Max: 5 * time.Second}
-	return clock.Sleep(ctx, backoff.Bound(attempt)) == nil
+	backoff := clock.Backoff{Init: 50 * time.Millisecond, Max: 5 * time.Second}
+	return clock.Sleep(ctx, backoff.Wait(attempt)) == nil
 }

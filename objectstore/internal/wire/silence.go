@@ -50,11 +50,9 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	if c.Limit <= 0 {
 		c.Limit = Silence
 	}
-	ctx, cancel := context.WithCancelCause(r.Context())
-	w := &watchdog{ctx: ctx, limit: c.Limit}
-	w.timer = time.AfterFunc(c.Limit, func() { cancel(silentError(c.Limit)) })
+	w := &exchange{outer: r.Context(), limit: c.Limit, timer: silence.WithLimit(r.Context(), c.Limit)}
 	w.moved(false)
-	r = r.WithContext(ctx)
+	r = r.WithContext(w.timer)
 	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = sentBody{r.Body, w, c.Up}
 	}
@@ -71,11 +69,11 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.answered()
 	if err != nil {
 		err = w.explain(err)
-		cancel(nil)
+		w.timer.Stop()
 		return response, err
 	}
 	w.moved(response.StatusCode < http.StatusMultipleChoices)
-	response.Body = receivedBody{response.Body, w, c.Down, cancel}
+	response.Body = receivedBody{response.Body, w, c.Down}
 	return response, nil
 }
 
@@ -88,11 +86,11 @@ func (e silentError) Error() string {
 func (silentError) Timeout() bool   { return true }
 func (silentError) Temporary() bool { return true }
 
-// watchdog times one request while it is the server's turn.
-type watchdog struct {
-	ctx   context.Context //nolint:containedctx // the request's
+// exchange is one request and its answer. Its timer runs while it is the server's turn.
+type exchange struct {
+	outer context.Context //nolint:containedctx // the caller's
 	limit time.Duration
-	timer *time.Timer
+	timer *silence.Timer
 
 	mu        sync.Mutex
 	last      time.Time // when a byte moved
@@ -100,39 +98,39 @@ type watchdog struct {
 }
 
 // moved notes a sign of life, and if it is progress tells whoever limits the work as a whole.
-func (w *watchdog) moved(progress bool) {
+func (w *exchange) moved(progress bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if progress {
-		silence.Moved(w.ctx, w.last)
+		silence.Moved(w.outer, w.last)
 	}
 	w.last = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 }
 
 // sending runs or stops the timer, until there is an answer.
-func (w *watchdog) sending(run bool) {
+func (w *exchange) sending(run bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case w.hasAnswer:
 	case run:
-		w.timer.Reset(w.limit)
+		w.timer.Reset()
 	default:
-		w.timer.Stop()
+		w.timer.Pause()
 	}
 }
 
-func (w *watchdog) answered() {
+func (w *exchange) answered() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hasAnswer = true
-	w.timer.Stop()
+	w.timer.Pause()
 }
 
-// explain replaces the error of a request that the watchdog ended.
-func (w *watchdog) explain(err error) error {
-	if silent, ok := errors.AsType[silentError](context.Cause(w.ctx)); ok {
-		return silent
+// explain replaces the error of a request that the timer ended.
+func (w *exchange) explain(err error) error {
+	if errors.Is(w.timer.Err(), context.DeadlineExceeded) && w.outer.Err() == nil {
+		return silentError(w.limit)
 	}
 	return err
 }
@@ -140,7 +138,7 @@ func (w *watchdog) explain(err error) error {
 // sentBody is read again whenever the connection has taken what came before.
 type sentBody struct {
 	io.ReadCloser
-	w    *watchdog
+	w    *exchange
 	line *pace.Line
 }
 
@@ -149,23 +147,22 @@ func (b sentBody) Read(p []byte) (int, error) {
 	defer b.w.sending(true)
 	b.w.moved(true)
 	n, err := b.ReadCloser.Read(b.line.Step(p))
-	return n, cmp.Or(b.line.Pass(b.w.ctx, n), err)
+	return n, cmp.Or(b.line.Pass(b.w.timer, n), err)
 }
 
 type receivedBody struct {
-	body   io.ReadCloser
-	w      *watchdog
-	line   *pace.Line
-	cancel context.CancelCauseFunc
+	body io.ReadCloser
+	w    *exchange
+	line *pace.Line
 }
 
 func (b receivedBody) Read(p []byte) (int, error) {
-	b.w.timer.Reset(b.w.limit)
+	b.w.timer.Reset()
 	n, err := b.body.Read(b.line.Step(p))
-	b.w.timer.Stop()
+	b.w.timer.Pause()
 	if n > 0 {
 		b.w.moved(true)
-		err = cmp.Or(b.line.Pass(b.w.ctx, n), err)
+		err = cmp.Or(b.line.Pass(b.w.timer, n), err)
 	}
 	if err != nil && err != io.EOF {
 		err = b.w.explain(err)
@@ -174,6 +171,6 @@ func (b receivedBody) Read(p []byte) (int, error) {
 }
 
 func (b receivedBody) Close() error {
-	defer b.cancel(nil)
+	defer b.w.timer.Stop()
 	return b.body.Close()
 }

@@ -29,10 +29,11 @@ func (o *Opener) track(ctx context.Context, db *Database) {
 	log := o.ServiceLogger()
 	ctx, stop := context.WithCancel(ctx)
 	var failure error
-	level, wait := o.Now(), firstRestart
+	level, restarts := o.Now(), 0
+	backoff := clock.Backoff{Init: firstRestart, Max: lastRestart}
 	options := &bucketdb.TrackOptions{
 		Current: func() {
-			failure, level, wait = nil, o.Now(), firstRestart
+			failure, level, restarts = nil, o.Now(), 0
 			db.behind.Store(false)
 		},
 		Problem: func(err error) {
@@ -50,10 +51,10 @@ func (o *Opener) track(ctx context.Context, db *Database) {
 			failure = AboutStore(o.Upstream, err)
 			db.behind.Store(true)
 			log.Error("the file does not follow the bucket; trying again", "error", err)
-			if clock.Sleep(ctx, wait) != nil {
+			if clock.Sleep(ctx, backoff.Wait(restarts)) != nil {
 				return
 			}
-			wait = min(2*wait, lastRestart)
+			restarts++
 		}
 	})
 	db.ends = append(db.ends, func() error { stop(); work.Wait(); return failure })
