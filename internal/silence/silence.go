@@ -33,11 +33,14 @@ func WithLimit(parent context.Context, limit time.Duration) *Timer {
 	t := &Timer{Context: parent, limit: limit, done: make(chan struct{})}
 	t.outer, _ = parent.Value(timerKey{}).(*Timer)
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.credited = now()
 	t.deadline = t.credited.Add(limit)
 	t.timer = time.AfterFunc(limit, t.look)
 	t.release = context.AfterFunc(parent, func() { t.end(parent.Err()) })
+	t.mu.Unlock()
+	if err := parent.Err(); err != nil {
+		t.end(err) // at once, so that no request begins
+	}
 	return t
 }
 
