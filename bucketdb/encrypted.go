@@ -114,15 +114,19 @@ func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) 
 	return s, nil
 }
 
-// asOriginOf returns the store as the origin of a file if it seems to have no database. It may be one
-// that an earlier release wrote without a spare, and that has lost its first object.
-func (s *EncryptedStore) asOriginOf(ctx context.Context, db *stardust.DB) *EncryptedStore {
+// asOriginOf returns a store as the origin of an encrypted file, without reading its first object. An
+// earlier release wrote no spare of that. The result is nil if the file has no key or no origin.
+func asOriginOf(ctx context.Context, db *stardust.DB, store objectstore.Store) *EncryptedStore {
 	origin, _, err := db.Replica().Origin(ctx)
-	if !s.fresh || err != nil || origin.Identity == [16]byte{} {
-		return s
+	keys := db.Sealing()
+	if keys == nil || err != nil || origin.Identity == [16]byte{} {
+		return nil
 	}
-	g := batch.Genesis{Identity: origin.Identity, Key: s.key.Name(origin.Identity)}
-	return &EncryptedStore{store: s.store, genesis: g, key: s.key, slots: s.slots, objects: crypt.New(s.store, s.key.Objects(g.Identity))}
+	if encrypted, ok := store.(*EncryptedStore); ok {
+		store = encrypted.store
+	}
+	g := batch.Genesis{Identity: origin.Identity, Key: keys.Key.Name(origin.Identity)}
+	return &EncryptedStore{store: store, genesis: g, key: keys.Key, slots: keys.Slots, objects: crypt.New(store, keys.Key.Objects(g.Identity))}
 }
 
 func wrongKey(store objectstore.Store) error {

@@ -37,11 +37,12 @@ type RepairReport struct {
 func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, options *CheckOptions) (*RepairReport, error) {
 	report := &RepairReport{Found: new(CheckReport), Left: new(CheckReport)}
 	store, err := withKeysOf(ctx, store, db, true)
-	if encrypted, ok := store.(*EncryptedStore); ok {
-		store = encrypted.asOriginOf(ctx, db)
-	}
+	r := &repairer{pusher: newPusher(rowsOfFile(db), (*PushOptions)(nil).normalize()), done: report}
 	if err == nil {
-		r := &repairer{pusher: newPusher(rowsOfFile(db), (*PushOptions)(nil).normalize()), done: report}
+		err = r.run(ctx, store, options)
+	}
+	if origin := asOriginOf(ctx, db, store); errors.Is(err, ErrNoDatabase) && origin != nil {
+		store = origin
 		err = r.run(ctx, store, options)
 	}
 	if err == nil && report.Left.Damaged > 0 {

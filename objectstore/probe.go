@@ -19,7 +19,7 @@ const probeRacers = 32
 // exactly one may win, and the object must hold the winner's bytes. It returns
 // nil when that holds, ErrUnsupported when it does not, and the store's own
 // error when the probe could not be made. It deletes the object it made, if it may.
-func ProbeCreate(ctx context.Context, store Store, prefix Path) (err error) {
+func ProbeCreate(ctx context.Context, store Store, prefix Path) error {
 	path, err := prefix.Join("probe-" + rand.Text())
 	if err != nil {
 		return &Error{Op: "probe create", Store: store.String(), Path: string(prefix), Err: err}
@@ -28,9 +28,7 @@ func ProbeCreate(ctx context.Context, store Store, prefix Path) (err error) {
 		// The clean-up runs even when the caller has given up.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 		defer cancel()
-		if e := store.Delete(ctx, path); e != nil && !errors.Is(e, ErrNotFound) && !errors.Is(e, ErrPermissionDenied) && err == nil {
-			err = e
-		}
+		_ = store.Delete(ctx, path) // a write-once bucket keeps it, and the answer stands
 	}()
 
 	errs := make([]error, probeRacers)

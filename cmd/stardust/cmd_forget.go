@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -183,7 +185,11 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 		e.Notice("saved the policy %s; serve, mount and watch apply it, and keep every state of the last %s", describePolicy(e, o), window)
 	}
 	if f.paths != nil {
-		return db.Purge(ctx, f.paths, o)
+		report, err := db.Purge(ctx, f.paths, o)
+		if errors.Is(err, stardust.StatusNotFound) {
+			return nil, fmt.Errorf("%s; if it has expired, its bytes may still be stored: compact erases them in the file, and gc --repack all in a bucket", ui.Explain(err))
+		}
+		return report, err
 	}
 	report, err := db.Forget(ctx, o)
 	if err != nil {

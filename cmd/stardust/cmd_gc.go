@@ -29,11 +29,13 @@ type collected struct {
 	LogBytes  int64 `json:"logBytes,omitempty"`
 	Stay      int64 `json:"stay,omitempty"`
 	Spared    int64 `json:"spared,omitempty"`
+	Locked    int64 `json:"locked,omitempty"`
 }
 
 func newGCCommand(e *env) *cobra.Command {
 	var dryRun, asJSON bool
 	var keep time.Duration
+	var repack string
 	cmd := &cobra.Command{
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
@@ -45,9 +47,17 @@ it on any machine alongside pushes, pulls and other gc runs.
 What was forgotten less than --keep ago stays, and clone --at can still get it. A push
 that takes longer than --keep must resend its data; nothing else is lost.
 
-Unlike push, gc needs permission to delete, and to overwrite under log/.`,
+--repack all rewrites every pack with any waste, so that no byte of what was forgotten
+stays. --repack none reads no pack, which suits cold storage classes.
+
+gc fails, and deletes nothing, if a pack that a clone needs is missing. It leaves a
+spare of all names, so that clone --salvage survives the loss of any one object.
+
+Unlike push, gc needs permission to delete, and to overwrite under log/. What a
+retention rule keeps stays until a later gc.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
-  stardust gc s3://backups/photos`,
+  stardust gc s3://backups/photos
+  stardust gc s3://backups/photos --repack all --keep 0`,
 		Args:    arguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,24 +71,29 @@ Unlike push, gc needs permission to delete, and to overwrite under log/.`,
 			if keep < 0 {
 				return ui.Usagef("--keep %v: it cannot be negative", keep)
 			}
+			packs, ok := map[string]bucketdb.Repack{"thin": bucketdb.RepackThin, "all": bucketdb.RepackAll, "none": bucketdb.RepackNone}[repack]
+			if !ok {
+				return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(repack))
+			}
 			return from.InBucket(cmd.Context(), &e.Opener, nil, func(store objectstore.Store) error {
-				return runGC(cmd.Context(), e, store, keep, dryRun, asJSON)
+				return runGC(cmd.Context(), e, store, keep, packs, dryRun, asJSON)
 			})
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}
 	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only report what would be deleted")
 	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "spare what was forgotten or written less than this long ago")
+	cmd.Flags().StringVar(&repack, "repack", "thin", "which `packs` to rewrite without their waste: thin, all or none")
 	jsonFlag(cmd, &asJSON)
 	return cmd
 }
 
-func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Duration, dryRun, asJSON bool) error {
+func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Duration, packs bucketdb.Repack, dryRun, asJSON bool) error {
 	if keep == 0 {
 		keep = -1
 	}
 	b := e.NewBar("gc", 0)
-	options := &bucketdb.GCOptions{Grace: keep, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set}
+	options := &bucketdb.GCOptions{Grace: keep, Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set}
 	options.Planned = func(plan bucketdb.GCReport) {
 		if b.SetTotal(plan.Written); !dryRun && !asJSON && frees(&plan) {
 			e.Println("Will free " + ui.Size(freed(&plan)) + ".")
@@ -91,7 +106,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Durat
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared})
+		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked})
 	}
 	e.Println(gcText(r, dryRun))
 	return nil
@@ -117,6 +132,8 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		text = packs + ", after repacking what is still needed"
 	case r.Packs > 0:
 		text = packs + " that nothing names"
+	case r.Locked > 0:
+		text = "No pack deleted"
 	case r.Batches > 0:
 		text = "No pack to delete"
 	}

@@ -66,6 +66,10 @@ func classifyResponse(response *azcore.ResponseError, err error) error {
 		return fmt.Errorf("%w: %w", objectstore.ErrInvalidPart, err)
 	case bloberror.AuthenticationFailed, bloberror.InvalidAuthenticationInfo:
 		return fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
+	case bloberror.BlobImmutableDueToPolicy, "BlobImmutableDueToLegalHold":
+		return fmt.Errorf("%w: %w", objectstore.ErrLocked, err)
+	case bloberror.BlobArchived, bloberror.BlobBeingRehydrated:
+		return fmt.Errorf("%w: %w", objectstore.ErrArchived, err)
 	case bloberror.ContainerBeingDeleted, bloberror.ServerBusy, bloberror.OperationTimedOut, bloberror.InternalError:
 		return objectstore.Transient(err, retryAfter(response))
 	}

@@ -190,3 +190,22 @@ func TestARangeTakesOneRequest(t *testing.T) {
 		t.Errorf("%+v", result)
 	}
 }
+
+// TestLockedAndArchivedObjectsAreToldApart also checks that neither is tried again.
+func TestLockedAndArchivedObjectsAreToldApart(t *testing.T) {
+	for code, want := range map[string]error{
+		"BlobImmutableDueToPolicy": objectstore.ErrLocked, "BlobImmutableDueToLegalHold": objectstore.ErrLocked, "BlobArchived": objectstore.ErrArchived,
+	} {
+		s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("x-ms-error-code", code)
+			w.WriteHeader(http.StatusConflict)
+		})
+		if _, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), nil); !errors.Is(err, want) || !errors.Is(err, objectstore.ErrPermissionDenied) || objectstore.IsTransient(err) {
+			t.Errorf("%s: %v", code, err)
+		}
+		_, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), &objectstore.PutOptions{Mode: objectstore.Create})
+		if errors.Is(err, objectstore.ErrAlreadyExists) != errors.Is(want, objectstore.ErrLocked) {
+			t.Errorf("%s, for a create-only write: %v", code, err)
+		}
+	}
+}

@@ -98,6 +98,8 @@ func classifyAnswer(answer *answerError, err error) error {
 	switch {
 	case answer.status == http.StatusNotFound && strings.Contains(answer.message, "bucket does not exist"):
 		sentinel = objectstore.ErrNoBucket
+	case answer.reason == "retentionPolicyNotMet", answer.reason == "objectUnderActiveHold":
+		sentinel = objectstore.ErrLocked
 	case answer.status == http.StatusRequestTimeout, answer.status == http.StatusTooManyRequests, answer.status >= 500,
 		answer.status == http.StatusForbidden && (answer.reason == "rateLimitExceeded" || answer.reason == "userRateLimitExceeded"):
 		return objectstore.Transient(err, answer.retryAfter)

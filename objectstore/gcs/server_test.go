@@ -207,3 +207,22 @@ func TestTheEnvironmentNamesAnEmulator(t *testing.T) {
 		t.Fatalf("%v, %v", s, err)
 	}
 }
+
+// TestLockedObjectsAreToldApart also checks that they are not tried again.
+func TestLockedObjectsAreToldApart(t *testing.T) {
+	for code, want := range map[string]error{
+		"retentionPolicyNotMet": objectstore.ErrLocked, "objectUnderActiveHold": objectstore.ErrLocked,
+	} {
+		s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, `{"error":{"message":"kept","errors":[{"reason":"`+code+`"}]}}`)
+		})
+		if _, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), nil); !errors.Is(err, want) || !errors.Is(err, objectstore.ErrPermissionDenied) || objectstore.IsTransient(err) {
+			t.Errorf("%s: %v", code, err)
+		}
+		_, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), &objectstore.PutOptions{Mode: objectstore.Create})
+		if errors.Is(err, objectstore.ErrAlreadyExists) != errors.Is(want, objectstore.ErrLocked) {
+			t.Errorf("%s, for a create-only write: %v", code, err)
+		}
+	}
+}

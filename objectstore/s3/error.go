@@ -76,6 +76,11 @@ func sentinelOf(code string) error {
 		return objectstore.ErrInvalidRange
 	case "AccessDenied", "AllAccessDisabled", "AccountProblem", "NotSignedUp":
 		return objectstore.ErrPermissionDenied
+	// Of R2, and of Google's interface for S3. A lock of S3 itself keeps versions, and refuses nothing.
+	case "ObjectLockedByBucketPolicy", "RetentionPolicyNotMet", "ObjectUnderActiveHold":
+		return objectstore.ErrLocked
+	case "InvalidObjectState":
+		return objectstore.ErrArchived
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "MissingSecurityHeader":
 		return objectstore.ErrUnauthenticated
 	case "NotImplemented", "MethodNotAllowed",

@@ -202,3 +202,22 @@ func TestEnvironmentConfigures(t *testing.T) {
 		t.Fatalf("%v, %v", s, err)
 	}
 }
+
+// TestLockedAndArchivedObjectsAreToldApart also checks that neither is tried again.
+func TestLockedAndArchivedObjectsAreToldApart(t *testing.T) {
+	for code, want := range map[string]error{
+		"ObjectLockedByBucketPolicy": objectstore.ErrLocked, "RetentionPolicyNotMet": objectstore.ErrLocked, "InvalidObjectState": objectstore.ErrArchived,
+	} {
+		s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusConflict)
+			_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code></Error>")
+		})
+		if _, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), nil); !errors.Is(err, want) || !errors.Is(err, objectstore.ErrPermissionDenied) || objectstore.IsTransient(err) {
+			t.Errorf("%s: %v", code, err)
+		}
+		_, err := s.Put(t.Context(), "object", objectstore.Bytes(nil), &objectstore.PutOptions{Mode: objectstore.Create})
+		if errors.Is(err, objectstore.ErrAlreadyExists) != errors.Is(want, objectstore.ErrLocked) {
+			t.Errorf("%s, for a create-only write: %v", code, err)
+		}
+	}
+}

@@ -109,11 +109,11 @@ func (b *Bucket) Genesis() objectstore.Body {
 // It begins with the spare of the first object, and so writes that if it is missing.
 func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
 	err := Create(ctx, b.Store, SpareGenesisPath, b.Genesis())
-	if err == nil || errors.Is(err, objectstore.ErrPermissionDenied) && !errors.Is(err, objectstore.ErrLocked) {
+	if err == nil || errors.Is(err, objectstore.ErrPermissionDenied) {
 		err = Create(ctx, b.Store, GenesisPath, b.Genesis())
 	}
 	switch {
-	case errors.Is(err, objectstore.ErrAlreadyExists), errors.Is(err, objectstore.ErrLocked):
+	case errors.Is(err, objectstore.ErrAlreadyExists):
 		return nil
 	case errors.Is(err, objectstore.ErrPermissionDenied) && b.mayCreate(ctx):
 		return nil

@@ -180,7 +180,7 @@ func (e *Encoded) Close() {
 // PutSnapshot writes a snapshot. Whatever has its name is the same, unless it was forged.
 func (b *Bucket) PutSnapshot(ctx context.Context, e *Encoded) error {
 	err := Create(ctx, b.Store, e.Path(), e.Body())
-	if errors.Is(err, objectstore.ErrAlreadyExists) || errors.Is(err, objectstore.ErrLocked) {
+	if errors.Is(err, objectstore.ErrAlreadyExists) {
 		return b.VerifySnapshot(ctx, e.Snapshot)
 	}
 	return err

@@ -37,7 +37,7 @@ func (c *collection) storeTime(ctx context.Context) (time.Time, error) {
 		path := objectstore.Path(bucket.ProbePrefix + hex.EncodeToString(id[:]))
 		err := bucket.Create(ctx, c.bucket.Store, path, objectstore.Bytes(nil))
 		// A repeated request may meet the object.
-		if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrLocked) {
+		if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) {
 			return time.Time{}, err
 		}
 		meta, err := objectstore.Head(ctx, c.bucket.Store, path)

@@ -29,7 +29,7 @@ func (c *collection) writeSpare(ctx context.Context) error {
 	isOwn := func(s bucket.Snapshot) bool { return s.Path() == spare.Path() }
 	if !slices.ContainsFunc(c.snapshots, isOwn) {
 		err := bucket.Create(ctx, c.bucket.Store, spare.Path(), spare.Body())
-		if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrLocked) {
+		if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) {
 			return fmt.Errorf("write the spare snapshot: %w", err)
 		}
 	}

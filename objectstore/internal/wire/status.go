@@ -33,6 +33,9 @@ func WriteError(err error, mode objectstore.PutMode) error {
 	switch {
 	case mode == objectstore.Create && errors.Is(err, objectstore.ErrPrecondition):
 		return fmt.Errorf("%w: %w", objectstore.ErrAlreadyExists, err)
+	case mode == objectstore.Create && errors.Is(err, objectstore.ErrLocked):
+		// Only an object that exists can be locked, and some stores look at that first.
+		return fmt.Errorf("%w: %s", objectstore.ErrAlreadyExists, err.Error())
 	case mode == objectstore.Update && errors.Is(err, objectstore.ErrNotFound):
 		return fmt.Errorf("%w: no object to update: %w", objectstore.ErrPrecondition, err)
 	}
