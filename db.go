@@ -251,7 +251,7 @@ func (db *DB) Replica() *replica.DB {
 	const op = "replica"
 	return replica.New(replica.Parts{
 		Catalog: db.engine.Catalog, Heap: db.engine.Heap, Payloads: db.engine.Payloads, Queue: db.engine.Queue,
-		Depart: db.engine.Depart, PinAll: db.engine.PinAll, Path: db.engine.Container.Path(),
+		Depart: db.engine.DepartForOthers, PinAll: db.engine.PinAll, Path: db.engine.Container.Path(),
 		Placed: db.engine.Container.Placed, Pushes: db.engine.Container,
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)

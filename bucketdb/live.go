@@ -100,7 +100,7 @@ type DB struct {
 // batch. A write that comes after somebody else's is retried on top of it, and may then
 // be refused, for example because of an expected revision. Errors of StatusIO with
 // CodeNotWritten and CodeUnknownOutcome say what became of a write that the bucket did
-// not acknowledge.
+// not acknowledge. A write that takes long, such as a forget, asks busy writers to wait for it.
 //
 // It returns the errors of Clone, Pull and Push: ErrDiverged when each has something
 // that the other lacks. Close it when done.
@@ -212,9 +212,10 @@ type live struct {
 	bundled int64                          // bundles are handled up to here; used by poll, then by finish
 
 	// These say when to write; the queue's goroutine uses them.
-	turns turns
-	trip  time.Duration // approximate round trip of a batch
-	lost  int           // races since the last batch of its own
+	turns   turns
+	trip    time.Duration // approximate round trip of a batch
+	race    race
+	honored int64 // the last claim that was waited for, by its batch
 }
 
 func newLive(file committing, o *LiveOptions) *live {

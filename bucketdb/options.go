@@ -33,6 +33,9 @@ type Report struct {
 	Forgot bool
 	// Unpushed reports that a Pull found later revisions in the file than in the bucket.
 	Unpushed bool
+	// ForgottenSince reports that a Clone or Pull with At has left the file before a forget of the
+	// bucket. The next Pull erases from the file what that has erased.
+	ForgottenSince bool
 	// Identity names the database in the bucket, in hexadecimal digits.
 	Identity string
 }

@@ -98,6 +98,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	if err := p.bucket.BesideGC(func() error { return p.attempt(ctx) }); err != nil {
 		return err
 	}
+	p.report.ForgottenSince = p.options.At != 0 && p.head != nil && p.head.After.Forgets > p.local.Forgets
 	if p.head != nil && p.head.After == p.local {
 		setBookmark(p.db, p.bucket, p.head, check.Inventory{})
 	}

@@ -50,26 +50,38 @@ func (t *turns) before(w batch.Nonce) int { return max(0, slices.Index(t.order, 
 // Turn implements commit.Upstream: it waits while others should go first, and follows
 // what they write meanwhile.
 func (l *live) Turn(apply commit.ApplyFunc) {
-	if l.lost == 0 {
+	l.awaitTurn(apply)
+	if l.race.lost >= lossesBeforeClaim && l.race.took > l.slot() {
+		l.claim(apply)
+	}
+	l.race.began = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
+}
+
+// slot is how long a writer waits for the one whose turn it is.
+func (l *live) slot() time.Duration { return max(leastTurn, 2*l.trip) }
+
+func (l *live) awaitTurn(apply commit.ApplyFunc) {
+	defer l.honorClaims(apply)
+	if l.race.lost == 0 {
 		_ = clock.Sleep(context.Background(), max(l.options.Linger, l.returning()))
 	}
 	others := l.turns.before(l.writer.ID)
 	// A newcomer who finds others faster goes right after another's batch.
-	pushes := l.lost > 1 && !slices.Contains(l.turns.order, l.writer.ID)
+	pushes := l.race.lost > 1 && !slices.Contains(l.turns.order, l.writer.ID)
 	if pushes {
 		others = 1
 	}
-	slot := max(leastTurn, 2*l.trip)
 	// It takes each of them a trip, at least, and following takes less.
 	_ = clock.Sleep(context.Background(), time.Duration(others-1)*l.trip)
 	for others > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(others)*slot)
-		came := l.watch(ctx, apply)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(others)*l.slot())
+		came := l.watch(ctx, apply, l.trip/16+time.Millisecond) // a near store answers at once
 		cancel()
 		if !came || pushes {
 			return
 		}
-		others = l.turns.before(l.writer.ID)
+		// Those before it may be gone, while ever new writers come.
+		others = min(others-1, l.turns.before(l.writer.ID))
 	}
 }
 
@@ -85,7 +97,7 @@ func (l *live) returning() time.Duration {
 
 // watch waits for another writer's batch and applies it. It gives up when ctx ends or
 // something goes wrong, which the write will find, too.
-func (l *live) watch(ctx context.Context, apply commit.ApplyFunc) bool {
+func (l *live) watch(ctx context.Context, apply commit.ApplyFunc, every time.Duration) bool {
 	f, err := l.follower(ctx, apply)
 	for err == nil && ctx.Err() == nil {
 		var came bool
@@ -93,7 +105,7 @@ func (l *live) watch(ctx context.Context, apply commit.ApplyFunc) bool {
 			f.announce()
 			return true
 		}
-		_ = clock.Sleep(ctx, l.trip/16+time.Millisecond) // a near store answers at once
+		_ = clock.Sleep(ctx, every)
 	}
 	return false
 }

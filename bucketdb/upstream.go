@@ -36,21 +36,17 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 		return err
 	}
 	if p.goal == before {
-		return outcome(l.latest(ctx))
+		return outcome(l.race.settle(l.confirmLatest(ctx)))
 	}
 	began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 	p.wrote = func(b *batchlog.Batch) {
 		l.content.Pushed(tx, b)
 		ctx.Reset()
 	}
-	err = p.send(ctx, before, p.beginBatch)
-	if errors.Is(err, bucket.ErrTaken) {
-		l.lost++
-	}
-	if err != nil {
+	if err := l.race.settle(p.send(ctx, before, p.beginBatch)); err != nil {
 		return outcome(err)
 	}
-	l.trip, l.lost = (3*l.trip+min(time.Since(began), longestTrip))/4, 0
+	l.trip = (3*l.trip + min(time.Since(began), longestTrip)) / 4
 	l.reached(writer.Last)
 	l.wrote.Store(true)
 	return nil
@@ -74,8 +70,12 @@ func (l *live) reached(last *batchlog.Batch) {
 	}
 }
 
-// latest returns bucket.ErrTaken when there is a batch after the last one that the file has.
-func (l *live) latest(ctx context.Context) error {
+// confirmLatest returns bucket.ErrTaken when there is a batch after the last one that the file has.
+func (l *live) confirmLatest(ctx context.Context) error {
+	// A group that has nothing to write ends its claim. If that fails, others wait it out.
+	if l.holdsClaim() && l.appendEmpty(ctx, l.writer.Next()) == nil {
+		return nil
+	}
 	for attempt := 0; ; attempt++ {
 		_, err := objectstore.Head(ctx, l.bucket.Store, batchlog.Path(l.number()+1))
 		switch {
@@ -112,7 +112,10 @@ func notWritten(err error) error {
 }
 
 // NotTaken implements commit.Upstream.
-func (l *live) NotTaken(err error) error { return notWritten(err) }
+func (l *live) NotTaken(err error) error {
+	l.race = race{}
+	return notWritten(err)
+}
 
 // NotHere implements commit.Upstream.
 func (l *live) NotHere(err error) error {

@@ -33,6 +33,9 @@ func carry(e *env, label, did string, other open.Place, asJSON bool, run func(fu
 	if err != nil {
 		return err
 	}
+	if report.ForgottenSince {
+		e.Notice("the bucket has forgotten some of this since, and a pull would erase it here too; to keep it, export it, or push the file to a new place")
+	}
 	if asJSON {
 		return e.PrintJSON(carriedReport(report))
 	}

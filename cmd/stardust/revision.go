@@ -64,28 +64,63 @@ func (r *revision) in(ctx context.Context, e *env, from open.Place, db *stardust
 	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
-	resolve := func(other *stardust.DB) (err error) {
-		number, err = r.of(other)
+	resolve := func(other *stardust.DB) error {
+		found, err := r.of(other)
+		if err == nil {
+			number = found
+		}
 		return err
 	}
 	if from.File != "" {
 		err = from.InFile(ctx, &e.Opener, false, resolve)
 	} else {
-		err = from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error { return withTables(ctx, store, resolve) })
+		err = from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error {
+			err := withTables(ctx, store, 0, resolve)
+			if isForgotten(err) {
+				return resolveBeforeForgets(ctx, store, resolve, err)
+			}
+			return err
+		})
 	}
 	return number, err
 }
 
-// withTables calls fn with a temporary clone, without content, of the database in a store:
+func isForgotten(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code == stardust.CodeForgotten
+}
+
+// resolveBeforeForgets calls resolve with states before the forgets that can still be undone. Its
+// last success is with the latest state in which it succeeds. Without any, it returns failure.
+func resolveBeforeForgets(ctx context.Context, store objectstore.Store, resolve func(*stardust.DB) error, failure error) error {
+	points, err := bucketdb.UndoPoints(ctx, store)
+	if err != nil {
+		return err
+	}
+	for len(points) > 0 {
+		middle := len(points) / 2
+		switch err := withTables(ctx, store, points[middle], resolve); {
+		case err == nil:
+			points, failure = points[middle+1:], nil
+		case errors.Is(err, stardust.StatusNotFound):
+			points = points[:middle]
+		default:
+			return err
+		}
+	}
+	return failure
+}
+
+// withTables calls fn with a temporary clone, without content, of a revision or zero for the latest:
 // a bucket has no other index of tags and times. It is encrypted if the bucket is.
-func withTables(ctx context.Context, store objectstore.Store, fn func(*stardust.DB) error) error {
+func withTables(ctx context.Context, store objectstore.Store, at int64, fn func(*stardust.DB) error) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "tables")
-	if _, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{Keep: bucketdb.KeepRead}); err != nil {
+	if _, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{At: at, Keep: bucketdb.KeepRead}); err != nil {
 		return err
 	}
 	options := &stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}

@@ -3,6 +3,7 @@ package batch
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"math"
 	"slices"
 	"time"
 
@@ -178,3 +179,21 @@ const (
 	Zstd              // one frame of Zstandard
 	codecs
 )
+
+// claimPrefix begins the nonce of a claim. The next two bytes are its seconds.
+const claimPrefix = "\xffturn\xff"
+
+// Claim makes a batch without rows ask other writers to wait for its writer's next one, for up to
+// about d. That is only advice, and a reader that does not know it sees an empty batch.
+func (b *Batch) Claim(d time.Duration) {
+	seconds := min(d/time.Second+1, math.MaxUint16)
+	binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], claimPrefix):], uint16(seconds))
+}
+
+// Claimed returns how long a batch asks other writers to wait, or zero.
+func (b *Batch) Claimed() time.Duration {
+	if b.Before != b.After || string(b.Nonce[:len(claimPrefix)]) != claimPrefix {
+		return 0
+	}
+	return time.Duration(binary.LittleEndian.Uint16(b.Nonce[len(claimPrefix):])) * time.Second
+}

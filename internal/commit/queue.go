@@ -39,6 +39,8 @@ type Queue struct {
 	// upstream decides about commits, when there is one; only the committing
 	// goroutine uses it.
 	upstream Upstream
+	// ahead has the writes that go before the next group, for the same goroutine.
+	ahead []aheadWrite
 	// holder commits in place of this queue; nil unless it is a guest's.
 	holder Holder
 

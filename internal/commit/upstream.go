@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -142,7 +143,41 @@ func (q *Queue) turn(first *request) {
 
 // apply writes a group, to the upstream when there is one.
 func (q *Queue) apply(group []*request) error {
-	return WithRetry(q.upstream, func() (bool, error) { return q.write(group) }, q.applyOthers)
+	write := func() (bool, error) {
+		if err := q.writeAhead(); err != nil {
+			return false, err
+		}
+		return q.write(group)
+	}
+	return WithRetry(q.upstream, write, q.applyOthers)
+}
+
+// HasUpstream reports whether commits go to an upstream. Only a plan may call it.
+func (q *Queue) HasUpstream() bool { return q.upstream != nil }
+
+// aheadWrite is a write that nobody waits for.
+type aheadWrite struct {
+	Write
+	done func(error)
+}
+
+// Ahead has a write committed before the next group, or before the present one runs again. done is
+// called with its outcome. Only a plan, or a function given to Tx.OnCommit, may call it.
+func (q *Queue) Ahead(w Write, done func(error)) { q.ahead = append(q.ahead, aheadWrite{w, done}) }
+
+// writeAhead commits those writes, each alone. It fails only if the upstream is ahead.
+func (q *Queue) writeAhead() error {
+	for len(q.ahead) > 0 {
+		next := q.ahead[0]
+		r := &request{Write: next.Write, ctx: context.Background()}
+		_, err := q.write([]*request{r})
+		if errors.Is(err, ErrUpstreamAhead) {
+			return err
+		}
+		q.ahead = q.ahead[1:]
+		next.done(cmp.Or(err, r.err))
+	}
+	return nil
 }
 
 // WithRetry commits a group through an upstream. write runs the group in one

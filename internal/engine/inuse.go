@@ -24,8 +24,8 @@ type inUse struct {
 	mu       sync.Mutex
 	held     map[digest.Digest]int // by how many scratches
 	released int64                 // counts the scratches that ended
-	// serving counts the callers of Serve. While there are any, fresh and older have the
-	// payloads that wait for a name, each with the first revision that could give it.
+	// serving counts the callers of Serve. While there are any, and in a live database, fresh and
+	// older have the payloads that wait for a name, each with the first revision that could give it.
 	serving      int
 	fresh, older map[digest.Digest]int64
 	freshSince   time.Time
@@ -107,7 +107,7 @@ func (e *Engine) notePublished(ctx context.Context, p *commit.Plan, d digest.Dig
 	case temporary:
 		s.digests = append(s.digests, d)
 		addCount(&u.held, d, 1)
-	case u.serving > 0:
+	case u.serving > 0 || e.Queue.HasUpstream(): // see DepartForOthers
 		u.age(e.options.Now())
 		u.fresh[d] = p.Next()
 	}
@@ -127,8 +127,10 @@ func (e *Engine) awaited(v *catalog.View) (held, waiting map[int64]digest.Digest
 	u.mu.Lock()
 	u.age(e.options.Now())
 	scratched, since := slices.Collect(maps.Keys(u.held)), make(map[digest.Digest]int64)
-	maps.Copy(since, u.older)
-	maps.Copy(since, u.fresh)
+	if u.serving > 0 {
+		maps.Copy(since, u.older)
+		maps.Copy(since, u.fresh)
+	}
 	u.mu.Unlock()
 	held, waiting = make(map[int64]digest.Digest), make(map[int64]digest.Digest)
 	for _, d := range scratched {
