@@ -90,6 +90,7 @@ type maintenance struct {
 	retry  time.Duration // until it is repeated for what was in use, or failed; zero means never
 	lasts  time.Duration // until more is due without a commit; zero means never
 
+	repeats int // counts the passes in a row that are to be repeated
 	blocked int // counts the passes in a row that a reader kept from reusing space
 	warned  time.Time
 }
@@ -144,9 +145,10 @@ func (m *maintenance) plan(x *engine.Expiry, took time.Duration, failed bool) {
 		m.lasts = x.Lasts
 	}
 	if x.InUse || failed {
-		m.retry = min(max(2*m.retry, engine.Grace), maintainRetry)
+		m.retry = clock.Backoff{Init: engine.Grace, Max: maintainRetry}.Wait(m.repeats)
+		m.repeats++
 	} else {
-		m.retry = 0
+		m.retry, m.repeats = 0, 0
 	}
 	if x.Blocked {
 		m.blocked++
