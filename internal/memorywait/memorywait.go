@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/status"
 )
 
@@ -23,21 +24,13 @@ func Retry(ctx context.Context, try func() error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, Longest)
 	defer cancel()
-	pause := 2 * time.Millisecond
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return err
-		}
+	backoff := clock.Backoff{Init: 2 * time.Millisecond, Max: 50 * time.Millisecond}
+	for tries := 0; clock.Sleep(ctx, backoff.Wait(tries)) == nil; tries++ {
 		if err = try(); !errors.Is(err, status.OutOfMemory) {
 			return err
 		}
-		pause = min(2*pause, 50*time.Millisecond)
-		timer.Reset(pause)
 	}
+	return err
 }
 
 // ReadAt is from.ReadAt under [Retry]. Each try goes on where the last one stopped.
