@@ -140,3 +140,23 @@ func TestAnImportBringsAPurgedFileBack(t *testing.T) {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
+
+func TestAVersionWhosePathDifferedCannotBeForgottenAlone(t *testing.T) {
+	x := newExpiring(t, stardust.ForgetOptions{KeepLast: -1})
+	directory, _, err := x.db.Tree().MakeDirectories("private")
+	x.must(err)
+	never := x.put("private/f", []byte("only ever in private"))
+	moved := x.put("private/f", []byte("in both"))
+	_, err = x.db.Tree().Move(directory.Entity, 0, "shared", 0, false)
+	x.must(err)
+	follows := x.put("shared/f", []byte("would give way to the one in both"))
+	x.put("shared/f", []byte("current"))
+	for _, record := range []stardust.Record{moved, follows} {
+		if _, err := x.db.ForgetVersions(t.Context(), []stardust.Record{record}); statusOf(err) != stardust.StatusInvalidArgument {
+			t.Errorf("revision %d: %v", record.Revision, err)
+		}
+	}
+	if _, err := x.db.ForgetVersions(t.Context(), []stardust.Record{never}); err != nil || x.has([]byte("only ever in private")) {
+		t.Errorf("a version that had one path: %v", err)
+	}
+}

@@ -2,6 +2,7 @@ package stardust
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
@@ -33,18 +34,19 @@ type Need struct {
 // needsPoll is how often KeepNeeded asks.
 const needsPoll = time.Second
 
-// KeepNeeded keeps the revisions that needs returns from being forgotten, and reports reason
-// for them. It returns when ctx ends or the database is closed. It calls needs once a second and
-// before each forget, one call at a time; needs must not write to the database.
+// KeepNeeded keeps the revisions that needs returns from being forgotten, and reports reason for
+// them, until stop is called or the database is closed. It calls needs at once, then once a second
+// and before each forget, one call at a time. needs must not write to the database.
 //
 // The last answer is stored in the file under the reason, without a commit, so it holds for later
-// processes too. A database that is read-only or a guest keeps the revisions only while the call
-// lasts. Failures to store are logged to the database's logger. It returns nil, or StatusClosed if
-// the database was closed already.
-func (db *DB) KeepNeeded(ctx context.Context, reason string, needs func() []Need) error {
+// processes too. A database that is read-only or a guest keeps the revisions only until stop.
+// Failures to store are logged to the database's logger. It returns StatusClosed after Close.
+func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err error) {
+	ctx, cancel := context.WithCancel(context.Background())
 	ctx, end, err := db.task(ctx)
 	if err != nil {
-		return withOp("keep_needed", err)
+		cancel()
+		return nil, withOp("keep_needed", err)
 	}
 	remove := db.engine.AddNeeds(reason, func() (list []engine.Need) {
 		for _, need := range needs() {
@@ -58,10 +60,17 @@ func (db *DB) KeepNeeded(ctx context.Context, reason string, needs func() []Need
 		}
 	}
 	update()
-	for clock.Sleep(ctx, needsPoll) == nil {
+	var work sync.WaitGroup
+	work.Go(func() {
+		for clock.Sleep(ctx, needsPoll) == nil {
+			update()
+		}
 		update()
-	}
-	update()
-	remove()
-	return end(nil)
+		remove()
+		_ = end(nil) // which it returns
+	})
+	return func() {
+		cancel()
+		work.Wait()
+	}, nil
 }

@@ -195,6 +195,7 @@ func cases() []benchCase {
 		{"payload-read", read},
 		{"compression", compression},
 		{"encryption", encryption},
+		{"forget", forgetCost},
 		{"backup", backup},
 		{"unchanged", unchanged},
 		{"small-files", smallFiles},

@@ -19,7 +19,7 @@ import (
 
 // soakCases run only when they are named.
 func soakCases() []benchCase {
-	return []benchCase{{"soak-sqlite", soakSQLite}, {"soak-restic", soakRestic}}
+	return []benchCase{{"soak-sqlite", soakSQLite}, {"soak-restic", soakRestic}, {"soak-policy", soakPolicy}}
 }
 
 // soakSQLite updates random rows of a table of 8 MB on the mount, each in its own transaction.

@@ -73,6 +73,11 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 			if err != nil {
 				return err
 			}
+			unpin, err := snapshot.Pin(ctx)
+			if err != nil {
+				return err
+			}
+			defer unpin()
 			return show(s.DB, snapshot, true)
 		})
 	case f.readOnly:

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -196,8 +197,12 @@ func (f *databaseServeFlags) limitMemory() (undo func()) {
 func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags, people *accounts.File, closing <-chan struct{}) (sites []*server.Site, end func() error, err error) {
 	var open []*open.Database
 	var endpoint *s3.Handler
+	var stops []func()
 	end = func() error {
 		var all error
+		for _, stop := range slices.Backward(stops) {
+			stop()
+		}
 		if endpoint != nil {
 			all = endpoint.Close(context.Background())
 		}
@@ -254,6 +259,10 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 			site.S3 = endpoint
 		}
 		sites = append(sites, server.NewSite(db.DB, site))
+		stops = append(stops, sites[i].KeepLinked()) // before the policy is applied
+		if !f.readOnly {
+			stops = append(stops, e.Hold(ctx, db.DB))
+		}
 	}
 	return sites, end, nil
 }

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"io"
+	"errors"
+	"context"
 	"bytes"
 	"crypto/rand"
 	"fmt"
@@ -12,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/internal/need"
 )
 
@@ -176,5 +181,48 @@ func waitForOnePayload(t *testing.T, dir string, size int) {
 		if time.Now().After(limit) {
 			t.Fatal("the old versions stay")
 		}
+	}
+}
+
+func TestWatchGoesOnBesideAGuestThatWaits(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "db")
+	dismissing, dismiss := context.WithCancel(t.Context())
+	e := newEnv()
+	e.Err = io.Discard
+	session := watchSession{e: e, file: file, dismissing: dismissing}
+	var guest *stardust.DB
+	err := session.run(t.Context(), true, func(*open.Session) (err error) {
+		options := e.Options(false)
+		options.Guest = true
+		guest, err = stardust.Open(file, options)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer guest.Close()
+	err = session.run(t.Context(), false, func(s *open.Session) error {
+		_, _, err := s.Tree.MakeDirectories("by watch")
+		return err
+	})
+	_, _, byGuest := guest.Tree().MakeDirectories("by watch/by the guest")
+	dismiss()
+	if err := errors.Join(err, byGuest, session.wait()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestS3RequestsAreLoggedWithTheirKey(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	w := newWorld(t, "log")
+	w.s3(w.accounts[1], http.MethodGet, "/team/f", "") // refused, but signed
+	w.stop()
+	w.stop = func() {}
+	if log := w.requests.String(); !strings.Contains(log, "service=s3 user=inbox") {
+		t.Errorf("the log has %q", log)
 	}
 }

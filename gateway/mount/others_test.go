@@ -145,3 +145,17 @@ func TestAFileWithoutATimeHasThatOfItsCommit(t *testing.T) {
 		t.Errorf("got %s, want %v, %v", got, want, err)
 	}
 }
+
+func TestWritesToAFileThatWasPurgedDoNotBringItBack(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("other", "stays")
+	f.put("log", "a password")
+	writer := f.hold("sh", "exec 3>>log; echo; read line; printf more >&3 2>/dev/null; exec 3>&-; true")
+	if _, err := f.db.Purge(t.Context(), []string{"/log"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	writer()
+	if info, err := f.db.Info(); err != nil || info.Files != 1 || info.Payloads != 1 {
+		t.Errorf("%d files and %d payloads, %v", info.Files, info.Payloads, err)
+	}
+}

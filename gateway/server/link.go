@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -45,11 +44,12 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	}
 }
 
-// keepLinked keeps the revisions that links show from being forgotten, and goes on doing so for
-// new links until ctx ends.
-func (s *Site) keepLinked(ctx context.Context) {
-	if s.options.Accounts == nil {
-		return
+// KeepLinked keeps the revisions that links show from being forgotten, also those of later links,
+// until stop is called. [Server.Serve] calls it. Call it yourself if a policy is applied before
+// that, or if there is no Server. While it is in force, another call does nothing.
+func (s *Site) KeepLinked() (stop func()) {
+	if s.options.Accounts == nil || !s.keepsLinked.CompareAndSwap(false, true) {
+		return func() {}
 	}
 	needs := func() (list []stardust.Need) {
 		s.options.Accounts.Refresh() // a link may have been made just now, by another process
@@ -60,7 +60,14 @@ func (s *Site) keepLinked(ctx context.Context) {
 		}
 		return list
 	}
-	_ = s.db.KeepNeeded(ctx, "share link", needs) // fails only if the database is closed already
+	end, err := s.db.KeepNeeded("share link", needs)
+	if err != nil { // the database is closed already
+		return func() {}
+	}
+	return func() {
+		end()
+		s.keepsLinked.Store(false)
+	}
 }
 
 // linkGrant returns what the text of a link grants, or nil.

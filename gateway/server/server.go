@@ -120,10 +120,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		})
 	}
 	for _, site := range s.sites {
-		serving.Go(func() error {
-			site.keepLinked(ended)
-			return nil
-		})
+		defer site.KeepLinked()()
 	}
 	serving.Go(func() error {
 		s.sweep(ended)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -74,6 +75,8 @@ type Site struct {
 	origin   *http.CrossOriginProtection
 	lanes    patience.Lanes // of all protocols, which share one memory budget
 	links    linkRevisions
+	// keepsLinked says that KeepLinked is in force.
+	keepsLinked atomic.Bool
 }
 
 // NewSite returns the site of a database.

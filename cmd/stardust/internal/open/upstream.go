@@ -218,16 +218,11 @@ func (o *Opener) storeOnDemand(url string, db *Database) func(context.Context) (
 	}
 }
 
-// OpenToServe opens a database for others, and holds it (see Hold). One that is only read keeps up with --upstream
+// OpenToServe opens a database for others; see also Hold. One that is only read keeps up with --upstream
 // until it is closed, unless another process has the file open for writing.
 func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
 	if !options.ReadOnly {
-		db, err := o.openToWrite(ctx, file, options)
-		if err == nil {
-			end := o.Hold(ctx, db.DB)
-			db.ends = append(db.ends, func() error { end(); return nil })
-		}
-		return db, err
+		return o.openToWrite(ctx, file, options)
 	}
 	db, err := o.openToRead(ctx, file, options)
 	if err == nil && db.refreshed {

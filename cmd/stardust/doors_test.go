@@ -1,0 +1,109 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/plant"
+)
+
+// The model test across the doors. A seed mixes commands, the API, S3, WebDAV, the mount and a
+// stored policy on one database, under a clock that the test moves.
+//
+//   - doors_world_test.go has the database, its server and the ways to reach them.
+//   - doors_steps_test.go has what a seed may do.
+//   - doors_oracle_test.go knows what must stay, and checks it after each step.
+
+const doorSteps = 40
+
+func TestHistoryHoldsAcrossTheDoors(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
+	first, seeds := uint64(0), uint64(12)
+	if os.Getenv(need.LongVariable) != "" {
+		seeds = 2000
+	}
+	if seed, err := strconv.ParseUint(os.Getenv("STARDUST_SEED"), 10, 64); err == nil {
+		first, seeds = seed, 1
+	}
+	var failed atomic.Bool
+	for seed := first; seed < first+seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			if failed.Load() {
+				return // one failure is enough to read
+			}
+			defer func() { failed.CompareAndSwap(false, t.Failed()) }()
+			m := newModel(newWorld(t, fmt.Sprint("seed ", seed)), rand.New(rand.NewPCG(seed, 33)))
+			for range doorSteps {
+				m.step()
+			}
+			m.end()
+		})
+	}
+}
+
+// Each bug breaks one of the rules of docs/retention.md.
+func TestTheDoorsCatchPlantedBugs(t *testing.T) {
+	need.Long(t)
+	const root = "../../"
+	for name, bug := range map[string]plant.Bug{
+		"deleting a version erases it": {
+			File:  root + "gateway/dbstore/deleteversions.go",
+			Right: "marks = append(marks, s.deletion(path, record))",
+			Wrong: "_, _ = s.db.ForgetVersions(ctx, []stardust.Record{record})",
+		},
+		"a key sees what its directory held elsewhere": {
+			File: root + "gateway/dbstore/history.go", Right: "if !grant.From(ctx).Bounded() {", Wrong: "if true {",
+		},
+		"settings travel with a copy": {
+			File: root + "internal/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
+		},
+		"hosts share a series": {
+			File: root + "internal/engine/choose.go", Right: "Host: row.Host, ", Wrong: "",
+		},
+		"puts are no series": {
+			File: root + "internal/engine/choose.go", Right: ", Files: row.Files", Wrong: "",
+		},
+		"each commit of a command is a run": {
+			File: root + "internal/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",
+		},
+		"age counts from a state's beginning": {
+			File: root + "internal/retain/window.go", Right: "order[i+1].time.Sub(start)", Wrong: "state.time.Sub(start)",
+		},
+		"runs are ordered by their commits": {
+			File: root + "internal/retain/count.go", Right: "cmp.Or(a.time.Compare(b.time), cmp.Compare(a.index, b.index))", Wrong: "cmp.Compare(a.index, b.index)",
+		},
+		"a server leaves no day": {
+			File: root + "internal/retain/policy.go", Right: "p.Within == 0 && unattended", Wrong: "false",
+		},
+		"readers in other processes are not seen": {
+			File: root + "internal/container/pins.go", Right: "_ = c.locks.set(at, false)", Wrong: "",
+		},
+		"a link keeps nothing": {
+			File: root + "gateway/server/link.go", Right: "link.At != 0 && link.Database", Wrong: "false && link.Database",
+		},
+		"the state shared with a replica goes": {
+			File: root + "internal/engine/pins.go", Right: "if !detach {", Wrong: "if false {",
+		},
+		"a purge leaves upload parts": {
+			File: root + "internal/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
+		},
+		"a purge leaves names in runs": {
+			File: root + "internal/engine/forget.go", Right: "r.Purge.Entities, r.Purge.Notes", Wrong: "r.Purge.Entities, nil",
+		},
+		"expiry is silent": {
+			File: root + "maintain.go", Right: "		m.report(&x)\n", Wrong: "",
+		},
+		"new content keeps the old metadata": {
+			File: root + "internal/commit/content.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",
+		},
+	} {
+		t.Run(name, func(t *testing.T) { bug.Check(t, "TestHistoryHoldsAcrossTheDoors") })
+	}
+}
