@@ -20,8 +20,8 @@ type model struct {
 	*world
 	random *rand.Rand
 
-	states   []*state // the readable ones, in the order of their commits
-	contents int      // counts them: each is written once
+	states   []*state                   // the readable ones, in the order of their commits
+	contents int                        // counts them: each is written once
 	everIn   map[string]map[string]bool // by account, the contents that its root has had
 	looks    map[string]look            // by path, as the doors last showed it
 

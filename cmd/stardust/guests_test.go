@@ -1,12 +1,12 @@
 package main
 
 import (
-	"io"
-	"errors"
-	"context"
 	"bytes"
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"

@@ -165,6 +165,7 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 	e.Heap.Leave(gone)
 	tx.OnCommit(func() {
 		e.Heap.Retire(gone)
+		e.Payloads.Uncache(chunks)
 		if len(payloads)+len(gone) > 0 {
 			e.compacted.Store(false)
 		}

@@ -89,6 +89,21 @@ func (s *Store) uncache() bool {
 	return ok
 }
 
+// Uncache drops chunks that were forgotten from the caches, which would otherwise fill with them.
+func (s *Store) Uncache(chunks []catalog.Chunk) {
+	for i := range chunks {
+		if b, ok := s.cache.take(chunks[i].ID); ok {
+			s.uncached(b)
+		}
+		if v, ok := s.vouched.take(chunks[i].ID); ok {
+			s.memory.evicted(v.cost())
+		}
+	}
+}
+
+// Cached returns how many bytes of memory the caches have.
+func (s *Store) Cached() int64 { return s.cache.size() + s.vouched.size() }
+
 func (s *Store) uncached(b *buffer) {
 	s.memory.keep(-b.size())
 	s.drop(b)

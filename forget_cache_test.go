@@ -1,0 +1,24 @@
+package stardust
+
+import (
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/noise"
+)
+
+func TestForgottenChunksLeaveTheCache(t *testing.T) {
+	u := newUser(t, nil)
+	u.put("f", noise.Bytes(1, 500_000))
+	record, err := u.Tree().Resolve("f")
+	u.must(nil, err)
+	reader, err := u.Tree().Open(record.Digest)
+	u.must(nil, err)
+	u.must(reader.ReadAt(make([]byte, 10), 5))
+	u.must(nil, reader.Close())
+	before := u.engine.Payloads.Cached()
+	u.put("f", nil)
+	u.must(u.Forget(t.Context(), &ForgetOptions{KeepLast: 1}))
+	if after := u.engine.Payloads.Cached(); before == 0 || after != 0 {
+		t.Errorf("the caches had %d bytes, and have %d", before, after)
+	}
+}
