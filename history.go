@@ -197,6 +197,8 @@ type PathVersion struct {
 	Since int64
 	// Until is the revision that changed it or took it away, zero if none has.
 	Until int64
+	// Removed says that Until removed the node, rather than changed or moved it.
+	Removed bool
 }
 
 const opPathHistory = opHistory
@@ -248,7 +250,7 @@ func (h PathHistory) Versions() []PathVersion {
 	}
 	versions := make([]PathVersion, len(h.versions))
 	for i, one := range h.versions {
-		versions[i] = PathVersion{Record: newRecord(&one.Node), Since: one.Since}
+		versions[i] = PathVersion{Record: newRecord(&one.Node), Since: one.Since, Removed: one.Removed}
 		if one.Until != catalog.Live {
 			versions[i].Until = one.Until
 		}

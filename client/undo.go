@@ -42,6 +42,13 @@ func (c *Client) Restore(ctx context.Context, at int64, paths ...string) error {
 	return c.post(ctx, "/v1/restore", map[string]any{"paths": paths, "at": at}, nil)
 }
 
+// RestoreDeleted brings deleted files and directories back, a directory with what was deleted from
+// it just before. A path that exists is left as it is. It returns StatusNotFound, and restores
+// nothing, if a path never existed or was moved away.
+func (c *Client) RestoreDeleted(ctx context.Context, paths ...string) error {
+	return c.post(ctx, "/v1/restore-deleted", map[string]any{"paths": paths}, nil)
+}
+
 // Undo takes back what the commit of a revision did at and beneath a path. It returns
 // StatusConflict if that has changed since, or was taken back already.
 func (c *Client) Undo(ctx context.Context, revision int64, path string) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path"
 	"strings"
 	"sync"
@@ -66,20 +67,54 @@ type Pair struct{ From, To string }
 // CopyAll is [Copy] of several paths, whose new nodes share commits. No copy may lie within
 // another. The report's Top is the first copy.
 func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs []Pair, options *CopyOptions) (*CopyReport, error) {
-	c := copier{source: source.WithContext(ctx), tree: db.Tree().WithContext(ctx), report: new(CopyReport)}
+	var o CopyOptions
 	if options != nil {
-		c.options = *options
+		o = *options
 	}
-	tops := make([]stardust.Record, len(pairs))
+	source = source.WithContext(ctx)
+	jobs := make([]copyJob, len(pairs))
 	for i, pair := range pairs {
-		var err error
-		if tops[i], err = c.source.Resolve(pair.From); err != nil {
-			return c.report, err
+		top, err := source.Resolve(pair.From)
+		if err != nil {
+			return new(CopyReport), err
 		}
-		if absolute(pair.To) == "" && (tops[i].Kind == stardust.KindFile || !c.options.Merge) {
-			return c.report, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(tops[i].Kind) + " cannot take the place of the root directory"}
+		to := absolute(pair.To)
+		if to == "" && (top.Kind == stardust.KindFile || !o.Merge) {
+			return new(CopyReport), &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
+		}
+		jobs[i] = copyJob{to: to, kind: top.Kind, inPlace: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
+	}
+	return runCopies(ctx, db, jobs, o)
+}
+
+// copyJob is one file or directory to copy.
+type copyJob struct {
+	to      string // absolute
+	kind    stardust.RecordKind
+	inPlace bool // the copy goes where the source was, and so keeps its hard links
+	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
+	originals iter.Seq2[original, error]
+}
+
+// original is a node to copy, and a tree that has it.
+type original struct {
+	stardust.Entry
+	tree stardust.Tree
+}
+
+func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
+	return func(yield func(original, error) bool) {
+		for entry, err := range source.Walk(top) {
+			if !yield(original{entry, source}, err) {
+				return
+			}
 		}
 	}
+}
+
+// runCopies makes copies in their order, as one run. A copy may lie within an earlier one.
+func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
+	c := copier{tree: db.Tree().WithContext(ctx), options: options, unwritten: make(map[string]bool), report: new(CopyReport)}
 	c.updates.SetLimit(parallelUpdates)
 	err := db.Run(ctx, &stardust.RunOptions{Command: "copy"}, func(inRun context.Context) error {
 		c.alone, c.tree, c.patch = c.tree, db.Tree().WithContext(inRun), func(entity int64, attributes *stardust.Document) error {
@@ -87,10 +122,10 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			return err
 		}
 		c.inRun = c.tree
-		if len(tops) == 1 && tops[0].Kind == stardust.KindFile {
+		if len(jobs) == 1 && jobs[0].kind == stardust.KindFile {
 			c.tree = c.alone
 		}
-		return cmp.Or(c.all(ctx, pairs, tops), c.updates.Wait(), ctx.Err())
+		return cmp.Or(c.all(ctx, jobs), c.updates.Wait(), ctx.Err())
 	})
 	if err != nil && !c.options.Merge && len(c.made) > 0 {
 		// Part of a copy is of no use, even when the caller has gone.
@@ -101,22 +136,21 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 
 // copier is a copy under way.
 type copier struct {
-	source stardust.Tree
 	// inRun and patch write as part of the copy's run; alone writes a copy that is one commit.
 	// tree is the one of the two that is in use.
 	tree, inRun, alone stardust.Tree
 	patch              func(entity int64, attributes *stardust.Document) error
-	several            bool   // something else than the last batch may be written
-	to                 string // absolute, of the present pair
-	first              bool   // it is the first pair
-	inPlace            bool   // the copy goes where the source was, and so keeps its hard links
+	several            bool    // something else than the last batch may be written
+	job                copyJob // the present one
+	first              bool    // it is the first job
 	options            CopyOptions
 
-	batch   []stardust.NewNode
-	parents []*directory // of the walk's current node, from the one above the top
-	tops    []int        // the indexes in the batch of the pairs' own nodes
-	made    []int64      // those of earlier batches
-	updates errgroup.Group
+	batch     []stardust.NewNode
+	parents   []*directory    // of the walk's current node, from the one above the top
+	tops      []int           // the indexes in the batch of the jobs' own nodes
+	made      []int64         // those of earlier batches
+	unwritten map[string]bool // the paths of the earlier jobs that the batch may have nodes of
+	updates   errgroup.Group
 
 	mu     sync.Mutex // guards the report's counts of updates
 	report *CopyReport
@@ -128,13 +162,16 @@ type directory struct {
 	position int // from 1, in the batch; zero when it exists
 }
 
-func (c *copier) all(ctx context.Context, pairs []Pair, tops []stardust.Record) error {
-	for i, pair := range pairs {
-		c.to, c.first = absolute(pair.To), i == 0
-		c.inPlace = c.to == absolute(pair.From)
-		if err := c.walk(ctx, tops[i]); err != nil {
+func (c *copier) all(ctx context.Context, jobs []copyJob) error {
+	for i, job := range jobs {
+		c.job, c.first = job, i == 0
+		if err := c.flushAbove(job.to); err != nil {
 			return err
 		}
+		if err := c.walk(ctx); err != nil {
+			return err
+		}
+		c.unwritten[job.to] = true
 	}
 	if !c.several {
 		_ = c.updates.Wait() // they wrote nothing, and the caller asks again
@@ -143,8 +180,19 @@ func (c *copier) all(ctx context.Context, pairs []Pair, tops []stardust.Record) 
 	return c.flush()
 }
 
-func (c *copier) walk(ctx context.Context, top stardust.Record) error {
-	above, name := path.Split(c.to)
+// flushAbove writes the batch if it may have a directory above an absolute path.
+func (c *copier) flushAbove(to string) error {
+	for above := path.Dir(to); len(above) > 1; above = path.Dir(above) {
+		if c.unwritten[above] {
+			c.several = true
+			return c.flush()
+		}
+	}
+	return nil
+}
+
+func (c *copier) walk(ctx context.Context) error {
+	above, name := path.Split(c.job.to)
 	parent, err := c.tree.Resolve(above)
 	if err != nil && c.options.Parents {
 		_ = c.updates.Wait() // they use the tree, and the caller asks again
@@ -155,7 +203,7 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 		return err
 	}
 	c.parents = []*directory{{entity: parent.Entity}}
-	for entry, err := range c.source.Walk(top.Entity) {
+	for entry, err := range c.job.originals {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
@@ -181,19 +229,19 @@ func (c *copier) walk(ctx context.Context, top stardust.Record) error {
 }
 
 // copy decides what becomes of one node, and returns the directory for its children.
-func (c *copier) copy(entry stardust.Entry, parent *directory) (*directory, error) {
+func (c *copier) copy(entry original, parent *directory) (*directory, error) {
 	r := entry.Record
 	if parent == nil || r.Name == "" { // the present root is always there
 		return parent, nil
 	}
-	attributes, err := c.source.AttributesToCopy(r.Entity, c.inPlace)
+	attributes, err := entry.tree.AttributesToCopy(r.Entity, c.job.inPlace)
 	if err != nil {
 		return nil, err
 	}
 	if c.options.Merge && parent.position == 0 {
 		switch now, err := c.tree.Lookup(parent.entity, r.Name); {
 		case err == nil:
-			return c.merge(entry, now, attributes), nil
+			return c.merge(entry.Entry, now, attributes), nil
 		case !isAbsent(err):
 			return nil, err
 		}
@@ -211,14 +259,14 @@ func (c *copier) copy(entry stardust.Entry, parent *directory) (*directory, erro
 
 // merge makes a node that exists like the source's.
 func (c *copier) merge(source stardust.Entry, now stardust.Record, attributes *stardust.Document) *directory {
-	at, top := path.Join(c.to, source.Path), c.first && source.Path == ""
+	at, top := path.Join(c.job.to, source.Path), c.first && source.Path == ""
 	if top {
 		c.report.Top = now
 	}
 	if now.Kind != source.Record.Kind {
 		c.report.Conflicts = append(c.report.Conflicts, &stardust.Error{
 			Status: stardust.StatusConflict, Code: stardust.CodeOtherKind,
-			Message: fmt.Sprintf("%q is a %s now and was a %s", path.Join(path.Base("."+c.to), source.Path), now.Kind, source.Record.Kind),
+			Message: fmt.Sprintf("%q is a %s now and was a %s", path.Join(path.Base("."+c.job.to), source.Path), now.Kind, source.Record.Kind),
 		})
 		return nil
 	}
@@ -277,5 +325,6 @@ func (c *copier) flush() error {
 	}
 	c.report.Created += int64(len(c.batch))
 	c.batch, c.tops = c.batch[:0], c.tops[:0]
+	clear(c.unwritten)
 	return nil
 }

@@ -3,16 +3,19 @@ package history
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/treepath"
 )
 
 // Deletion is a file or directory that was removed, and whose name is still free.
 type Deletion struct {
-	// Record is its last version, which the revision At has at the path From.
+	// Record is its last version that the revision At has, at the path From. For a directory,
+	// At is from before its contents were deleted, as far as one revision can have them all.
 	Record stardust.Record
 	At     int64
 	// Path is where it would be now: its directory may have moved since. Both paths begin with
@@ -23,126 +26,144 @@ type Deletion struct {
 }
 
 // Deletions yields what was removed from a directory or from one beneath it, the latest first.
-// Unlike [Deleted], it leaves out what was only moved, and the contents of a removed directory.
-// The path is absolute, not relative to the scope's. It reads every name beneath the directory
-// before it yields.
+// Unlike [Deleted], it leaves out what was only moved. It also leaves out what went with a removed
+// directory (see [RestoreDeleted]) and is in it at its revision At. The path is absolute, not
+// relative to the scope's. It reads every name that was ever beneath the directory before it yields.
 //
 // It ends at the first error, which is one of reading a tree. It is safe for concurrent use.
 func Deletions(ctx context.Context, db *stardust.DB, path string, scope Scope) iter.Seq2[Deletion, error] {
 	return func(yield func(Deletion, error) bool) {
-		free, err := freeNames(ctx, db, path)
+		nodes, err := lostBeneath(ctx, db, path)
 		if err != nil {
 			yield(Deletion{}, err)
 			return
 		}
-		slices.SortFunc(free, func(a, b Deletion) int {
-			return cmp.Or(cmp.Compare(b.Revision, a.Revision), strings.Compare(a.Path, b.Path))
-		})
-		for _, d := range free {
-			if removed, err := d.locate(ctx, db, scope); (removed || err != nil) && !yield(d, err) || err != nil {
+		omitted := make(map[*lost]bool)
+		for _, node := range nodes {
+			if omitted[node] {
+				continue
+			}
+			r, err := scope.removalOf(ctx, db, node)
+			if err != nil {
+				yield(Deletion{}, err)
+				return
+			}
+			for _, child := range node.children {
+				for inside := range child.all() {
+					if r == nil || r.shows(inside) {
+						omitted[inside] = true
+					}
+				}
+			}
+			if r != nil && !yield(r.Deletion, nil) {
 				return
 			}
 		}
 	}
 }
 
-// freeNames returns the last node of each name that a present directory once had.
-func freeNames(ctx context.Context, db *stardust.DB, path string) ([]Deletion, error) {
-	now, err := db.Snapshot()
+// lostBeneath returns all lost nodes beneath a path that exists, the latest first. A directory
+// comes before its contents.
+func lostBeneath(ctx context.Context, db *stardust.DB, path string) ([]*lost, error) {
+	f, err := newLostFinder(ctx, db)
 	if err != nil {
 		return nil, err
 	}
-	w := freeWalk{tree: now.Tree().WithContext(ctx)}
-	top, err := w.tree.Resolve(path)
+	record, err := f.tree.Resolve(path)
+	if err != nil || record.Kind != stardust.KindDirectory {
+		return nil, err
+	}
+	directory, err := f.slotAt(path)
 	if err != nil {
 		return nil, err
 	}
-	past, err := w.tree.PathHistory(0, path)
-	if err == nil && top.Kind == stardust.KindDirectory {
-		err = w.directory(top.Entity, past, absolute(path))
+	tops, err := f.lostIn(directory)
+	if err != nil {
+		return nil, err
 	}
-	return w.found, err
+	var nodes []*lost
+	for _, top := range tops {
+		nodes = slices.AppendSeq(nodes, top.all())
+	}
+	slices.SortFunc(nodes, func(a, b *lost) int {
+		return cmp.Or(cmp.Compare(b.last.Until, a.last.Until), strings.Compare(a.path, b.path))
+	})
+	return nodes, nil
 }
 
-type freeWalk struct {
-	tree  stardust.Tree
-	found []Deletion
+// DeletionOf returns the deletion of one path, as of a tree of the database. The path may lie in
+// a deleted directory. The tree's context ends the search.
+//
+// It returns StatusNotFound if the path exists, never did, or was moved away, and the errors of
+// reading a tree. It is safe for concurrent use.
+func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, error) {
+	f := lostFinder{tree}
+	place, err := f.slotAt(path)
+	if err != nil {
+		return Deletion{}, err
+	}
+	r, err := Scope{}.removalAt(context.Background(), db, f, place)
+	if err != nil {
+		return Deletion{}, err
+	}
+	return r.Deletion, nil
 }
 
-// directory adds what a directory lost, and what was lost at its path by the directories before it.
-func (w *freeWalk) directory(entity int64, past stardust.PathHistory, path string) error {
-	sources := []stardust.PathHistory{past}
-	if moved, err := w.cameFromElsewhere(entity, past); err != nil {
-		return err
-	} else if moved {
-		own, err := w.tree.PathHistory(entity, "")
+// RestoreDeleted brings deleted files and directories back, each to its [Deletion.Path] and with
+// its last content. Missing directories above them are made. The paths are absolute, not relative
+// to the scope's. One that exists is left as it is, and counts as unchanged.
+//
+// A directory comes back with what went with it. Most programs delete a directory file by file,
+// so that is all that was deleted beneath it without a pause of more than a minute. It reaches
+// back at most a minute before the last write there.
+//
+// It returns StatusNotFound, and restores nothing, if a path never existed or was moved away. Its
+// other errors are those of [Copy] with Merge. It is safe for concurrent use.
+func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope Scope) (*CopyReport, error) {
+	f, err := newLostFinder(ctx, db)
+	if err != nil {
+		return new(CopyReport), err
+	}
+	sorted := make([]string, len(paths))
+	for i, path := range paths {
+		sorted[i] = absolute(path)
+	}
+	slices.SortFunc(sorted, treepath.Compare)
+
+	var jobs []copyJob
+	var present int64
+	for _, path := range slices.Compact(sorted) {
+		place, err := f.slotAt(path)
 		if err != nil {
-			return err
+			return new(CopyReport), err
 		}
-		sources = append(sources, own)
-	}
-	free := make(map[string]stardust.PathVersion)
-	for i, source := range sources {
-		for child, err := range source.Children("") {
-			if err != nil {
-				return err
-			}
-			versions := child.Versions()
-			switch last := versions[len(versions)-1]; {
-			case last.Until > free[child.Name].Until:
-				free[child.Name] = last
-			case last.Until == 0 && i == 0 && isDirectory(last):
-				if err := w.directory(last.Record.Entity, child, path+"/"+child.Name); err != nil {
-					return err
-				}
-			}
+		if path == "" || place.taken() {
+			present++
+			continue
 		}
+		r, err := scope.removalAt(ctx, db, f, place)
+		if err != nil {
+			return new(CopyReport), err
+		}
+		jobs = append(jobs, copyJob{to: path, kind: r.Record.Kind, inPlace: r.Path == r.From, originals: scope.originals(ctx, db, r)})
 	}
-	for name, last := range free {
-		w.found = append(w.found, Deletion{Record: last.Record, Path: path + "/" + name, Revision: last.Until})
-	}
-	return nil
+	report, err := runCopies(ctx, db, jobs, CopyOptions{Merge: true, Parents: true})
+	report.Unchanged += present
+	return report, err
 }
 
-// cameFromElsewhere reports whether a directory is older than its latest stay at its path.
-func (w *freeWalk) cameFromElsewhere(entity int64, past stardust.PathHistory) (bool, error) {
-	if entity == 0 {
-		return false, nil
+// removalAt is [Scope.removalOf] for a slot. It returns StatusNotFound instead of nil.
+func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, place slot) (*removal, error) {
+	if place.last.Removed {
+		node, err := f.lostAt(place)
+		if err != nil {
+			return nil, err
+		}
+		r, err := s.removalOf(ctx, db, node)
+		if r != nil || err != nil {
+			return r, err
+		}
 	}
-	own, err := w.tree.History(entity)
-	if err != nil {
-		return false, err
-	}
-	stay := past.Versions()
-	i := len(stay) - 1
-	for i > 0 && stay[i-1].Record.Entity == entity && stay[i-1].Until == stay[i].Since {
-		i--
-	}
-	return own[0].Revision < stay[i].Since, nil
-}
-
-// locate fills in where the node was, and reports whether it was removed from within the scope.
-func (d *Deletion) locate(ctx context.Context, db *stardust.DB, scope Scope) (removed bool, err error) {
-	own, err := db.Tree().WithContext(ctx).History(d.Record.Entity)
-	if err != nil {
-		return false, err
-	}
-	if last := own[len(own)-1]; !last.Removed || last.Until != d.Revision {
-		return false, nil
-	}
-	then, err := db.KeptBefore(d.Revision)
-	if err != nil {
-		return false, err
-	}
-	view, err := scope.view(ctx, then)
-	if err != nil {
-		return false, err
-	}
-	node, err := view.find(d.Record.Entity)
-	if node == nil {
-		return false, err
-	}
-	d.At, d.From = then.Revision(), node.path
-	d.Path, removed = scope.beneath(d.Path)
-	return removed, nil
+	path, _ := s.beneath(place.path)
+	return nil, &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%q is not among the deleted files and directories", path)}
 }

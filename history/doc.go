@@ -5,5 +5,5 @@
 //   - [ChangesOf] says what a commit did, and [Diff] how two revisions differ.
 //   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
 //   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
-//   - [Restore], [Copy] and [Undo] bring files and directories back, without moving content.
+//   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
 package history

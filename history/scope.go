@@ -14,9 +14,11 @@ type Scope struct {
 	Path string
 	// Visible, if not nil, says whether anything of the tree at a revision is seen.
 	Visible func(stardust.Tree) (bool, error)
+	// Since hides the revisions before it.
+	Since int64
 }
 
-func (s Scope) whole() bool { return absolute(s.Path) == "" && s.Visible == nil }
+func (s Scope) whole() bool { return absolute(s.Path) == "" && s.Visible == nil && s.Since == 0 }
 
 // beneath returns the part of an absolute path within the scope, and whether it lies there.
 func (s Scope) beneath(path string) (string, bool) {
@@ -51,8 +53,8 @@ type located struct {
 }
 
 func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *view, err error) {
-	v = &view{scope: s, tree: at.Tree().WithContext(ctx), visible: true, directories: map[int64]string{0: ""}}
-	if s.Visible != nil {
+	v = &view{scope: s, tree: at.Tree().WithContext(ctx), visible: at.Revision() >= s.Since, directories: map[int64]string{0: ""}}
+	if v.visible && s.Visible != nil {
 		v.visible, err = s.Visible(v.tree)
 	}
 	return v, err

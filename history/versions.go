@@ -21,48 +21,19 @@ type Version struct {
 }
 
 // Versions returns every version that a path had, the oldest first, whichever node had the
-// path: programs save by renaming a new file over the old one. It works for a path that is
-// gone. The first of those nodes is followed back through its earlier names, and the last one
-// on through its later names. The path is absolute, not relative to the scope's.
+// path: programs save by renaming a new file over the old one, and a restore makes a new node.
+// It works for a path that is gone. Where the file or a directory above it was moved, the list
+// goes on with the versions that the earlier path had until then. The last node is also followed
+// through its later names. The path is absolute, not relative to the scope's.
 //
 // A path that never existed has no versions. It returns StatusInvalidArgument for one that is
 // not made of names, and the errors of reading a tree. It is safe for concurrent use.
 func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([]Version, error) {
-	tree := db.Tree().WithContext(ctx)
-	past, err := tree.PathHistory(0, path)
+	all, err := lineageOf(ctx, db, absolute(path))
 	if err != nil {
 		return nil, err
 	}
-	occupants := past.Versions()
-	var all []Version
-	histories := make(map[int64][]stardust.Version)
-	for i, at := range occupants {
-		own, known := histories[at.Record.Entity]
-		if !known {
-			if own, err = tree.History(at.Record.Entity); err != nil {
-				return nil, err
-			}
-			histories[at.Record.Entity] = own
-		}
-		j, found := slices.BinarySearchFunc(own, at.Record.Revision, func(v stardust.Version, revision int64) int {
-			return cmp.Compare(v.Revision, revision)
-		})
-		if !found {
-			continue // forgotten meanwhile
-		}
-		if i == 0 {
-			all = append(all, ownVersions(own[:j+1])...)
-		}
-		v := Version{Version: own[j], Since: at.Since}
-		last := i == len(occupants)-1
-		if !last && occupants[i+1].Record.Entity != v.Entity && v.Until != at.Until { // its directory took it away
-			v.Until, v.Removed = at.Until, false
-		}
-		all = append(all, v)
-		if last {
-			all = append(all, ownVersions(own[j+1:])...)
-		}
-	}
+	slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(a.Since, b.Since) })
 	return scope.locate(ctx, db, all)
 }
 
@@ -84,15 +55,12 @@ func ownVersions(own []stardust.Version) []Version {
 	return versions
 }
 
-// locate gives versions their paths, and keeps each once: where the scope first has it.
+// locate gives versions their paths. One that moved with its directory is kept once: where the
+// scope first has it, and until the scope last has it.
 func (s Scope) locate(ctx context.Context, db *stardust.DB, all []Version) ([]Version, error) {
 	var kept []Version
-	seen := make(map[[2]int64]bool)
+	positions := make(map[[2]int64]int)
 	for _, v := range all {
-		id := [2]int64{v.Entity, v.Revision}
-		if seen[id] {
-			continue
-		}
 		then, err := db.KeptFrom(v.Since)
 		if err != nil {
 			return nil, err
@@ -108,10 +76,17 @@ func (s Scope) locate(ctx context.Context, db *stardust.DB, all []Version) ([]Ve
 		if node == nil {
 			continue
 		}
-		if v.Time, err = db.RevisionTime(v.Since); err != nil && !isAbsent(err) {
+		id := [2]int64{v.Entity, v.Revision}
+		if i, seen := positions[id]; seen {
+			kept[i].Version = v.Version
+			continue
+		}
+		v.Path = node.path
+		v.Time, err = timeOf(db, v.Since)
+		if err != nil {
 			return nil, err
 		}
-		v.Path, seen[id] = node.path, true
+		positions[id] = len(kept)
 		kept = append(kept, v)
 	}
 	return kept, nil

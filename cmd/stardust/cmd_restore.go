@@ -14,6 +14,7 @@ import (
 func newRestoreCommand(e *env) *cobra.Command {
 	var at revision
 	var to string
+	var deleted bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE PATH --at REVISION",
 		Short: "Restore an old version of a file or directory within the database",
@@ -22,19 +23,30 @@ the database. To write old files to the local disk, use stardust export --at.
 
 Changed files get a new version with their old content, and removed files and
 directories are recreated. Entries added since then are kept. No content is read or
-stored, so restoring is fast and needs no space for content.`,
+stored, so restoring is fast and needs no space for content.
+
+--deleted takes the place of --at for a PATH that was deleted. A directory then comes
+back with the files that were deleted just before it.`,
 		Example: `  stardust restore notes.stardust todo.txt --at 12
-  stardust restore notes.stardust essays --at 40 --to old-essays`,
+  stardust restore notes.stardust essays --at 40 --to old-essays
+  stardust restore notes.stardust essays --deleted`,
 		Args:    arguments(2, 2),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !at.set {
-				return ui.Usagef("restore needs --at REVISION, the revision to go back to")
-			}
-			if to == "" {
+			ctx := cmd.Context()
+			switch {
+			case deleted && (at.set || to != ""):
+				return ui.Usagef("--deleted takes neither --at nor --to")
+			case deleted:
+				err := e.Write(ctx, args[0], false, func(s *open.Session) error {
+					return restoreDeleted(ctx, s, e, cleanPath(args[1]))
+				})
+				return ui.Stopped(ctx, err, "what was restored so far is kept; find --deleted lists the rest")
+			case !at.set:
+				return ui.Usagef("restore needs --at REVISION, the revision to go back to, or --deleted")
+			case to == "":
 				to = args[1]
 			}
-			ctx := cmd.Context()
 			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
 				return runRestore(ctx, s, e, cleanPath(args[1]), &at, cleanPath(to))
 			})
@@ -44,7 +56,20 @@ stored, so restoring is fast and needs no space for content.`,
 	}
 	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "bring back a deleted PATH, with what was deleted from it just before")
 	return cmd
+}
+
+func restoreDeleted(ctx context.Context, s *open.Session, e *env, path string) error {
+	report, err := history.RestoreDeleted(ctx, s.DB, []string{path}, history.Scope{})
+	if err != nil {
+		return err
+	}
+	if report.Created == 0 {
+		return ui.About(absolute(path), errors.New("is not deleted; --at REVISION restores an earlier state of it"))
+	}
+	e.Printf("Restored %s: %d created.\n", e.Name(absolute(path)), report.Created)
+	return nil
 }
 
 func runRestore(ctx context.Context, s *open.Session, e *env, path string, at *revision, to string) error {

@@ -4,11 +4,33 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 )
+
+// lastShownAt returns a revision that shows the last version of a path that is gone. A directory
+// has its contents there, also if they were deleted before it.
+func lastShownAt(s *open.Session, path string, last stardust.PathVersion) (int64, error) {
+	if isDirectory(last.Record) && last.Removed {
+		deletion, err := history.DeletionOf(s.DB, s.Tree, path)
+		if err != nil || deletion.From == absolute(path) {
+			return deletion.At, err
+		}
+	}
+	find, revision := s.DB.KeptFrom, last.Since
+	if isDirectory(last.Record) {
+		find, revision = s.DB.KeptBefore, last.Until
+	}
+	view, err := find(revision)
+	if err != nil {
+		return 0, err
+	}
+	return view.Revision(), nil
+}
 
 // withDeleted returns a session that has a path: this one, or one of the last revision that had it.
 func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*open.Session, error) {
@@ -17,7 +39,10 @@ func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*op
 	if !ok {
 		return s, nil // the error is met again
 	}
-	view, err := s.DB.AsOf(removed.since)
+	if removed.directory {
+		return nil, ui.About(absolute(cleanPath(path)), fmt.Errorf("was a directory; stardust export --at %d copies what was in it", removed.shownAt))
+	}
+	view, err := s.DB.AsOf(removed.shownAt)
 	if err != nil {
 		return nil, err
 	}

@@ -47,26 +47,30 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 		return r, err
 	}
 	past, failed := s.Tree.PathHistory(0, p)
-	if versions := past.Versions(); failed == nil && len(versions) > 0 {
-		last := versions[len(versions)-1]
-		if view, failed := s.DB.KeptFrom(last.Since); failed == nil && last.Until > 0 {
-			return r, &removedError{err: err, until: last.Until, since: view.Revision()}
-		}
+	versions := past.Versions()
+	if failed != nil || len(versions) == 0 || versions[len(versions)-1].Until == 0 {
+		return r, err
 	}
-	return r, err
+	last := versions[len(versions)-1]
+	shownAt, failed := lastShownAt(s, p, last)
+	if failed != nil {
+		return r, err
+	}
+	return r, &removedError{err: err, until: last.Until, shownAt: shownAt, directory: isDirectory(last.Record)}
 }
 
 // removedError says that the history has a path that does not exist.
 type removedError struct {
-	err          error
-	until, since int64
-	flag         string // another way to it, for the end of the message
+	err            error
+	until, shownAt int64
+	directory      bool
+	flag           string // another way to it, for the end of the message
 }
 
 func (r *removedError) Unwrap() error { return r.err }
 
 func (r *removedError) Error() string {
-	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it%s", ui.Explain(r.err), r.until, r.since, r.flag)
+	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it%s", ui.Explain(r.err), r.until, r.shownAt, r.flag)
 }
 
 // hasBelow returns a function that reports whether something is at a path below a directory.

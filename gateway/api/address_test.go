@@ -64,6 +64,7 @@ func TestOddNamesHeadersAndOffsetsAreRefusedAndStoreNothing(t *testing.T) {
 		{"POST /v1/archive/dir", `only=[""]`},
 		{"POST /v1/undo", `{"revision": -1}`, "Content-Type", document},
 		{"POST /v1/undo", `{"revision": 99}`, "Content-Type", document},
+		{"POST /v1/restore-deleted", `{"paths": [".."]}`, "Content-Type", document},
 		{"POST /v1/restore", `{"paths": [".."], "at": 3}`, "Content-Type", document},
 		{"POST /v1/copy-into", `{"paths": ["dir/a"], "into": "dir/a"}`, "Content-Type", document},
 		{"POST /v1/move", `{"from": "dir/a", "to": "dir/.."}`, "Content-Type", document},

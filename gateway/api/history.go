@@ -64,7 +64,7 @@ func (h *Handler) addHistory() {
 		OperationID: "versions-list", Method: http.MethodGet, Path: "/v1/history/{path}", Tags: []string{"history"},
 		Summary: "List the versions of a file or directory, the oldest first.",
 		Description: "Every version that the path had, also if it was saved by renaming, or removed. " +
-			"The first node that had it is followed back through its earlier names, and the last one through its later names.",
+			"Where the file or a directory above it was moved, the versions of the earlier path are included. The last node is followed through its later names.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(),
 			queryParam("entity", &huma.Schema{Type: "boolean"}, "Follow the node that has the path, now or at the revision, instead of the path."),

@@ -38,6 +38,13 @@ func driveUndo(t *testing.T, c *client.Client) {
 	if left, _, err := c.Deleted(ctx, "undo", 0); err != nil || len(left) != 1 || left[0].Path != "/undo/one" {
 		t.Errorf("still deleted: %+v, %v", left, err)
 	}
+	for _, path := range []string{"undo/a/one", "undo/a/two", "undo/a"} {
+		must(c.RemoveAll(ctx, path))
+	}
+	must(c.RestoreDeleted(ctx, "undo/a"))
+	if got, err := c.Listing(ctx, "undo/a", nil); err != nil || got.Count != 2 {
+		t.Errorf("a directory that was deleted file by file has %+v, %v", got, err)
+	}
 }
 
 func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
@@ -67,6 +74,12 @@ func TestThePastBeyondARootStaysOutOfReach(t *testing.T) {
 	}
 	if guest.Restore(ctx, earlier, "predecessor") == nil || guest.CopyInto(ctx, "", earlier, "predecessor") == nil || guest.Undo(ctx, outside, "") == nil || guest.Undo(ctx, earlier+1, "") == nil {
 		t.Error("the guest reached beyond the root")
+	}
+	if err := guest.RestoreDeleted(ctx, "predecessor"); !errors.Is(err, stardust.StatusNotFound) {
+		t.Errorf("the guest restores what an earlier root lost: %v", err)
+	}
+	if as(&grant.Grant{Name: "reader"}).RestoreDeleted(ctx, "outside") == nil {
+		t.Error("a reader restored a file")
 	}
 	if as(&grant.Grant{Name: "reader"}).Undo(ctx, deleted[0].Revision, "") == nil {
 		t.Error("a reader undid a commit")

@@ -13,6 +13,8 @@ import (
 type PathVersion struct {
 	catalog.Node
 	Since, Until int64
+	// Removed says that Until removed the node, rather than changed or moved it.
+	Removed bool
 }
 
 // PathHistory is everything that has had one path, the oldest first. A directory that is
@@ -61,7 +63,7 @@ func (h PathHistory) directories() (list PathHistory) {
 		switch n := len(list) - 1; {
 		case one.File:
 		case n >= 0 && list[n].Entity == one.Entity && list[n].Until == one.Since:
-			list[n].Until = one.Until
+			list[n].Until, list[n].Removed = one.Until, one.Removed
 		default:
 			list = append(list, one)
 		}
@@ -89,7 +91,12 @@ func (c *collector) collect(v *catalog.View, in PathHistory, from string) error 
 			if c.last != "" && child.Name > c.last {
 				return false
 			}
-			one := PathVersion{child.Node, max(child.Revision, directory.Since), min(cmp.Or(child.Until, catalog.Live), directory.Until)}
+			one := PathVersion{
+				Node:    child.Node,
+				Since:   max(child.Revision, directory.Since),
+				Until:   min(cmp.Or(child.Until, catalog.Live), directory.Until),
+				Removed: child.Removed && (child.Until <= directory.Until || directory.Removed),
+			}
 			if gaps.KeptFrom(one.Since) < one.Until {
 				c.versions = append(c.versions, one)
 			}

@@ -184,6 +184,9 @@ export class Stardust {
   /** Gives paths the state that they had at a revision. What was added since stays. */
   async restore(paths: string[], at: number): Promise<void> { await this.#send('v1/restore', { paths, at }); }
 
+  /** Brings deleted files and directories back, a directory with what was deleted from it just before. */
+  async restoreDeleted(paths: string[]): Promise<void> { await this.#send('v1/restore-deleted', { paths }); }
+
   /** Takes back what a commit did at and beneath a path, unless that has changed since. */
   async undo(revision: number, path = ''): Promise<void> { await this.#send('v1/undo', { revision, path }); }
 

@@ -188,7 +188,7 @@ export interface paths {
         };
         /**
          * List what was deleted beneath a directory and can be restored, the latest first.
-         * @description A deleted directory stands for its contents. A name that is in use again is left out: versions-list has its past. Links see none.
+         * @description A deleted directory stands for the contents that went with it and that its revision has. Its other contents are listed by themselves. A name that is in use again is left out: versions-list has its past. Links see none.
          */
         get: operations["deleted-list"];
         put?: never;
@@ -276,7 +276,7 @@ export interface paths {
         };
         /**
          * List the versions of a file or directory, the oldest first.
-         * @description Every version that the path had, also if it was saved by renaming, or removed. The first node that had it is followed back through its earlier names, and the last one through its later names.
+         * @description Every version that the path had, also if it was saved by renaming, or removed. Where the file or a directory above it was moved, the versions of the earlier path are included. The last node is followed through its later names.
          */
         get: operations["versions-list"];
         put?: never;
@@ -722,6 +722,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/restore-deleted": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Bring deleted files and directories back.
+         * @description A directory comes back with what was deleted from it just before. Missing directories above are made. A path that exists is left as it is.
+         */
+        post: operations["deleted-restore"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/search/{path}": {
         parameters: {
             query?: never;
@@ -989,7 +1009,7 @@ export interface components {
         Deletion: {
             /**
              * Format: int64
-             * @description The last revision that has it.
+             * @description A revision that has it: the last, or for a directory one from before its contents were deleted.
              */
             at: number;
             /** @description The user or token that deleted it. */
@@ -1416,6 +1436,10 @@ export interface components {
             paths: string[] | null;
             /** @description Also remove the contents of directories. */
             recursive?: boolean;
+        };
+        RestoreDeletedRequest: {
+            /** @description The paths of deleted files and directories, as deleted-list has them. */
+            paths: string[] | null;
         };
         RestoreRequest: {
             /**
@@ -3156,6 +3180,37 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": components["schemas"]["RestoreRequest"];
+            };
+        };
+        responses: {
+            /** @description Done */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "deleted-restore": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RestoreDeletedRequest"];
             };
         };
         responses: {

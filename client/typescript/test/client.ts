@@ -113,6 +113,8 @@ await stardust.remove('sorted/10');
 const [deleted] = (await stardust.deleted('sorted')).deleted;
 assert.equal(deleted?.author, 'program');
 await stardust.restore([deleted.path], deleted.at);
+await stardust.remove('9');
+await stardust.restoreDeleted(['9']);
 assert.equal(await text(stardust.read('9')) + await text(stardust.read('sorted/10')), '910');
 await assert.rejects(stardust.write('sorted/../elsewhere', 'x'), (error: Problem) => error.http === 400);
 ok('directories are sorted, and what was deleted comes back');

@@ -78,6 +78,7 @@ await ok(POST('/v1/undo', { body: { revision: (await ok(GET('/v1/info'))).lastRe
 const [deleted] = (await ok(GET('/v1/deleted/{path}', of(directory)))).deleted;
 assert.ok(deleted);
 await ok(POST('/v1/restore', { body: { paths: [deleted.path], at: deleted.at } }));
+await ok(POST('/v1/restore-deleted', { body: { paths: [deleted.path] } }));
 await ok(POST('/v1/remove', { body: { paths: [...both, path] } }));
 assert.deepEqual(await names(directory), []);
 assert.deepEqual(await names(''), ['a b']);

@@ -118,17 +118,8 @@ export function restore(chosen, at) {
   return each('Restored', paths, batches(paths), part => client.restore(part, at));
 }
 
-/** @param {import('./api.js').Deletion[]} deletions */
-export function restoreDeleted(deletions) {
-  const byPath = new Map(deletions.map(one => [one.path, one]));
-  /** @type {Map<number | string, string[]>} Those of one commit share requests, unless their folder has moved. */
-  const groups = new Map();
-  for (const { path, from, at } of deletions) {
-    const key = path === from ? at : path;
-    if (!groups.get(key)?.push(path)) groups.set(key, [path]);
-  }
-  return each('Restored', [...byPath.keys()], [...groups.values()].flatMap(group => [...batches(group)]), async part => {
-    const { path, from, at } = /** @type {import('./api.js').Deletion} */ (byPath.get(part[0]));
-    await (path === from ? client.restore(part, at) : client.copy({ from, at, to: path }));
-  });
+/** Brings deleted files and folders back. @param {string[]} chosen */
+export function restoreDeleted(chosen) {
+  const paths = chosen.toSorted(); // a folder before what is in it, which would make it anew
+  return each('Restored', paths, batches(paths), part => client.restoreDeleted(part));
 }

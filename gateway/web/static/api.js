@@ -4,7 +4,6 @@ import { Problem, Stardust, address } from './vendor/stardust.js';
 export { Problem, address };
 
 /** @typedef {import('../../../client/typescript/src/index.js').Commit} Commit */
-/** @typedef {import('../../../client/typescript/src/index.js').Deletion} Deletion */
 /** @typedef {import('../../../client/typescript/src/index.js').Share} Share */
 
 /** @type {import('../../../client/typescript/src/index.js').Stardust} */

@@ -12,7 +12,7 @@ import { view, viewPhotos } from './viewer.js';
 
 /** @typedef {import('./list.js').Item} Item */
 
-/** @type {(sources.Content & {deletions?: Map<string, import('./api.js').Deletion>}) | null} */
+/** @type {sources.Content | null} */
 let content = null;
 let loading = new AbortController(), shownRevision = 0;
 /** The path whose row is to be brought into view by the next load. */
@@ -100,7 +100,7 @@ async function explainAbsence(seen) {
   if (!last || path !== place.path) return;
   const what = last.kind === 'file' ? 'file' : 'folder';
   if (last.removed) {
-    const restore = () => attempt(async () => { await actions.restore([path], (last.until ?? 1) - 1); dispatchEvent(new Event('popstate')); });
+    const restore = () => attempt(async () => { await actions.restoreDeleted([path]); dispatchEvent(new Event('popstate')); });
     return note(`This ${what} was deleted.`, user.write && h('button', { onclick: restore }, 'Restore'));
   }
   const now = user.whole ? join(...await client.call('path', { entity: last.entity }) ?? []) : join(last.path);
@@ -118,7 +118,7 @@ async function load(keep = false) {
   if (!keep && field('query').value.trim() !== place.query) field('query').value = place.query;
   drawFrame();
   try {
-    const restore = user.write ? (/** @type {import('./api.js').Deletion} */ one) => attempt(() => actions.restoreDeleted([one])) : null;
+    const restore = user.write ? (/** @type {string} */ path) => attempt(() => actions.restoreDeleted([path])) : null;
     const loaded = await (place.deleted ? sources.deleted(place, order(), part, restore) : (place.query ? sources.search : sources.folder)(place, order(), part));
     if (signal.aborted) return;
     if (wanted === part.find) wanted = '';
@@ -128,6 +128,7 @@ async function load(keep = false) {
     $('totals').textContent = loaded.totals;
     note(!list.count && emptiness());
   } catch (error) {
+    clearTimeout(slow); // or it would replace the explanation while the history is read
     if (signal.aborted || keep && isUnreachable(error)) return; // the banner says that it may be out of date
     const absent = error instanceof Problem && error.http === 404 && error.code !== 'forgotten', seen = keep ? shownRevision : 0;
     clear();
@@ -196,7 +197,7 @@ $('save-chosen').onclick = () => withSelection(saveSelection);
 $('move-chosen').onclick = () => withSelection(actions.move);
 $('copy-chosen').onclick = () => withSelection(actions.copy);
 $('remove-chosen').onclick = () => withSelection(actions.remove);
-$('restore-chosen').onclick = () => withSelection(paths => (place.deleted ? actions.restoreDeleted(paths.flatMap(path => content?.deletions?.get(path) ?? [])) : actions.restore(paths, place.at)));
+$('restore-chosen').onclick = () => withSelection(paths => (place.deleted ? actions.restoreDeleted(paths) : actions.restore(paths, place.at)));
 $('clear-chosen').onclick = () => { list.clear(); $('list').focus(); };
 $('all').onchange = () => (field('all').checked ? list.select(0, list.count) : list.clear());
 addEventListener('keydown', event => { // the list has its own, for when it has the focus

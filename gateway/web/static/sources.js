@@ -73,14 +73,14 @@ export async function search({ path: top, at, query }, order, part) {
 
 /**
  * @param {import('./state.js').Place} place @param {Order} order @param {Part} part
- * @param {((deletion: import('./api.js').Deletion) => unknown) | null} restore null for who may not
+ * @param {((path: string) => unknown) | null} restore null for who may not
  */
 export async function deleted({ path: top }, order, part, restore) {
   const { deleted, complete } = await client.deleted(top, { limit: mostDeleted, signal: part.signal });
   const all = deleted.map(one => {
     const path = join(one.path), note = facts(where(path, top), one.author && `by ${one.author}`);
-    return { path, name: nameOf(path), kind: one.kind, size: one.size ?? 0, time: one.time, note, href: addressOf(join(one.from), one.at), restore: restore ? () => restore(one) : undefined };
+    return { path, name: nameOf(path), kind: one.kind, size: one.size ?? 0, time: one.time, note, href: addressOf(join(one.from), one.at), restore: restore ? () => restore(path) : undefined };
   });
   const totals = `${complete ? '' : 'The latest '}${count(all.length, 'deleted item')}`;
-  return { ...inMemory(all, order, part, totals, false), deletions: new Map(deleted.map(one => [join(one.path), one])) };
+  return inMemory(all, order, part, totals, false);
 }

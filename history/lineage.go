@@ -1,0 +1,255 @@
+package history
+
+// Which versions are a file's?
+//
+// To its user a file is neither one node nor one path. An editor replaces the node at each save,
+// and a rename changes the path. So the search goes back along both:
+//
+//  1. Every node that had the path belongs to the file.
+//  2. If such a node was moved there, so do the nodes that had its earlier path until then. The
+//     same holds for the earlier path of a directory above it.
+//  3. At an earlier path, the search stops at a node that left to be another file. Many files
+//     begin under one name, such as "Untitled" or an editor's temporary name.
+//  4. The temporary file of a save adds no versions, since it has no other content than the saved.
+//
+// Each step goes to an earlier revision, and each stay at a path is taken once.
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+)
+
+// lineage is a search for the versions of a file.
+type lineage struct {
+	db     *stardust.DB
+	tree   stardust.Tree
+	treeAt func(*stardust.Snapshot) stardust.Tree // binds it to the search's context
+
+	found    []Version
+	pasts    map[string]*pathPast
+	followed map[origin]bool
+}
+
+// pathPast is what a search knows of one path.
+type pathPast struct {
+	stays []stay
+	taken []bool // by stay
+	// origins are where the nodes came from that were moved here; valid once hasOrigins is set.
+	origins    []origin
+	hasOrigins bool
+}
+
+// origin is an absolute path, up to the last kept revision before something was moved away from it.
+type origin struct {
+	path     string
+	revision int64
+}
+
+// lineageOf returns the versions of the file at an absolute path, in no order and without paths.
+// A version that moved with its directory is there once for each place.
+func lineageOf(ctx context.Context, db *stardust.DB, path string) ([]Version, error) {
+	now, err := db.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	l := &lineage{db: db, pasts: make(map[string]*pathPast), followed: make(map[origin]bool)}
+	l.treeAt = func(s *stardust.Snapshot) stardust.Tree { return s.Tree().WithContext(ctx) }
+	l.tree = l.treeAt(now)
+	past, err := l.pastOf(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.take(origin{path, now.Revision()}, 0, len(past.stays)); err != nil {
+		return nil, err
+	}
+	if len(past.stays) > 0 {
+		err = l.followOn(past.stays[len(past.stays)-1])
+	}
+	return l.found, err
+}
+
+func (l *lineage) pastOf(path string) (*pathPast, error) {
+	if known := l.pasts[path]; known != nil {
+		return known, nil
+	}
+	past, err := l.tree.PathHistory(0, path)
+	if err != nil {
+		return nil, err
+	}
+	all := stays(past.Versions())
+	l.pasts[path] = &pathPast{stays: all, taken: make([]bool, len(all))}
+	return l.pasts[path], nil
+}
+
+// take adds the stays at a path from one index up to another, and what preceded them elsewhere.
+func (l *lineage) take(at origin, from, to int) error {
+	past := l.pasts[at.path]
+	for i := from; i < to; i++ {
+		past.taken[i] = true
+		for _, v := range past.stays[i] {
+			l.found = append(l.found, Version{Version: stardust.Version{Record: v.Record, Until: v.Until, Removed: v.Removed}, Since: v.Since})
+		}
+	}
+	for i := from; i < to; i++ {
+		arrival, known := past.stays[i][0], len(l.found)
+		earlier, moved, err := l.originOf(arrival)
+		if err == nil && moved {
+			err = l.follow(earlier)
+		}
+		if err != nil {
+			return err
+		}
+		// Some clients make a temporary file empty first.
+		otherContent := func(v Version) bool { return v.Size > 0 && v.Digest != arrival.Record.Digest }
+		saved := i > 0 && arrival.Since == arrival.Record.Revision
+		if saved && !slices.ContainsFunc(l.found[known:], otherContent) {
+			l.found = l.found[:known]
+		}
+	}
+	var since int64
+	if from > 0 {
+		since = past.stays[from-1][0].Since
+	}
+	return l.followDirectories(at, since)
+}
+
+// follow adds what an earlier path had.
+func (l *lineage) follow(at origin) error {
+	if l.followed[at] {
+		return nil
+	}
+	l.followed[at] = true
+	past, err := l.pastOf(at.path)
+	if err != nil {
+		return err
+	}
+	to, _ := slices.BinarySearchFunc(past.stays, at.revision+1, func(s stay, revision int64) int { return cmp.Compare(s[0].Since, revision) })
+	from := to
+	for ; from > 0 && !past.taken[from-1]; from-- {
+		other, err := l.becameAnotherFile(past.stays[from-1:to], at.revision)
+		if err != nil {
+			return err
+		}
+		if other {
+			break
+		}
+	}
+	return l.take(at, from, to)
+}
+
+// followDirectories follows a path to where it was before each move of a directory above it,
+// from a revision on. That also finds a file that was deleted before the move and restored after it.
+func (l *lineage) followDirectories(at origin, since int64) error {
+	for directory := path.Dir(at.path); len(directory) > 1; directory = path.Dir(directory) {
+		origins, err := l.originsOf(directory)
+		if err != nil {
+			return err
+		}
+		for _, earlier := range origins {
+			if earlier.revision < since || earlier.revision >= at.revision {
+				continue
+			}
+			if err := l.follow(origin{earlier.path + at.path[len(directory):], earlier.revision}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// originsOf returns where the directories came from that were moved to a path.
+func (l *lineage) originsOf(directory string) ([]origin, error) {
+	past, err := l.pastOf(directory)
+	if err != nil {
+		return nil, err
+	}
+	if past.hasOrigins {
+		return past.origins, nil
+	}
+	for _, s := range past.stays {
+		if !isDirectory(s[0]) {
+			continue
+		}
+		earlier, moved, err := l.originOf(s[0])
+		if err != nil {
+			return nil, err
+		}
+		if moved {
+			past.origins = append(past.origins, earlier)
+		}
+	}
+	past.hasOrigins = true
+	return past.origins, nil
+}
+
+// originOf returns where a node was before it arrived at a path, and whether it was anywhere.
+func (l *lineage) originOf(arrival stardust.PathVersion) (earlier origin, moved bool, err error) {
+	before, err := l.db.KeptBefore(arrival.Since)
+	if err != nil {
+		return origin{}, false, err
+	}
+	if arrival.Record.Entity > before.Revision() { // entities and revisions come from one sequence
+		return origin{}, false, nil
+	}
+	names, err := l.treeAt(before).Path(arrival.Record.Entity)
+	if isAbsent(err) {
+		return origin{}, false, nil
+	}
+	return origin{"/" + strings.Join(names, "/"), before.Revision()}, err == nil, err
+}
+
+// becameAnotherFile reports whether the node of the first of some stays at a path had left it by
+// a revision, to be a file of its own. A node that an editor only set aside had not.
+func (l *lineage) becameAnotherFile(stays []stay, revision int64) (bool, error) {
+	left := stays[0][len(stays[0])-1]
+	if left.Removed || left.Until == 0 || left.Until > revision {
+		return false, nil
+	}
+	own, err := l.tree.History(left.Record.Entity)
+	if err != nil {
+		return false, err
+	}
+	end := own[len(own)-1]
+	if end.Name != left.Record.Name && isBackupName(end.Name, left.Record.Name) {
+		return false, nil
+	}
+	if len(stays) == 1 {
+		return true, nil
+	}
+	successor := stays[1]
+	arrived, gone := successor[0], successor[len(successor)-1].Until
+	cameBack := arrived.Record.Entity == left.Record.Entity
+	restored := arrived.Record.Size > 0 && arrived.Record.Digest == left.Record.Digest
+	// A safe save moves the file aside, puts the new one in its place, and deletes the old one.
+	setAside := end.Removed && end.Until >= arrived.Since && (gone == 0 || end.Until < gone)
+	return !cameBack && !restored && !setAside, nil
+}
+
+// isBackupName reports whether editors give the old version of a file such a name.
+func isBackupName(name, of string) bool {
+	return strings.HasPrefix(name, of+"~") || strings.HasPrefix(name, of+".") || strings.EqualFold(path.Ext(name), ".bak")
+}
+
+// followOn adds the versions that the node of a stay had from its end on, wherever it was.
+func (l *lineage) followOn(last stay) error {
+	v := last[len(last)-1]
+	if v.Until == 0 || v.Removed {
+		return nil
+	}
+	own, err := l.tree.History(v.Record.Entity)
+	if err != nil {
+		return err
+	}
+	for _, later := range ownVersions(own) {
+		if later.Until == 0 || later.Until > v.Until {
+			later.Since = max(later.Since, v.Until)
+			l.found = append(l.found, later)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package history
+
+// What went with a directory?
+//
+// Most programs delete a directory file by file, and the directory last. The last revision that
+// has the directory then shows it empty, and nothing in the log ties those commits together. So
+// their times decide:
+//
+//  1. Take the revisions that removed something beneath the directory, the latest first.
+//  2. Stop at the first pause of more than maxPause.
+//  3. Stop also at maxPause before the last write beneath the directory. Otherwise a directory in
+//     which files come and go all day would come back with all that it ever had.
+//
+// No single revision need have all of these nodes: some may have been written after others were
+// deleted, and the revision before the first deletion may be forgotten. An earlier one may have
+// files that were deleted long before. So nodes are restored one by one, each from a kept revision
+// that has it. A forget leaves the time of a removal in the log as long as the node has a version.
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust"
+)
+
+// maxPause is the longest time between two deletions that belong together.
+const maxPause = time.Minute
+
+// removal is the deletion of a node, and of what went with it.
+type removal struct {
+	Deletion
+	top *lost
+	// first is the revision of the first of those deletions.
+	first int64
+	// tree is that of the revision At.
+	tree stardust.Tree
+}
+
+// took reports whether a node at or beneath the top went with it.
+func (r *removal) took(node *lost) bool { return node.last.Until >= r.first }
+
+// shows reports whether a node went with the top, and the revision At has its last content.
+func (r *removal) shows(node *lost) bool { return r.took(node) && node.last.Until > r.At }
+
+// removalOf returns the removal of a lost node, or nil if that did not happen within the scope.
+func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *lost) (*removal, error) {
+	path, within := s.beneath(top.path)
+	if !within {
+		return nil, nil
+	}
+	r := &removal{Deletion: Deletion{Path: path, Revision: top.last.Until}, top: top, first: top.last.Until}
+	seen, err := s.showBefore(ctx, db, r, r.Revision)
+	if err != nil || !seen {
+		return nil, err
+	}
+	if len(top.children) == 0 {
+		return r, nil
+	}
+
+	revisions, written := removedAndWritten(top)
+	revisions, err = withoutPause(db, revisions, written)
+	if err != nil {
+		return nil, err
+	}
+	r.first = revisions[0]
+
+	// The earliest revision that has the last write lacks nothing that was removed after it.
+	complete, err := db.KeptFrom(written)
+	if err != nil {
+		return nil, err
+	}
+	i, _ := slices.BinarySearch(revisions, complete.Revision()+1)
+	if i < len(revisions) {
+		_, err = s.showBefore(ctx, db, r, revisions[i])
+	}
+	return r, err
+}
+
+// showBefore makes the last kept revision before another the removal's At, if the scope has its
+// node then.
+func (s Scope) showBefore(ctx context.Context, db *stardust.DB, r *removal, revision int64) (seen bool, err error) {
+	then, node, err := s.findBefore(ctx, db, r.top.last.Record.Entity, revision)
+	if node == nil {
+		return false, err
+	}
+	r.Record, r.From = node.record, node.path
+	r.At, r.tree = then.Revision(), then.Tree().WithContext(ctx)
+	return true, nil
+}
+
+// findBefore finds a node in the last kept revision before another; nil if the scope lacks it then.
+func (s Scope) findBefore(ctx context.Context, db *stardust.DB, entity, revision int64) (*stardust.Snapshot, *located, error) {
+	then, err := db.KeptBefore(revision)
+	if err != nil {
+		return nil, nil, err
+	}
+	view, err := s.view(ctx, then)
+	if err != nil {
+		return nil, nil, err
+	}
+	node, err := view.find(entity)
+	return then, node, err
+}
+
+// removedAndWritten returns the revisions that removed a directory and its contents, in order,
+// and the last one that wrote any of them.
+func removedAndWritten(top *lost) (removed []int64, written int64) {
+	for node := range top.all() {
+		removed = append(removed, min(node.last.Until, top.last.Until))
+		written = max(written, node.written)
+	}
+	slices.Sort(removed)
+	return slices.Compact(removed), written
+}
+
+// withoutPause returns the last of some ascending revisions, and those that belong together with it.
+func withoutPause(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
+	lastWrite, err := timeOf(db, written)
+	if err != nil {
+		return nil, err
+	}
+	var following time.Time
+	for i, revision := range slices.Backward(revisions) {
+		at, err := timeOf(db, revision)
+		if err != nil {
+			return nil, err
+		}
+		paused := following.Sub(at).Abs() > maxPause
+		inUse := revision < written && lastWrite.Sub(at).Abs() > maxPause
+		if i < len(revisions)-1 && (paused || inUse) {
+			return revisions[i+1:], nil
+		}
+		following = at
+	}
+	return revisions, nil
+}
+
+// timeOf returns when a revision was committed; zero if the log has forgotten that.
+func timeOf(db *stardust.DB, revision int64) (time.Time, error) {
+	at, err := db.RevisionTime(revision)
+	if isAbsent(err) {
+		return time.Time{}, nil
+	}
+	return at, err
+}
+
+// originals yields the nodes of a removal that the scope had when they were removed.
+func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.Seq2[original, error] {
+	return func(yield func(original, error) bool) {
+		for stack := []*lost{r.top}; len(stack) > 0; {
+			node := stack[len(stack)-1]
+			stack = stack[:len(stack)-1]
+			tree := r.tree
+			if !r.shows(node) {
+				then, found, err := s.findBefore(ctx, db, node.last.Record.Entity, node.last.Until)
+				if err != nil {
+					yield(original{}, err)
+					return
+				}
+				if found == nil {
+					continue
+				}
+				tree = then.Tree().WithContext(ctx)
+			}
+			entry := stardust.Entry{Path: strings.TrimPrefix(node.path[len(r.top.path):], "/"), Record: node.last.Record}
+			if !yield(original{entry, tree}, nil) {
+				return
+			}
+			for _, child := range slices.Backward(node.children) {
+				if r.took(child) {
+					stack = append(stack, child)
+				}
+			}
+		}
+	}
+}
