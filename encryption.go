@@ -214,7 +214,7 @@ func (db *DB) Keys() ([]Key, error) {
 // purpose and is truncated to 32 bytes. Only the list of keys is rewritten.
 //
 // It returns StatusInvalidArgument for an empty passphrase and with CodeNotEncrypted
-// for a plain database, StatusConflict when there are ten keys or writes are held,
+// for a plain database, StatusConflict when there are ten keys, when writes are held and in a guest,
 // StatusUnavailable on a read-only database, StatusIO, and StatusClosed.
 func (db *DB) AddPassphrase(passphrase, label string) (Key, error) {
 	return db.addKey(func(key seal.Key) (seal.Slot, error) {
@@ -285,6 +285,12 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 		return withOp(op, &Error{
 			Status: StatusInvalidArgument, Code: CodeNotEncrypted,
 			Message: "the database is not encrypted; clone it to an encrypted one",
+		})
+	}
+	if db.engine.IsGuest() {
+		return withOp(op, &Error{
+			Status: StatusConflict, Code: CodeInUse,
+			Message: "another process holds the database, and keys cannot be changed through it; stop that process first",
 		})
 	}
 	return db.run(context.Background(), op, func(context.Context) error {

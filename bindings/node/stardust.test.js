@@ -106,6 +106,8 @@ withDatabase("errors have the codes of fs, and store nothing", async (db, direct
     ...[null, 3, [], new Map([["a", 1]]), { a: 1n }, { a: new Set() }, { a() {} }].map((patch) => ["ERR_INVALID_ARG_TYPE", () => db.patch("/d/f", patch)]),
     ...[{ a: NaN }, { a: [Infinity] }, { a: new Date(NaN) }].map((patch) => ["ERR_INVALID_ARG_VALUE", () => db.patch("/d/f", patch)]),
     ["ERR_INVALID_ARG_TYPE", () => db.patch("/d/f", { a: 1 }, 7)],
+    ["ERR_INVALID_ARG_VALUE", () => db.patch("/d/f", { a: 1 }, { expected_revision: 1 })],
+    ["ERR_INVALID_ARG_VALUE", () => db.createWriteStream("/d/f", { start: 3 })],
     ["ERR_INVALID_ARG_TYPE", () => db.attributes(undefined)],
     ["ERR_INVALID_ARG_TYPE", () => db.setTag("a", null)],
     ["ERR_INVALID_ARG_VALUE", () => db.asOf(new Date(NaN))],
@@ -119,6 +121,15 @@ withDatabase("errors have the codes of fs, and store nothing", async (db, direct
   reader.close();
   assert.throws(() => reader.read(1), /the stream is closed/);
   assert.equal(db.info().lastRevision, before);
+});
+
+withDatabase("a generator may fill its buffer again", async (db) => {
+  function* letters() {
+    const buffer = Buffer.alloc(2);
+    for (const letter of "abcd") yield buffer.fill(letter);
+  }
+  await db.writeFile("/f", letters());
+  assert.equal(await db.readFile("/f", "utf8"), "aabbccdd");
 });
 
 withDatabase("versions are read and forgotten", async (db) => {

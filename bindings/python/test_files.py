@@ -21,6 +21,43 @@ def write(file):
     file.flush()
 
 
+class Wrapped(Case):
+    def test_an_exception_discards_a_file_that_its_wrapper_closes(self):
+        self.db.write_text("/f", "old")
+        with self.assertRaises(KeyError), self.db.open("/f", "wb") as raw, io.TextIOWrapper(raw) as text:
+            text.write("half")
+            raise KeyError
+        self.assertEqual(self.db.read_text("/f"), "old")
+
+    def test_an_exception_that_is_handled_discards_nothing(self):
+        with self.db.open("/inside", "wb") as file:
+            try:
+                raise KeyError
+            except KeyError:
+                file.write(b"new")
+                file.close()
+        try:
+            raise KeyError
+        except KeyError:
+            with self.db.open("/outside", "wb") as raw:
+                with io.TextIOWrapper(raw) as text:
+                    text.write("new")
+                self.assertEqual(self.db.read_text("/outside"), "new")
+        self.assertEqual(self.db.read_text("/inside"), "new")
+
+
+class Read(Case):
+    def test_a_snapshot_and_an_open_file_keep_their_revisions(self):
+        first = self.db.write_text("/f", "one")["revision"]
+        self.db.write_text("/f", "two")
+        with stardust.Database(self.directory / "db", read_only=True) as reader:
+            with reader.as_of(first) as past, reader.open("/f") as file:
+                self.db.write_text("/f", "three")
+                self.assertEqual(self.db.forget(keep_last=1)["forgotten"], 0)
+                self.assertEqual((past.read_text("/f"), file.read()), ("one", "two"))
+            self.assertEqual(self.db.forget(keep_last=1)["forgotten"], 2)
+
+
 class Unclosed(Case):
     def setUp(self):
         super().setUp()

@@ -200,3 +200,15 @@ def test_mistakes_are_named_and_make_no_database(fs):
         for call in wrong.exists, wrong.find, fs.cat:
             with pytest.raises(PermissionError):
                 call("a")
+
+
+def test_a_revision_stays_the_same_in_a_copy_and_never_looks_empty(fs):
+    fs.pipe("a", b"one")
+    past = fsspec.filesystem("stardust", database="db", as_of="latest")
+    fs.pipe("a", b"two")
+    assert pickle.loads(pickle.dumps(past)).cat("a") == b"one"
+    with stardust.Database("db") as db:
+        assert db.forget(keep_last=1)["forgotten"]
+    for call in past.exists, past.glob, past.find, past.du, past.open:
+        with pytest.raises(ValueError, match="forgotten"):
+            call("a")

@@ -37,15 +37,36 @@ func (p place) open(into *C.stardust_stream) C.stardust_result {
 	if into == nil {
 		return fail(isNull("stream"))
 	}
+	at, unpin, err := pinned(p.snapshot)
+	if err != nil {
+		return fail(err)
+	}
+	p.objects = at.Objects()
+	reader, err := p.openPayload()
+	if err != nil {
+		unpin()
+		return fail(err)
+	}
+	return hand(into, &stream{content: &fileReader{p.files.Reader(reader), unpin}})
+}
+
+func (p place) openPayload() (*stardust.PluginStream, error) {
 	r, err := p.resolveFile()
 	if err != nil {
-		return fail(err)
+		return nil, err
 	}
-	reader, err := p.objects.Open(r.Digest.String())
-	if err != nil {
-		return fail(err)
-	}
-	return hand(into, &stream{content: p.files.Reader(reader)})
+	return p.objects.Open(r.Digest.String())
+}
+
+// fileReader is a file that is being read. Its pin keeps the content from a forget in another process.
+type fileReader struct {
+	*files.Reader
+	unpin func()
+}
+
+func (f *fileReader) Close() error {
+	defer f.unpin()
+	return f.Reader.Close()
 }
 
 //export stardust_db_create_file

@@ -28,6 +28,8 @@ type place struct {
 	files   *files.Files
 	objects stardust.Objects
 	path    string
+	// snapshot returns the state that objects shows now.
+	snapshot func() (*stardust.Snapshot, error)
 }
 
 // inDatabase checks the arguments that calls by path share.
@@ -41,7 +43,7 @@ func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowe
 	case flags&^allowed != 0:
 		return place{}, refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 	}
-	return place{d.db, d.files, d.db.Objects(), withoutDots(C.GoString(path))}, nil
+	return place{d.db, d.files, d.db.Objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, nil
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -52,7 +54,8 @@ func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place,
 	case path == nil:
 		return place{}, isNull("path")
 	}
-	return place{s.of.db, s.of.files, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+	itself := func() (*stardust.Snapshot, error) { return s.view, nil }
+	return place{s.of.db, s.of.files, s.view.Objects(), withoutDots(C.GoString(path)), itself}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.

@@ -5,18 +5,39 @@ package main
 // #include "cgo.h"
 import "C"
 
-import "github.com/stardustdb/stardust"
+import (
+	"context"
+	"errors"
 
-// snapshot is a view of a database at a revision.
+	"github.com/stardustdb/stardust"
+)
+
+// snapshot is a view of a database at a revision, which is not forgotten while the handle lives.
 type snapshot struct {
 	entry
-	of   *database
-	view *stardust.Snapshot
+	of    *database
+	view  *stardust.Snapshot
+	unpin func()
 }
 
 func (*snapshot) kind() kind { return kindSnapshot }
 
-func (*snapshot) discard() {} // it holds nothing
+func (s *snapshot) discard() { s.unpin() }
+
+// pinned returns a view with its revision pinned. It asks for the view again if a forget came
+// between, since the latest revision is then another.
+func pinned(view func() (*stardust.Snapshot, error)) (s *stardust.Snapshot, unpin func(), err error) {
+	for forgotten := int64(-1); ; forgotten = s.Revision() {
+		s, err = view()
+		if err != nil {
+			return nil, nil, err
+		}
+		unpin, err = s.Pin(context.Background())
+		if !errors.Is(err, stardust.StatusNotFound) || s.Revision() == forgotten {
+			return s, unpin, err
+		}
+	}
+}
 
 //export stardust_db_as_of
 func stardust_db_as_of(handle C.stardust_db, revision C.int64_t, into *C.stardust_snapshot) C.stardust_result {
@@ -36,11 +57,11 @@ func newSnapshot(handle C.stardust_db, into *C.stardust_snapshot, view func(*sta
 	if err != nil {
 		return fail(err)
 	}
-	s, err := view(d.db)
+	s, unpin, err := pinned(func() (*stardust.Snapshot, error) { return view(d.db) })
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &snapshot{of: d, view: s})
+	return hand(into, &snapshot{of: d, view: s, unpin: unpin})
 }
 
 //export stardust_snapshot_revision
@@ -92,6 +113,9 @@ func stardust_snapshot_export(handle C.stardust_snapshot, entity C.int64_t, to *
 
 //export stardust_snapshot_release
 func stardust_snapshot_release(handle C.stardust_snapshot) C.stardust_status {
-	_, err := end[*snapshot](table, uint64(handle))
+	s, err := end[*snapshot](table, uint64(handle))
+	if err == nil {
+		s.discard()
+	}
 	return statusOf(err)
 }

@@ -366,7 +366,8 @@ stardust_result stardust_db_stat(stardust_db db, const char *path);
  * behind the name after (NULL: from the first), at most limit (0: all). */
 stardust_result stardust_db_list(stardust_db db, const char *path, const char *after, size_t limit);
 
-/* Opens a reader of a file's content, which later writes don't change. */
+/* Opens a reader of a file's content, which later writes don't change. Until it is
+ * closed it keeps its revision, as a snapshot does. */
 stardust_result stardust_db_open_file(stardust_db db, const char *path, stardust_stream *stream);
 
 /*
@@ -497,7 +498,8 @@ stardust_result stardust_db_remove_key(stardust_db db, int32_t number);
 
 /*
  * Gives a view of the tree as the transaction with this id left it; 0 is the
- * empty tree. STARDUST_NOT_FOUND: it is later than the last commit.
+ * empty tree. STARDUST_NOT_FOUND: it is later than the last commit, or forgotten.
+ * Until a snapshot is released, no policy in any process forgets its revision.
  */
 stardust_result stardust_db_as_of(stardust_db db, int64_t revision, stardust_snapshot *snapshot);
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"maps"
@@ -85,7 +86,7 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	if err != nil {
 		return nil, err
 	}
-	expected, err := expectedRevision(r)
+	expected, err := expectedRevision(h.now(ctx), r)
 	if err != nil {
 		return nil, err
 	}
@@ -107,22 +108,24 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	}
 	all, err := h.db.PatchContext(ctx, record.Entity, patch, expected)
 	if err != nil {
-		return nil, err
+		return nil, preconditionFailed(r, err)
 	}
 	return show(grant.From(ctx), all)
 }
 
-// expectedRevision reads that parameter; without it, it is zero.
-func expectedRevision(r *http.Request) (int64, error) {
+// expectedRevision returns the revision that the node must have by that parameter and by
+// If-Match, or zero.
+func expectedRevision(now stardust.Tree, r *http.Request) (int64, error) {
+	matched, err := expected(now, r)
 	query := r.URL.Query()
-	if !query.Has("expectedRevision") {
-		return 0, nil
+	if err != nil || !query.Has("expectedRevision") {
+		return matched, err
 	}
 	revision, err := strconv.ParseInt(query.Get("expectedRevision"), 10, 64)
 	if err != nil {
 		return 0, badRequest("expectedRevision: give the number of the node's revision, or 0")
 	}
-	return revision, nil
+	return cmp.Or(revision, matched), nil
 }
 
 // checkPatch refuses a patch that names an attribute which is not the account's to change.

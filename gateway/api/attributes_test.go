@@ -100,6 +100,13 @@ func TestAnAccountPatchesAndReadsOnlyWhatIsItsOwn(t *testing.T) {
 		}
 	}
 
+	for digest, want := range map[stardust.Digest]int{file.Digest: 412, secret.Digest: 200} { // the file has the second by now
+		resp, body := do(t, http.MethodPatch, whole+"file", "a 1", "Content-Type", "application/dust", "If-Match", `"`+digest.String()+`"`)
+		if resp.StatusCode != want {
+			t.Errorf("If-Match: %d, want %d; %s", resp.StatusCode, want, body)
+		}
+	}
+
 	if _, body := do(t, http.MethodGet, confined, ""); !strings.Contains(body, `"owner":"ada"`) || strings.Contains(body, "hidden") {
 		t.Errorf("a confined account reads %s", body)
 	}

@@ -109,4 +109,4 @@ function revisionOf(revision) {
   return revision.toISOString().replace("Z", "999999Z"); // the end of that millisecond: commits have nanoseconds
 }
 
-module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType };
+module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };

@@ -5,7 +5,7 @@
 
 const { resolve } = require("node:path");
 const { pipeline } = require("node:stream/promises");
-const { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType } = require("./arguments");
+const { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { StardustError } = require("./errors");
 const { Owner, Stream } = require("./handles");
@@ -120,7 +120,7 @@ class Database extends View {
     await this.atPath(path, async (handle) => {
       if (!isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data))) {
         const open = () => outputAsync(c.db_create_file, handle, path, flags);
-        return pipeline(data, writeStream(this, path, open, { encoding }), { signal });
+        return pipeline(data, copies, writeStream(this, path, open, { encoding }), { signal });
       }
       const bytes = bytesOf(data, encoding);
       return doneAsync(c.db_write_file, handle, path, bytes, bytes.length, flags);
@@ -136,6 +136,7 @@ class Database extends View {
   createWriteStream(path, options) {
     const all = optionsOf(options);
     const flags = writeFlags(all.flags);
+    if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     const stream = writeStream(this, text(path, "path"), () => opened, all);
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
     const opened = this.atPath(path, (handle) => outputAsync(c.db_create_file, handle, path, flags));
@@ -182,6 +183,8 @@ class Database extends View {
   /** @type {api.Database["patch"]} */
   async patch(place, patch, options = {}) {
     if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
+    const unknown = Object.keys(options).find((name) => name !== "expectedRevision");
+    if (unknown) throw wrongValue(`${unknown} is no option; the only one is expectedRevision`);
     const expected = integer(options.expectedRevision ?? 0, "expectedRevision");
     return withRequestAsync(patchText(patch), (given) =>
       this.atNode(place, (handle, entity) => doneAsync(c.db_patch, handle, entity, given, expected)));
@@ -316,6 +319,14 @@ class Database extends View {
       return doneAsync(call, this.live(), localPath(from), target, given, silentWatch(cancel));
     });
   }
+}
+
+/**
+ * Yields a copy of each piece. A stream writes a piece later, when a generator may have filled its buffer again.
+ * @param {Iterable<any> | AsyncIterable<any>} pieces
+ */
+async function* copies(pieces) {
+  for await (const piece of pieces) yield ArrayBuffer.isView(piece) ? Buffer.from(bytesOf(piece)) : piece;
 }
 
 /**

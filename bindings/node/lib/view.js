@@ -157,7 +157,8 @@ class View extends Owner {
       await this.stat(path);
       return true;
     } catch (error) {
-      if (error instanceof StardustError && ["ENOENT", "ENOTDIR"].includes(error.code)) return false;
+      if (!(error instanceof StardustError) || error.reason === "forgotten") throw error;
+      if (["ENOENT", "ENOTDIR"].includes(error.code)) return false;
       throw error;
     }
   }

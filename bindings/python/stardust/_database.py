@@ -130,7 +130,9 @@ class View(Owner):
     def _kind(self, path: Path) -> str | None:
         try:
             return self.stat(path)["kind"]
-        except (FileNotFoundError, NotADirectoryError):
+        except (FileNotFoundError, NotADirectoryError) as error:
+            if isinstance(error, Error) and error.code == "forgotten":
+                raise  # nobody knows any more what the revision had
             return None
 
     def exists(self, path: Path) -> bool:

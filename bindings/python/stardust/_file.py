@@ -96,6 +96,8 @@ class Written:
 
     _upload: Upload
     _wrapper_is_collected = False
+    _in_with = False
+    _handled_before: BaseException | None = None  # the exception that was being handled when the with began
 
     def _commit(self) -> None:
         raise NotImplementedError
@@ -108,6 +110,8 @@ class Written:
         if self._wrapper_is_collected:
             self._wrapper_is_collected = False
             return
+        if self._in_with and sys.exc_info()[1] not in (None, self._handled_before):
+            return  # a wrapper closes its file on an exception's way out, so the end of the with decides
         try:
             if not self._upload.closed:
                 self._commit()
@@ -118,7 +122,16 @@ class Written:
         # An io.TextIOWrapper that is being collected calls this, and then close(). That is not the program's close.
         self._wrapper_is_collected = True
 
+    def __enter__(self) -> Any:
+        if self._upload.closed:
+            raise invalid("the file is closed")
+        self._in_with = True
+        self._handled_before = sys.exc_info()[1]
+        return self
+
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        self._in_with = False
+        self._handled_before = None
         if failure:
             self.discard()
         self.close()

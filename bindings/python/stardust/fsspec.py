@@ -14,6 +14,7 @@ import posixpath
 import re
 from contextlib import contextmanager
 from datetime import datetime, timezone
+from functools import partial
 from glob import has_magic
 from shutil import copyfileobj
 from typing import IO, Any, Callable, Iterator, Sequence, cast
@@ -22,7 +23,7 @@ from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
 
-from ._database import Database, View
+from ._database import Database, Snapshot, View
 from ._errors import invalid, read_only
 from ._file import Written, open_file
 from ._lending import Loan, before_exit, borrow
@@ -58,12 +59,16 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise invalid("the database is named twice: after :: and by the option database")
         self._database: Database | str
         self._database = source if isinstance(source, Database) else os.path.realpath(os.path.expanduser(os.fsdecode(source)))
-        self._keys = {"passphrase": passphrase, "identities": identities}
+        self._keys: dict[str, Any] = {"passphrase": passphrase, "identities": identities}
         self._lock_timeout = lock_timeout
         self._revision: int | None = None
         if as_of is not None:
             with self._open_database(write=False) as db, db.as_of(as_of) as past:
                 self._revision = past.revision()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Gives another process the same file and revision, whatever their names mean by then."""
+        return partial(type(self), self._database, as_of=self._revision, lock_timeout=self._lock_timeout, **self._keys), ()
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -94,7 +99,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
             if self._revision is None:
                 yield db
             else:
-                with db.as_of(self._revision) as past:
+                with _past(db, self._revision) as past:
                     yield past
 
     def info(self, path: str, **_: object) -> dict[str, Any]:
@@ -172,7 +177,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         db, give_back = self._borrow(writes)
         give_back = before_exit.watch(give_back)
         try:
-            view = db if self._revision is None else db.as_of(self._revision)
+            view = db if self._revision is None else _past(db, self._revision)
             file: Any = open_file(view, path, mode, -1, None, None, None, after_close=give_back)
         except BaseException:
             give_back()
@@ -314,6 +319,14 @@ class _Compressed(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         return memoryview(data).nbytes if self._file.closed else self._file.write(data)
+
+
+def _past(db: Database, revision: int) -> Snapshot:
+    """Raises no FileNotFoundError for a forgotten revision, which fsspec would show as an empty directory."""
+    try:
+        return db.as_of(revision)
+    except FileNotFoundError as error:
+        raise invalid(f"as_of: {error}") from error
 
 
 def _omit_only_missing(error: OSError) -> None:
