@@ -137,7 +137,8 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	case pulled.Order == lineage.Ahead, pushed.Order == lineage.Behind:
 		return false, behind("the other file", at, c.local)
 	}
-	return false, divergence(pulled)
+	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, placeOfFile(c.from.Path())), lineage.BookmarkOf(c.from, placeOfFile(c.path)))
+	return false, cmp.Or(err, divergence(pulled))
 }
 
 // noteSource records the source as the target's origin, unless the target is partial:

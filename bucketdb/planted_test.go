@@ -21,7 +21,7 @@ type bug struct {
 }
 
 const (
-	ofPushes, ofLive = "TestSimulation", "TestSimulationOfLiveDatabases"
+	ofPushes, ofLive, ofHosts = "TestSimulation", "TestSimulationOfLiveDatabases", "TestSimulationOfHosts"
 
 	appending  = "internal/batchlog/append.go"
 	writing    = "internal/bucket/log.go"
@@ -83,13 +83,24 @@ func bugsOfExpiry() []bug {
 	}
 }
 
+func bugsOfReplay() []bug {
+	const in = "../history/replay/"
+	return []bug{
+		{"a forget takes the base of a replay", ofHosts, "relation.go", "mark.Revision = l.After.Transaction", "mark.Revision = 0"},
+		{"a replay brings back what was purged", ofHosts, in + "step.go", "c.leftOut = ReasonPurged", `c.leftOut = ""`},
+		{"a replay drops the file's own purge", ofHosts, in + "replay.go", "r.repeatPurges, ", ""},
+		{"a replay removes what the other side rewrote", ofHosts, in + "step.go", " && c.now.Digest == c.before.Digest", ""},
+		{"a replay counts the nights of all hosts together", ofHosts, in + "replay.go", "Destinations: was.Destinations, ", ""},
+	}
+}
+
 // TestSimulationsCatchPlantedBugs compiles the package with one bug at a time and expects
 // a simulation to name a seed. That takes STARDUST_LONG=1; without it, the test only checks
 // that each bug can still be planted.
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	violation := regexp.MustCompile(`seed \d+: .{1,120}`)
-	for _, b := range slices.Concat(bugs(), bugsOfExpiry()) {
+	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfReplay()) {
 		t.Run(b.name, func(t *testing.T) {
 			overlay := b.plant(t)
 			if os.Getenv("STARDUST_LONG") == "" {

@@ -39,6 +39,9 @@ type ReplayReport struct {
 // after the store's, as [replay.Commits] makes them; a [Push] then sends those. The new file has
 // the same keys, owner and settings. The old one stays, with ".diverged" added to its name.
 //
+// The last revision that both had is the base, which a file's forgets keep. If it is lost all the
+// same, Replay changes nothing, and returns StatusNotFound with [stardust.CodeForgotten].
+//
 // It needs room for both. After an error or a kill, the path leads to the old file or to the
 // complete new one, and the same call begins anew. It returns the errors of Pull, other than
 // ErrDiverged, and of stardust.Open. The report is never nil.
@@ -126,6 +129,11 @@ func (r *replaying) run(ctx context.Context) error {
 	if r.report.Report = *pulled; !ok {
 		return errors.Join(err, old.Close())
 	}
+	// Rule 14: from an earlier base, commits that the other side has had would be repeated, and undo
+	// what it did since. Package replay refuses a base that it cannot read, and looks after purges.
+	if diverged.inexact {
+		return errors.Join(noBase(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
+	}
 	keys := old.Sealing()
 	at, err := old.Replica().Position(ctx)
 	if err == nil {
@@ -135,6 +143,14 @@ func (r *replaying) run(ctx context.Context) error {
 		err = r.replace(ctx, keys, at)
 	}
 	return errors.Join(err, r.clear())
+}
+
+// noBase returns the error of a replay that cannot tell the file's own changes.
+func noBase(why string) error {
+	return &stardust.Error{
+		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay",
+		Message: why + "; nothing was changed. Make a new clone, and bring this file's changes there with export and import; or push this file to another place",
+	}
 }
 
 func (r *replaying) newPath() string { return filepath.Join(r.work, "replica") }
@@ -180,7 +196,11 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64) (
 	if err != nil {
 		return err
 	}
-	if r.report.Replayed, err = replay.Commits(ctx, old, db, common); err == nil {
+	r.report.Replayed, err = replay.Commits(ctx, old, db, common)
+	if refusal, ok := errors.AsType[*stardust.Error](err); ok && refusal.Op == "replay" {
+		err = noBase(refusal.Message)
+	}
+	if err == nil {
 		err = inherit(ctx, old.Replica(), db.Replica())
 	}
 	return errors.Join(err, db.Close())

@@ -114,3 +114,32 @@ func TestAReaderOfAReplacedFileDoesNoHarm(t *testing.T) {
 	}
 	mustBeWhole(t, db)
 }
+
+func TestAReplayOntoAFileThatForgotTheBase(t *testing.T) {
+	for _, bookmarked := range []bool{true, false} {
+		other, path := newDB(t), filepath.Join(need.FastDir(t), "db")
+		put(t, other, "stays", []byte("base"))
+		gone := put(t, other, "gone", []byte("base"))
+		if _, err := CloneFile(t.Context(), other, path, nil); err != nil {
+			t.Fatal(err)
+		}
+		db := openDB(t, path)
+		put(t, db, "own", []byte("ours"))
+		if !bookmarked {
+			forget(t, db, 100)
+		}
+		if err := errors.Join(db.Close(), other.Tree().Remove(gone.Entity, 0)); err != nil {
+			t.Fatal(err)
+		}
+		put(t, other, "later", []byte("theirs"))
+		forget(t, other, 1)
+		_, err := ReplayFile(t.Context(), path, other, nil)
+		if e, ok := errors.AsType[*stardust.Error](err); !bookmarked && ok && e.Code == stardust.CodeForgotten {
+			continue
+		}
+		db = openDB(t, path)
+		if _, back := db.Tree().Resolve("gone"); err != nil || back == nil || string(content(t, db, "own")) != "ours" {
+			t.Errorf("with a bookmark %v: %v; the removed file: %v", bookmarked, err, back)
+		}
+	}
+}

@@ -16,6 +16,7 @@ type replayed struct {
 	carried
 	Replayed  int64             `json:"replayed"`
 	Conflicts []replay.Conflict `json:"conflicts"`
+	Purged    []string          `json:"purged,omitempty"`
 	Original  string            `json:"original,omitempty"`
 }
 
@@ -64,6 +65,7 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
 	if r.Replayed != nil {
 		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
+		out.Purged = r.Replayed.Purged
 	}
 	if asJSON {
 		return e.PrintJSON(out)
@@ -74,11 +76,21 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		if c.Tag {
 			name = "the tag " + name
 		}
-		if c.KeptAs == "" {
+		switch {
+		case c.Reason == replay.ReasonPurged:
+			e.Printf("conflict: %s: left out, since the other side has purged it, or removed it for good\n", name)
+		case c.Reason == replay.ReasonExpired:
+			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
+		case c.Reason == replay.ReasonPolicy:
+			e.Println("conflict: both sides changed the retention policy; the other side's holds")
+		case c.KeptAs == "":
 			e.Printf("conflict: %s: this file's change was left out\n", name)
-		} else {
+		default:
 			e.Printf("conflict: %s: this file's version is %s\n", name, e.Name(c.KeptAs))
 		}
+	}
+	for _, path := range out.Purged {
+		e.Printf("purged again: %s\n", e.Name(path))
 	}
 	if r.Replayed != nil {
 		e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, which you may delete.\n",

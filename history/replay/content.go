@@ -18,13 +18,31 @@ import (
 func (s *step) upload(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelWrites / 4) // each has buffers of 4 MiB
-	seen := make(map[stardust.Digest]bool)
+	needing := make(map[stardust.Digest][]*change)
 	for _, c := range s.changes {
 		needed := c.rewritten() || c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
-		if needed && !seen[c.after.Digest] && ctx.Err() == nil {
-			seen[c.after.Digest] = true
-			group.Go(func() error { return s.copyPayload(c.after.Digest) })
+		if needed && c.leftOut == "" {
+			needing[c.after.Digest] = append(needing[c.after.Digest], c)
 		}
+	}
+	for _, c := range s.changes {
+		if c.after == nil || ctx.Err() != nil {
+			continue
+		}
+		changes := needing[c.after.Digest]
+		if len(changes) == 0 || changes[0] != c {
+			continue
+		}
+		group.Go(func() error {
+			err := s.copyPayload(c.after.Digest)
+			if !isForgotten(err) {
+				return err
+			}
+			for _, c := range changes {
+				c.leftOut = ReasonExpired
+			}
+			return nil
+		})
 	}
 	return group.Wait()
 }
@@ -54,7 +72,7 @@ func (s *step) update(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(parallelWrites)
 	for _, c := range s.changes {
-		if c.after != nil && c.now != nil && !c.made {
+		if c.after != nil && c.now != nil && !c.made && c.leftOut == "" {
 			group.Go(func() error { return s.updateNode(ctx, c) })
 		}
 	}
@@ -68,10 +86,9 @@ func (s *step) updateNode(ctx context.Context, c *change) error {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	want := merged(before, after, now)
-	if c.before == nil { // both made it, and the target was first
-		want = merged(nil, now, after)
-	}
+	want, clash := merged(before, after, now)
+	// If both made the node, the target was first, and nothing was changed.
+	c.dropped = c.dropped || clash && c.before != nil
 	if !c.rewritten() && maps.EqualFunc(want, now, sameValue) {
 		return nil
 	}
@@ -162,25 +179,36 @@ func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
 	return m, err
 }
 
-// merged returns now with the changes that led from before to after.
-func merged(before, after, now members) members {
-	result := members{}
+// memberTime is the time of modification in attributeFile. It goes with the content, and both sides
+// change that of a directory whenever they add to it, so it is never a conflict.
+const memberTime = "mtime"
+
+// merged returns now with the changes that led from before to after. A member that now has changed
+// in another way stays as it is, and clash says that there was one.
+func merged(before, after, now members) (result members, clash bool) {
+	result = members{}
 	maps.Copy(result, now)
+	changed := members{}
+	maps.Copy(changed, after)
 	for name := range before {
-		if _, stays := after[name]; !stays {
-			delete(result, name)
+		changed[name] = after[name]
+	}
+	for name, value := range changed {
+		ours, theirs := membersOf(value), membersOf(now[name])
+		switch {
+		case sameValue(value, before[name]), sameValue(value, now[name]):
+		case sameValue(now[name], before[name]), name == memberTime && before != nil:
+			result[name] = value
+		case ours != nil && theirs != nil:
+			inner, innerClash := merged(membersOf(before[name]), ours, theirs)
+			result[name], _ = json.Marshal(inner) // of valid JSON
+			clash = clash || innerClash
+		default:
+			clash = true
 		}
 	}
-	for name, value := range after {
-		if sameValue(value, before[name]) {
-			continue
-		}
-		result[name] = value
-		if ours, theirs := membersOf(value), membersOf(now[name]); ours != nil && theirs != nil && !sameValue(now[name], before[name]) {
-			result[name], _ = json.Marshal(merged(membersOf(before[name]), ours, theirs)) // of valid JSON
-		}
-	}
-	return result
+	maps.DeleteFunc(result, func(_ string, value json.RawMessage) bool { return value == nil })
+	return result, clash
 }
 
 // mergePatch returns the patch (RFC 7396) that leads from one object to another.

@@ -55,7 +55,7 @@ func (s *step) create(context.Context) error {
 
 // place gives a node its name and directory in the target, once.
 func (s *step) place(c *change) error {
-	if c == nil || c.placed || c.after == nil {
+	if c == nil || c.placed || c.after == nil || c.leftOut != "" {
 		return nil
 	}
 	c.placed = true
@@ -95,7 +95,7 @@ func (s *step) destination(c *change) (to stardust.NewNode, gone bool, occupant 
 	if occupant, err = orNil(s.target.Lookup(to.Parent, to.Name)); occupant == nil {
 		return to, false, nil, err
 	}
-	if leaving := s.byTarget[occupant.Entity]; leaving != nil && !leaving.placed && leaving.after != nil {
+	if leaving := s.byTarget[occupant.Entity]; leaving != nil && !leaving.placed && leaving.after != nil && leaving.leftOut == "" {
 		if err := s.place(leaving); err != nil {
 			return to, false, nil, err
 		}
@@ -161,6 +161,9 @@ func (s *step) relocate(c *change) error {
 	if gone {
 		c.conflict = true // it stays where it is
 		return nil
+	}
+	if c.dropped, err = s.targetMoved(c.entity); err != nil || c.dropped {
+		return err
 	}
 	if c.conflict = occupant != nil; c.conflict {
 		to.Name = asideName(to.Name, stardust.MaxNameLength)

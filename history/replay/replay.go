@@ -8,7 +8,6 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 )
@@ -18,6 +17,8 @@ type Report struct {
 	// Commits counts the source's commits that were replayed.
 	Commits   int64
 	Conflicts []Conflict
+	// Purged lists the paths that the source had purged, and that were now purged in the target.
+	Purged []string
 }
 
 // Conflict is something that both databases changed. The target's version keeps its name.
@@ -27,17 +28,36 @@ type Conflict struct {
 	// Tag says that it is a tag.
 	Tag bool `json:"tag,omitempty"`
 	// KeptAs is the path or tag of the source's version in the target. It is empty for a change
-	// that was left out: a removal, an impossible move, or a tag of a forgotten revision.
+	// that was left out: a removal, a move, an attribute, or a tag of a forgotten revision.
 	KeptAs string `json:"keptAs,omitempty"`
+	// Reason is empty, or one of the reasons below.
+	Reason string `json:"reason,omitempty"`
 }
 
+// The reasons why a replay leaves something out, other than that both changed a node or a tag.
+const (
+	// ReasonPurged: the target has purged it, its path or its directory. A purge does not say what
+	// it took, so after one, this is also the reason for what the target removed and let expire.
+	ReasonPurged = "purged"
+	// ReasonExpired: the source is a partial file that lacks its content, and the bucket has forgotten that.
+	ReasonExpired = "expired"
+	// ReasonPolicy: both changed the stored retention policies. The name is that of the root.
+	ReasonPolicy = "policy"
+)
+
 // Commits repeats in to what from has committed after the last revision that both have, with
-// messages, runs, tags and the retention policy. That revision need not be readable in to. A run
-// keeps its time; other commits get the present one. Forgetting is not repeated.
+// messages, runs, tags and the retention policy. A run keeps its time; other commits get the present
+// one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
 //
-// Nodes are followed through moves on either side. A file or directory whose place or content
-// the target has changed too is kept beside it as NAME.conflict-XXXXXXXX, or in the root if its
-// directory is gone. Where both changed one attribute, the source's value counts.
+// Nothing that the target has changed is undone. Nodes are followed through moves on either side. A
+// file whose content the target has changed too, or a node whose name is taken, is kept beside it as
+// NAME.conflict-XXXXXXXX, or in the root if its directory is gone. Where both moved a node or changed
+// an attribute, or the source removed what the target moved, the source's change is left out. Only a
+// time of modification is always the source's. Each of these is a [Conflict].
+//
+// The common revision is the base from which changes are told. One of the two must be able to read
+// it, and it must be from if that has purged since. Otherwise Commits changes nothing, and returns
+// StatusNotFound with stardust.CodeForgotten.
 //
 // Nothing else may write to either database. It returns the errors of reads and commits; to then
 // has a part of the commits, and cannot be used for another attempt. The report is never nil.
@@ -46,11 +66,12 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
 	}
-	err := r.findTheirTags()
-	if err == nil {
-		err = r.all(ctx)
+	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.policy, r.all} {
+		if err := step(ctx); err != nil {
+			return r.report, err
+		}
 	}
-	return r.report, err
+	return r.report, nil
 }
 
 // replayer is one replay under way.
@@ -59,6 +80,11 @@ type replayer struct {
 	common   int64
 	applied  int64 // the source's last revision whose tree was replayed
 	report   *Report
+
+	// base is the tree of the common revision, and theirs the target's before the replay.
+	base, theirs stardust.Tree
+	// These say which side has purged since the common revision.
+	sourcePurged, targetPurged bool
 
 	// These lead from the source's numbers to the target's. Up to common, both have the same.
 	nodes, revisions map[int64]int64
@@ -101,6 +127,9 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 	was := last.Run()
 	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
 	options.Host, options.Stepwise = was.Host, was.Stepwise
+	if err := r.dropPurgedNames(options); err != nil {
+		return err
+	}
 	err := r.to.Run(ctx, options, func(ctx context.Context) error {
 		for t, err := range r.from.Transactions(first) {
 			if err == nil {
@@ -149,20 +178,8 @@ func (r *replayer) reached(revision int64) error {
 	return err
 }
 
-// attributePolicy is the root's attribute with the retention policy.
-const attributePolicy = "stardust/retention"
-
 // notes replays what a commit did beside the tree.
 func (r *replayer) notes(ctx context.Context, t *stardust.Transaction) error {
-	if slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity == 0 && f.Attribute == attributePolicy }) {
-		policy, err := r.from.Retention() // the latest: an earlier one has no effect
-		if err == nil {
-			err = r.to.SetRetention(ctx, policy)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	if err := r.tags(ctx, t); err != nil || t.Message() == "" || t.Forgotten {
 		return err
 	}

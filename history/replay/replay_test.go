@@ -48,6 +48,8 @@ func do(db *stardust.DB, step string) error {
 		err = db.RemoveTag(context.Background(), words[1])
 	case words[0] == "forget":
 		_, err = db.Forget(context.Background(), &stardust.ForgetOptions{KeepLast: 1})
+	case words[0] == "purge":
+		_, err = db.Purge(context.Background(), []string{"/" + words[1]}, nil)
 	case err != nil:
 	case words[0] == "mv":
 		var parent stardust.Record
@@ -122,6 +124,16 @@ func TestBothSidesAreKept(t *testing.T) {
 		"moved onto a change":    {"put t 1; mv t f", "put f 2", "d/ d/g=0 f~=1 f=2", 2},
 		"moved into each other":  {"mv d e/d", "mv e d/e", "d/ d/e/ d/g=0 f=0", 1},
 		"attributes":             {"patch f {my {a 1}}; patch d {my {a 1}}", "patch f {my {b 2}}; put f 3", "d/g=0 d/my:{a:1} f=3my:{a:1,b:2}", 0},
+		"one attribute":          {"patch f {my {a 1 b 1}}", "patch f {my {a 2}}", "d/ d/g=0 f=0my:{a:2,b:1}", 1},
+		"moved by both":          {"mv f here", "mv f d/f", "d/ d/f=0 d/g=0", 1},
+		"removed and moved":      {"rm d", "mv d/g safe", "f=0 safe=0", 1},
+		"set aside and removed":  {"put f 1; rm f", "put f 2; mv f h", "d/ d/g=0 h=2", 1},
+		"purged there":           {"put n 1", "purge f", "d/ d/g=0 n=1", 0},
+		"purged and changed":     {"put f 1; mv f h; put n 2", "purge f", "d/ d/g=0 n=2", 2},
+		"purged and made again":  {"rm f; put f 1", "purge f; put m 2; forget", "d/ d/g=0 m=2", 1},
+		"purged and filled":      {"put d/e/n 1; mv f d/f", "purge d", "f=0", 3},
+		"purged, forgotten here": {"put n 1; forget", "purge f", "d/ d/g=0 n=1", 1},
+		"purged here":            {"purge d; put n 1", "mv d/g d/h; put m 2", "f=0 m=2 n=1", 0},
 		"tags":                   {"put f 1; tag a; tag b; tag c; untag c", "put n 2; tag b", "#a #b #b~ d/ d/g=0 f=1 n=2", 1},
 		"forgotten here":         {"put n 1; rm d/g; put n 2; mv f h; forget", "put m 3", "d/ h=0 m=3 n=2", 0},
 		"forgotten there":        {"put f 1; put d/g 2", "put f 3; put m 4; forget", "d/ d/g=2 f~=1 f=3 m=4", 1},
@@ -139,6 +151,41 @@ func TestBothSidesAreKept(t *testing.T) {
 				t.Errorf("%s, want %s; %+v, %v", got, c.want, report, err)
 			}
 		})
+	}
+}
+
+func TestWithoutABaseNothingIsReplayed(t *testing.T) {
+	for _, c := range []struct{ ours, theirs string }{
+		{"rm f; put n 1; forget", "rm d/g; put m 2; forget"},
+		{"purge f; put n 1; forget", "put m 2"},
+	} {
+		ours, theirs, common := diverged(t, "put f 0; put d/g 0")
+		play(t, ours, c.ours)
+		play(t, theirs, c.theirs)
+		before := latest(theirs)
+		_, err := replay.Commits(t.Context(), ours, theirs, common)
+		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != stardust.CodeForgotten || latest(theirs) != before {
+			t.Errorf("%v: %v", c, err)
+		}
+	}
+}
+
+func TestAPurgeIsRepeatedInAllHistory(t *testing.T) {
+	const odd = `a[1]*?\x`
+	ours, theirs, common := diverged(t, "put "+odd+" 0; put a1 0; put past 0; put f 0; rm past; put f 1")
+	must(ours.Purge(t.Context(), []string{"/past", `/a\[*`}, nil))
+	play(t, theirs, "put m 1")
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	if want := []string{"/" + odd, "/past"}; !slices.Equal(report.Purged, want) {
+		t.Errorf("purged %q, want %q", report.Purged, want)
+	}
+	for tr, err := range theirs.Transactions(0) {
+		if text := fmt.Sprint(must(tr, err).Facts); strings.Contains(text, "past") || strings.Contains(text, odd) {
+			t.Errorf("revision %d has %s", tr.ID, text)
+		}
+	}
+	if got := show(theirs, theirs.Tree()); got != "a1=0 f=1 m=1" {
+		t.Error(got)
 	}
 }
 
@@ -203,5 +250,25 @@ func TestRandomHistoriesLoseNothing(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAPolicyThatBothChangedIsTheTargets(t *testing.T) {
+	general, photos := stardust.ForgetOptions{KeepDaily: 7}, stardust.ForgetOptions{KeepLast: 3, In: "/photos"}
+	for _, contested := range []bool{false, true} {
+		ours, theirs := open(t), open(t)
+		for _, db := range []*stardust.DB{ours, theirs} {
+			must(0, db.SetRetention(t.Context(), &stardust.ForgetOptions{KeepLast: 1, In: "/old"}))
+		}
+		common, want := latest(ours), []stardust.ForgetOptions{general, photos}
+		must(0, errors.Join(ours.SetRetention(t.Context(), &general), ours.SetRetention(t.Context(), &photos), ours.RemoveRetention(t.Context(), "/old")))
+		if contested {
+			must(0, theirs.SetRetention(t.Context(), &stardust.ForgetOptions{KeepYearly: 10}))
+			want = must(theirs.Retentions())
+		}
+		report := must(replay.Commits(t.Context(), ours, theirs, common))
+		if got := must(theirs.Retentions()); !slices.Equal(got, want) || (len(report.Conflicts) == 1) != contested {
+			t.Errorf("contested %v: %+v, %+v", contested, got, report)
+		}
 	}
 }

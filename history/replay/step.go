@@ -22,6 +22,10 @@ type change struct {
 	made     bool // it was created with its content and attributes
 	position int  // from 1, while it waits in the batch
 	conflict bool
+	// leftOut is why the node is not brought to the target, or empty.
+	leftOut string
+	// dropped says that some of the change was left out for a change of the target.
+	dropped bool
 }
 
 // step replays what one commit did to the tree, by comparing each node's three states.
@@ -52,17 +56,15 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
 	}
 	since := before.Revision()
-	if since < r.common { // the source has forgotten where the two parted, but the target may not have
-		if base, err := r.to.AsOf(r.common); err == nil {
-			s.before = base.Tree().WithContext(ctx)
-		}
+	if since <= r.common {
+		s.before = r.base
 	}
 	if err := s.gather(t, since); err != nil {
 		return err
 	}
 	r.applied = t.ID
 	// A removal may free a name for a move, and a move may empty a directory.
-	for _, phase := range []func(context.Context) error{s.upload, s.remove, s.move, s.remove, s.create, s.update, s.tell} {
+	for _, phase := range []func(context.Context) error{s.skipPurged, s.upload, s.remove, s.move, s.remove, s.create, s.update, s.tell} {
 		if err := phase(ctx); err != nil {
 			return err
 		}
@@ -124,6 +126,23 @@ func (s *step) add(entity int64) (err error) {
 	return err
 }
 
+// skipPurged leaves out the changes that would bring back what the target has purged.
+func (s *step) skipPurged(context.Context) error {
+	for _, c := range s.changes {
+		if c.after == nil || c.now != nil && !c.moved() {
+			continue
+		}
+		purged, err := s.isPurged(s.after, c.after)
+		if err != nil {
+			return err
+		}
+		if purged {
+			c.leftOut = ReasonPurged
+		}
+	}
+	return nil
+}
+
 // counterpart returns the target's node for one of the source, or nil.
 func (s *step) counterpart(entity int64) (*stardust.Record, error) {
 	if other, ok := s.nodes[entity]; ok {
@@ -180,8 +199,12 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	if goes, ok := known[c.now.Entity]; ok {
 		return goes, nil
 	}
-	goes = c.now.Digest == c.before.Digest
-	if c.now.Kind != stardust.KindFile {
+	moved, err := s.targetMoved(c.entity)
+	if err != nil {
+		return false, err
+	}
+	goes = !moved && c.now.Digest == c.before.Digest
+	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
 			if err == nil {
 				goes, err = s.goes(s.byTarget[child.Entity], known)
@@ -201,14 +224,14 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 // tell reports the conflicts.
 func (s *step) tell(context.Context) error {
 	for _, c := range s.changes {
-		if !c.conflict {
+		if !c.conflict && !c.dropped && c.leftOut == "" {
 			continue
 		}
-		var conflict Conflict
+		conflict := Conflict{Reason: c.leftOut}
 		var err error
 		if c.after == nil {
 			conflict.Name, err = pathOf(s.before, c.entity)
-		} else if conflict.Name, err = pathOf(s.after, c.entity); err == nil && c.now != nil {
+		} else if conflict.Name, err = pathOf(s.after, c.entity); err == nil && c.conflict && c.now != nil {
 			conflict.KeptAs, err = pathOf(s.target, c.now.Entity)
 		}
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 // tagPrefix begins the root's attributes that are tags.
 const tagPrefix = "stardust/tag/"
 
-func (r *replayer) findTheirTags() error {
+func (r *replayer) findTheirTags(context.Context) error {
 	r.theirTags = make(map[string]string)
 	for t, err := range r.to.Transactions(r.common + 1) {
 		if err != nil {

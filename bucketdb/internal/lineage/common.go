@@ -199,3 +199,28 @@ func describeCommit(r replica.Record) string {
 	}
 	return text
 }
+
+// BaseOfFiles improves Relation.Common and Relation.Exact for two files that have diverged. A file
+// has no batches that would say where a push ended. So the answer is exact only if the two are seen
+// to differ right after it, or if it is the revision of a bookmark that one has of the other.
+func BaseOfFiles(ctx context.Context, r *Relation, file, other File, bookmarks ...replica.Bookmark) error {
+	last := min(r.Local.Transaction, r.End.Transaction) // that both can have had
+	err := replica.Join(replica.RecordsOf(ctx, file, r.Common, last), replica.RecordsOf(ctx, other, r.Common, last), func(a, b *replica.Record) {
+		if a != nil && b != nil && !sameTime(a.Bytes, b.Bytes) {
+			last = min(last, a.ID-1)
+		}
+	})
+	r.Exact = r.Common == last
+	for _, b := range bookmarks {
+		if b.Revision > 0 && r.Common <= b.Revision && b.Revision <= last {
+			r.Common, r.Exact = b.Revision, true
+		}
+	}
+	return err
+}
+
+func sameTime(a, b []byte) bool {
+	one, errOne := catalog.DecodeRecord(a)
+	other, errOther := catalog.DecodeRecord(b)
+	return errOne == nil && errOther == nil && one.Time.Equal(other.Time)
+}

@@ -1,0 +1,174 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+)
+
+// A purge leaves no trace of what it took, only a note that there was one. So a node counts as purged
+// if one side has purged since the base, and knows nothing of a node that the other side has had.
+
+// attributePurge is the root's attribute that the commit of a purge writes. No forget takes the last.
+const attributePurge = "stardust/purge"
+
+// hasNoted reports whether a commit after a revision wrote an attribute of the root.
+func hasNoted(db *stardust.DB, since int64, attribute string) (bool, error) {
+	for t, err := range db.Transactions(since + 1) {
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity == 0 && f.Attribute == attribute }) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// isUnknown reports whether a database has no version of a node.
+func isUnknown(db *stardust.DB, entity int64) (bool, error) {
+	_, err := db.Tree().History(entity)
+	if errors.Is(err, stardust.StatusNotFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// purgedInTarget reports whether the target has purged a node of the source. One that it has removed
+// and let expire cannot be told from that, and counts too.
+func (r *replayer) purgedInTarget(entity int64) (bool, error) {
+	if !r.targetPurged || entity == 0 || entity > r.common {
+		return false, nil
+	}
+	return isUnknown(r.to, entity)
+}
+
+// isPurged reports whether a node in a tree of the source would bring back what the target has purged:
+// the node itself, its path, or a directory above it.
+func (r *replayer) isPurged(tree stardust.Tree, node *stardust.Record) (bool, error) {
+	for r.targetPurged {
+		if purged, err := r.purgedInTarget(node.Entity); err != nil || purged {
+			return purged, err
+		}
+		if purged, err := r.isPurgedName(node); err != nil || purged || node.Parent == 0 {
+			return purged, err
+		}
+		parent, err := tree.Get(node.Parent)
+		if err != nil {
+			return false, err
+		}
+		node = &parent
+	}
+	return false, nil
+}
+
+// isPurgedName reports whether a node has the place that a purged one had in the base.
+func (r *replayer) isPurgedName(node *stardust.Record) (bool, error) {
+	if node.Parent > r.common {
+		return false, nil
+	}
+	former, err := orNil(r.base.Lookup(node.Parent, node.Name))
+	if err != nil || former == nil {
+		return false, err
+	}
+	return r.purgedInTarget(former.Entity)
+}
+
+// dropPurgedNames takes the names out of a run's description if it wrote to a purged path.
+func (r *replayer) dropPurgedNames(run *stardust.RunOptions) error {
+	for _, destination := range run.Destinations {
+		for at := destination; r.targetPurged && at != "/" && at != "."; at = path.Dir(at) {
+			node, err := r.base.Resolve(at)
+			if err != nil {
+				continue // the base has nothing there
+			}
+			if purged, err := r.purgedInTarget(node.Entity); err != nil || purged {
+				run.Sources, run.Destinations = nil, nil
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// repeatPurges purges in the target what the source has purged since the base.
+func (r *replayer) repeatPurges(ctx context.Context) error {
+	if !r.sourcePurged {
+		return nil
+	}
+	entities := make(map[int64]bool)
+	for t, err := range r.to.Transactions(0) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		for _, f := range t.Facts {
+			if 0 < f.Entity && f.Entity <= r.common {
+				entities[f.Entity] = true
+			}
+		}
+	}
+	paths := make(map[string]bool)
+	for entity := range entities {
+		if err := cmp.Or(ctx.Err(), r.addPurgedPaths(entity, paths)); err != nil {
+			return err
+		}
+	}
+	var patterns []string
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		if !paths[path.Dir(name)] { // or else the pattern of its directory matches it
+			r.report.Purged = append(r.report.Purged, name)
+			patterns = append(patterns, literal(name))
+		}
+	}
+	if len(patterns) == 0 {
+		return nil
+	}
+	if _, err := r.to.Purge(ctx, patterns, nil); err != nil {
+		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
+	}
+	return nil
+}
+
+// addPurgedPaths adds the paths that a node has had in the target, if the source has purged it.
+func (r *replayer) addPurgedPaths(entity int64, paths map[string]bool) error {
+	if unknown, err := isUnknown(r.from, entity); err != nil || !unknown {
+		return err
+	}
+	versions, err := r.to.Tree().History(entity)
+	if err != nil {
+		return err
+	}
+	// It has only expired in the source unless a revision that the source can read should show it.
+	first := versions[0].Revision
+	kept, err := r.from.KeptFrom(min(first, r.common))
+	if end := versions[len(versions)-1].Until; err != nil || end != 0 && kept.Revision() >= end {
+		return err
+	}
+	for _, v := range versions {
+		then, err := r.to.KeptFrom(v.Revision)
+		if v.Until == 0 {
+			then, err = r.to.Snapshot() // a directory above it may have moved
+		}
+		if err != nil {
+			return err
+		}
+		name, err := pathOf(then.Tree(), entity)
+		if err != nil {
+			return err
+		}
+		paths[name] = true
+	}
+	return nil
+}
+
+// literal returns the pattern that matches just one path.
+func literal(name string) string {
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, ` `, `\ `).Replace(name)
+}
