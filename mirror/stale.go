@@ -131,6 +131,20 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 	}
 }
 
+// CompareETag is [Mirror.Compare] for the answer to a GET or HEAD of the latest version, which needs
+// no second question. etag is empty if the remote has no object.
+func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
+	if d := m.drafts.find(path); d != nil {
+		version, _ := d.version()
+		if version.ETag != etag || etag == "" {
+			d.retire()
+		}
+	}
+	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
+		m.dropOverwritten(path, e)
+	}
+}
+
 func (m *Mirror) dropOverwritten(path objectstore.Path, e *local.Entry) {
 	if m.drop(path, e) {
 		bump(&m.counters.StaleCopies, 1)

@@ -21,5 +21,7 @@ const (
 	OpAbortMultipart    = "abort multipart"
 	OpListParts         = "list parts"
 	OpListMultiparts    = "list multiparts"
+	OpGetSetting        = "get setting" // of a bucket or an object, by an [S3Forwarder]
+	OpSetSetting        = "set setting"
 	OpVersions          = "versions" // of a [VersionedStore]
 )

@@ -106,7 +106,7 @@ type FileBody interface {
 type PutResult struct {
 	ETag    string
 	Version string
-	// Headers are those of the bucket's answer to a write with S3Verbatim. MoreHeaders says that
+	// Headers are those of the bucket's answer to a write with [S3Verbatim]. MoreHeaders says that
 	// a read of the object may have others too.
 	Headers     S3Headers
 	MoreHeaders bool

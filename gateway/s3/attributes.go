@@ -41,6 +41,9 @@ func (q *request) givenAttributes() (objectstore.Attributes, error) {
 	if a.Metadata, err = q.userMetadata(); err != nil {
 		return a, err
 	}
+	if q.upstream() != nil {
+		return a, nil // the bucket keeps the rest
+	}
 	reserve(&a, reservedExpires, q.r.Header.Get("Expires"))
 	class := q.header("X-Amz-Storage-Class")
 	switch class {
@@ -199,7 +202,7 @@ func (q *request) refuseUnsupported() error {
 		return err
 	}
 	for _, name := range [...]string{"X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"} {
-		if q.header(name) != "" && !q.options.ForwardStorage {
+		if q.header(name) != "" && !q.options.ForwardStorage && q.upstream() == nil {
 			return unimplemented(name)
 		}
 	}

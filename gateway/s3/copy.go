@@ -226,11 +226,6 @@ func (x copies) run(c copying) (version string, err error) {
 	if !c.replaceTags && tagged {
 		c.put.Tags = tags
 	}
-	if c.from == x.bucket && c.path == x.path {
-		if err := readBeforeOverwrite(result); err != nil {
-			return "", err
-		}
-	}
 	if sum.value != "" {
 		result.Attributes = result.Attributes.WithMetadata(map[string]string{reservedChecksum: sum.text()})
 	}
@@ -274,17 +269,6 @@ func bodyOf(r io.Reader, size int64) objectstore.Body {
 		}
 	}
 	return objectstore.Stream(r, size)
-}
-
-// readBeforeOverwrite reads a body once, without moving it, before it is written over its own
-// object. A mirror heals a damaged copy as it is read, and cannot while that path is written.
-func readBeforeOverwrite(result *objectstore.GetResult) error {
-	body := bodyOf(result.Body, result.Meta.Size)
-	if !body.Replayable() {
-		return nil
-	}
-	_, err := io.Copy(io.Discard, body.Open())
-	return err
 }
 
 // part serves UploadPartCopy.

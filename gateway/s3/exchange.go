@@ -16,7 +16,7 @@ import (
 
 // exchange is one request and its response. Only one goroutine uses it. S3's
 // operations are methods of types around it, a file each: objects, copies,
-// deletes, tags, multiparts, lists, forms, buckets and settings.
+// deletes, tags, multiparts, lists, forms, buckets, settings and forwards.
 type exchange struct {
 	request
 	response
@@ -62,7 +62,8 @@ func (x *exchange) serve() error {
 	if err := x.allowUnsigned(); err != nil {
 		return err
 	}
-	if owner := x.header("X-Amz-Expected-Bucket-Owner"); owner != "" && owner != x.owner() {
+	forward := x.forwarder()
+	if owner := x.header("X-Amz-Expected-Bucket-Owner"); owner != "" && owner != x.owner() && forward == nil {
 		return s3err.AccessDenied.New()
 	}
 	if err := x.authorize(); err != nil {
@@ -77,6 +78,11 @@ func (x *exchange) serve() error {
 		if x.path, err = parseKey(x.key); err != nil {
 			return err
 		}
+	}
+	if forward != nil {
+		return forward()
+	}
+	if x.key != "" {
 		if err := x.refuseAlways(); err != nil {
 			return err
 		}
@@ -134,6 +140,9 @@ func (x *exchange) failureOf(err error) *Failure {
 	// The body knows best why it failed; a Store may have lost that in wrapping.
 	if x.payload != nil && x.payload.Failure() != nil {
 		return asFailure(x.payload.Failure())
+	}
+	if failure := x.relayedFailure(err); failure != nil {
+		return failure
 	}
 	var known *Failure
 	if x.options.Failure != nil && !errors.As(err, &known) {

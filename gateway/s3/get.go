@@ -41,6 +41,10 @@ func (x objects) read(head bool) error {
 	if err != nil {
 		return err
 	}
+	checksums := strings.EqualFold(x.header("X-Amz-Checksum-Mode"), "ENABLED")
+	if checksums && head {
+		o.Extensions = objectstore.WithExtension(o.Extensions, objectstore.AskChecksum{})
+	}
 	ranged := o.Range
 	if o.Head = head; head {
 		o.Range = nil // resolved here: not every Store does so for a Head
@@ -68,6 +72,11 @@ func (x objects) read(head bool) error {
 	}
 	h := x.w.Header()
 	setObjectHeaders(h, result.Meta, result.Attributes)
+	for name, value := range result.Headers.All() {
+		if checksums && ranged == nil || !strings.HasPrefix(name, "X-Amz-Checksum-") {
+			h[name] = []string{value}
+		}
+	}
 	for name, value := range overrides {
 		h.Set(name, value)
 	}
@@ -78,7 +87,7 @@ func (x objects) read(head bool) error {
 	if len(tags) > 0 {
 		h.Set("X-Amz-Tagging-Count", strconv.Itoa(len(tags)))
 	}
-	if strings.EqualFold(x.header("X-Amz-Checksum-Mode"), "ENABLED") {
+	if checksums {
 		setChecksum(h, result.Attributes, part, end-start == result.Meta.Size)
 	}
 	status := http.StatusOK

@@ -122,6 +122,9 @@ type Options struct {
 	// write asks for, as an [objectstore.S3Storage]; set it only if the Store obeys that. Otherwise
 	// encryption is refused, as that with a customer's key always is.
 	ForwardStorage bool
+	// Upstream, if not nil, is the S3 bucket in which the Store of Bucket keeps its objects. That
+	// Store then gets only reads, plain writes and uploads, and all other requests are forwarded.
+	Upstream Upstream
 	// Observe is called after the end of every request. It may be called
 	// concurrently and must not block.
 	Observe func(Observation)
@@ -167,6 +170,8 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		return o, errors.New("s3: Options.SaveCORS and Options.LoadCORS go together: give both or neither")
 	case store == nil && len(o.Buckets) == 0 && o.CreateBucket == nil && o.OpenBucket == nil:
 		return o, errors.New("s3: no bucket to serve: give a store and Options.Bucket, or Options.Buckets")
+	case o.Upstream != nil && store == nil:
+		return o, errors.New("s3: Options.Upstream is that of a store and Options.Bucket: give those too")
 	case len(o.Credentials) == 0 && !o.Anonymous:
 		return o, errors.New("s3: no keys: give Options.Credentials, or set Options.Anonymous to serve everyone")
 	}

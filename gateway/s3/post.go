@@ -162,6 +162,9 @@ func (x forms) store(f *form) error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
+	if err := x.refuseAlways(); err != nil && x.upstream() != nil {
+		return err
+	}
 	attributes, err := x.givenAttributes()
 	if err != nil {
 		return err
@@ -177,7 +180,9 @@ func (x forms) store(f *form) error {
 	if err != nil {
 		return err
 	}
-	reserveChecksum(&attributes, p.Declared())
+	if x.upstream() == nil {
+		reserveChecksum(&attributes, p.Declared())
+	}
 	result, err := x.write(file, p, attributes, tags)
 	if err != nil {
 		return err
@@ -246,7 +251,7 @@ func (x forms) write(file *formFile, p *auth.Payload, attributes objectstore.Att
 	}
 	if last {
 		return x.bucket.store.Put(ctx, x.path, objectstore.Bytes(buffer[:n]), &objectstore.PutOptions{
-			Attributes: attributes, Tags: tags, Extensions: x.extensions(),
+			Attributes: attributes, Tags: tags, Extensions: x.writeExtensions(p),
 		})
 	}
 	upload, err := x.bucket.store.PutMultipart(ctx, x.path, &objectstore.MultipartOptions{Attributes: attributes, Tags: tags, Extensions: x.extensions()})

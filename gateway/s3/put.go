@@ -61,6 +61,9 @@ func (w *response) setWritten(result *objectstore.PutResult, declared checksum.D
 	if result.Version != "" {
 		h.Set("X-Amz-Version-Id", result.Version)
 	}
+	for name, value := range result.Headers.All() {
+		h.Set(name, value)
+	}
 	if declared.Value != "" {
 		h.Set(declared.Algorithm.Header(), declared.Value)
 		h.Set("X-Amz-Checksum-Type", fullObject)

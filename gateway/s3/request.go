@@ -71,7 +71,13 @@ func (q *request) extensions() (e objectstore.Extensions) {
 	if q.options.Extensions != nil {
 		e = q.options.Extensions(q.r, q.bucketName, q.path)
 	}
-	if q.options.ForwardStorage && (q.r.Method == http.MethodPut || q.r.Method == http.MethodPost) {
+	if q.r.Method != http.MethodPut && q.r.Method != http.MethodPost {
+		return e
+	}
+	if q.upstream() != nil {
+		return objectstore.WithExtension(e, objectstore.S3Verbatim{Header: q.headers(describesObject)})
+	}
+	if q.options.ForwardStorage {
 		e = objectstore.WithExtension(e, objectstore.S3Storage{
 			Class:             q.header("X-Amz-Storage-Class"),
 			Encryption:        q.header("X-Amz-Server-Side-Encryption"),

@@ -196,9 +196,6 @@ func (x tags) set(tags map[string]string) error {
 		return err
 	}
 	defer result.Body.Close()
-	if err := readBeforeOverwrite(result); err != nil {
-		return err
-	}
 	_, err = x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), &objectstore.PutOptions{
 		Mode:          objectstore.Update,
 		UpdateVersion: objectstore.UpdateVersion{ETag: result.Meta.ETag, Version: result.Meta.Version},

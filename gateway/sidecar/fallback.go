@@ -33,6 +33,9 @@ var _ objectstore.MultipartStore = (*fallback)(nil)
 
 // Get implements objectstore.Store.
 func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if source, ok := objectstore.ExtensionOf[forWrite](options.Extensions); ok {
+		return c.getForWrite(ctx, path, options, source)
+	}
 	result, err := c.Mirror.Get(ctx, path, options)
 	if local, ok := errors.AsType[*mirror.Local](err); ok && ctx.Err() == nil {
 		c.reads.Inc()

@@ -18,7 +18,8 @@ import (
 // Options say what a sidecar serves. Upstream, Dir, Bucket, a policy and
 // credentials are required; the rest has defaults.
 type Options struct {
-	// Upstream is the store that is mirrored. The caller closes it.
+	// Upstream is the store that is mirrored. If it is an objectstore.S3Forwarder, the requests
+	// that the mirror does not serve are forwarded to it. The caller closes it.
 	Upstream objectstore.Store
 	// Dir is the directory for local copies.
 	Dir string
@@ -143,13 +144,14 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	return &options
 }
 
-func (o *Options) endpoint(observe func(s3.Observation)) s3.Options {
+func (o *Options) endpoint(m *mirror.Mirror, observe func(s3.Observation)) s3.Options {
 	return s3.Options{
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		// Other stores would ignore the request for encryption, and store in the clear.
+		Upstream: bucketBehind(o.Upstream, m), Extensions: markWrites,
+		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),
 	}
 }

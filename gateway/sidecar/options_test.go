@@ -16,9 +16,9 @@ import (
 
 func TestEncryptionAndStorageClassReachAnS3Upstream(t *testing.T) {
 	t.Setenv("AWS_CA_BUNDLE", "")
-	writes := make(chan http.Header, 2)
+	writes := make(chan http.Header, 3)
 	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			writes <- r.Header
 		}
 		answer(w, http.StatusOK, "<Result><UploadId>1</UploadId></Result>")
@@ -43,7 +43,7 @@ func TestEncryptionAndStorageClassReachAnS3Upstream(t *testing.T) {
 		}
 	}
 	_, err := client.PutObject(t.Context(), &awss3.PutObjectInput{Bucket: name, Key: key, SSECustomerAlgorithm: aws.String("AES256")})
-	if err == nil || !strings.Contains(err.Error(), "NotImplemented") {
+	if err != nil || (<-writes).Get("X-Amz-Server-Side-Encryption-Customer-Algorithm") != "AES256" {
 		t.Errorf("with a customer's key: %v", err)
 	}
 }

@@ -61,7 +61,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 			Mirror: m, upstream: options.Upstream,
 			reads: metrics.fallbackReads, writes: metrics.fallbackWrites, logger: options.Logger,
 		}
-		s.endpoint, err = s3.NewHandler(front, options.endpoint(func(o s3.Observation) {
+		s.endpoint, err = s3.NewHandler(front, options.endpoint(m, func(o s3.Observation) {
 			metrics.observe(o)
 			s.logRefusal(o)
 		}))

@@ -44,7 +44,7 @@ type store struct {
 func (s *store) of(op string) slots {
 	switch op {
 	case objectstore.OpGet, objectstore.OpHead, objectstore.OpTags, objectstore.OpVersions, objectstore.OpList,
-		objectstore.OpListWithDelimiter, objectstore.OpListParts, objectstore.OpListMultiparts:
+		objectstore.OpListWithDelimiter, objectstore.OpListParts, objectstore.OpListMultiparts, objectstore.OpGetSetting:
 		return s.reads
 	}
 	return s.writes

@@ -97,6 +97,18 @@ func (s *store) Delete(ctx context.Context, path objectstore.Path) error {
 	return s.fail(s.inner.Delete(ctx, s.in(path)))
 }
 
+// S3Location implements objectstore.S3Forwarder.
+func (s *store) S3Location() (bucket, prefix string) {
+	bucket, prefix = s.inner.S3Location()
+	return bucket, prefix + s.prefix
+}
+
+// ForwardS3 implements objectstore.S3Forwarder.
+func (s *store) ForwardS3(ctx context.Context, request *objectstore.S3Request) (*objectstore.S3Response, error) {
+	response, err := s.inner.ForwardS3(ctx, request)
+	return response, s.fail(err)
+}
+
 // DeleteAll implements objectstore.BulkDeleter.
 func (s *store) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {

@@ -132,6 +132,22 @@ func (s *store) Tags(ctx context.Context, path objectstore.Path) (tags map[strin
 	return tags, err
 }
 
+// ForwardS3 implements objectstore.S3Forwarder. The body of an answer is not resumed.
+func (s *store) ForwardS3(ctx context.Context, request *objectstore.S3Request) (response *objectstore.S3Response, err error) {
+	if !request.Body.Replayable() {
+		return s.Store.ForwardS3(ctx, request)
+	}
+	a := s.attempts(request.Op, request.Key)
+	err = a.do(ctx, func() (err error) {
+		response, err = s.Store.ForwardS3(ctx, request)
+		return err
+	})
+	if request.Method == "GET" || request.Method == "HEAD" {
+		return response, err
+	}
+	return response, a.afterPending(err)
+}
+
 func prefixOf(options *objectstore.ListOptions) objectstore.Path {
 	if options == nil {
 		return ""

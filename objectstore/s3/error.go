@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,6 +41,32 @@ func classify(err error) error {
 		return objectstore.Transient(err, 0)
 	}
 	return err
+}
+
+// withRefusal adds an objectstore.S3Error to an error that is the bucket's answer, unless that is
+// about who asks, or where.
+func (s *Store) withRefusal(err error) error {
+	response, answered := errors.AsType[*smithyhttp.ResponseError](err)
+	api, decoded := errors.AsType[smithy.APIError](err)
+	if !answered || !decoded || response.HTTPStatusCode() < http.StatusBadRequest {
+		return err
+	}
+	refusal := &objectstore.S3Error{Status: response.HTTPStatusCode(), Header: response.Response.Header, Err: err}
+	if request := response.Response.Request; request != nil && request.Method == http.MethodHead {
+		if refusal.Status == http.StatusBadRequest || refusal.Status == http.StatusForbidden {
+			return err
+		}
+		return refusal
+	}
+	refusal.Code, refusal.Message = api.ErrorCode(), s.secrets.Hide(errors.New(api.ErrorMessage())).Error()
+	// ErrLocked and ErrArchived are kinds of ErrPermissionDenied, and are about the object.
+	if slices.Contains([]error{objectstore.ErrUnauthenticated, objectstore.ErrPermissionDenied, objectstore.ErrNoBucket}, sentinelOf(refusal.Code)) {
+		return err
+	}
+	if refusal.Code == "RequestTimeTooSkewed" || refusal.Code == "AuthorizationHeaderMalformed" || refusal.Status == http.StatusUnauthorized {
+		return err
+	}
+	return refusal
 }
 
 // otherRegion returns the bucket's region, if a request was refused for going to another.

@@ -30,7 +30,12 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	h, err := headersOf(options.Attributes)
+	attributes := options.Attributes
+	verbatim, chosen := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions)
+	if chosen {
+		attributes = objectstore.Attributes{}
+	}
+	h, err := headersOf(attributes)
 	if err := errors.Join(check(ctx, path), err); err != nil {
 		return "", s.fail(objectstore.OpCreateMultipart, path, err)
 	}
@@ -38,7 +43,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		Bucket: s.bucket, Key: key(path), Tagging: tagging(options.Tags),
 		ContentType: h.contentType, ContentEncoding: h.contentEncoding, ContentDisposition: h.contentDisposition,
 		ContentLanguage: h.contentLanguage, CacheControl: h.cacheControl, Metadata: h.metadata,
-	}, withoutChecksums, withStorage(options.Extensions))
+	}, withoutChecksums, withStorage(options.Extensions), withVerbatim(verbatim))
 	if err != nil {
 		return "", s.fail(objectstore.OpCreateMultipart, path, err)
 	}
@@ -131,7 +136,11 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	if output.ETag == nil {
 		return nil, wire.Lacking("ETag of the object")
 	}
-	return &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}, nil
+	result := &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}
+	if _, ok := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions); ok {
+		result.Headers, result.MoreHeaders = describe(headerOf(output.ResultMetadata)), true
+	}
+	return result, nil
 }
 
 // AbortMultipart implements objectstore.MultipartStore.

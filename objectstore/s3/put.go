@@ -29,6 +29,9 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 }
 
 func (s *Store) put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	if verbatim, ok := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions); ok {
+		return s.putVerbatim(ctx, path, body, options, verbatim)
+	}
 	h, err := headersOf(options.Attributes)
 	if err := errors.Join(check(ctx, path), body.Validate(), err); err != nil {
 		return nil, err

@@ -60,7 +60,7 @@ type Options struct {
 }
 
 // Store keeps objects in a bucket. It implements [objectstore.MultipartStore],
-// [objectstore.BulkDeleter] and [objectstore.TagReader], may be used
+// [objectstore.BulkDeleter], [objectstore.TagReader] and [objectstore.S3Forwarder], may be used
 // concurrently, and needs no closing. Delete does not say whether there was an
 // object. Rename is a Copy and a Delete.
 type Store struct {
@@ -78,6 +78,7 @@ var (
 	_ objectstore.MultipartStore = (*Store)(nil)
 	_ objectstore.BulkDeleter    = (*Store)(nil)
 	_ objectstore.TagReader      = (*Store)(nil)
+	_ objectstore.S3Forwarder    = (*Store)(nil)
 )
 
 // maxCopySize is the size in bytes of the largest object that S3 copies in one
@@ -210,7 +211,7 @@ func (p *provider) Retrieve(ctx context.Context) (aws.Credentials, error) {
 func (s *Store) String() string { return s.name }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
-	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(classify(err))}
+	return &objectstore.Error{Op: op, Store: s.name, Path: string(path), Err: s.secrets.Hide(s.withRefusal(classify(err)))}
 }
 
 // check refuses paths that are not valid, and those with a segment "." or "..":

@@ -1,6 +1,9 @@
 package s3err
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Failure is an error as S3 reports it to clients.
 type Failure struct {
@@ -10,6 +13,15 @@ type Failure struct {
 	Fields map[string]string
 	// Err is the cause, for the log only; it never reaches the client.
 	Err error
+
+	// Those of another server, in place of the row's.
+	code   string
+	status int
+}
+
+// Relayed returns a Failure with the status, code and message that another server has answered with.
+func Relayed(status int, code, message string, cause error) *Failure {
+	return &Failure{Row: InternalError, Message: message, Err: cause, code: code, status: status}
 }
 
 // With adds an element to the error document and returns f.
@@ -27,10 +39,10 @@ func (f *Failure) Argument(name, value string) *Failure {
 }
 
 // Code returns S3's error code, such as "NoSuchKey".
-func (f *Failure) Code() string { return f.Row.Code() }
+func (f *Failure) Code() string { return cmp.Or(f.code, f.Row.Code()) }
 
 // Status returns the HTTP status that belongs to the code.
-func (f *Failure) Status() int { return f.Row.Status() }
+func (f *Failure) Status() int { return cmp.Or(f.status, f.Row.Status()) }
 
 // Error implements error.
 func (f *Failure) Error() string {

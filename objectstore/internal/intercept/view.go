@@ -7,6 +7,7 @@ type Full interface {
 	objectstore.MultipartStore
 	objectstore.BulkDeleter
 	objectstore.TagReader
+	objectstore.S3Forwarder
 }
 
 var _ Full = (*Store)(nil)
@@ -16,9 +17,16 @@ func View(full Full, inner objectstore.Store) objectstore.Store {
 	_, multipart := inner.(objectstore.MultipartStore)
 	_, bulk := inner.(objectstore.BulkDeleter)
 	_, tags := inner.(objectstore.TagReader)
+	_, forwards := inner.(objectstore.S3Forwarder)
 	switch {
-	case multipart && bulk && tags:
+	case multipart && bulk && tags && forwards: // no store forwards without the others
 		return full
+	case multipart && bulk && tags:
+		return struct {
+			objectstore.MultipartStore
+			objectstore.BulkDeleter
+			objectstore.TagReader
+		}{full, full, full}
 	case multipart && bulk:
 		return struct {
 			objectstore.MultipartStore

@@ -1,0 +1,249 @@
+package s3
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// In front of an S3 bucket, nothing is imitated. The Store gets a request only if all its headers
+// and parameters are known here, and it is a read, a write or an upload that a Store can express.
+// Every other request goes to the bucket (forward.go), so what S3 adds later needs no change here.
+
+// Upstream is an S3 bucket, and the copies that a Store keeps of its objects. Paths are the Store's.
+// Its methods are called concurrently.
+type Upstream interface {
+	objectstore.S3Forwarder
+	// HasUpload reports whether the Store wants to see the parts of an upload that it has begun.
+	HasUpload(path objectstore.Path, id string) bool
+	// Compare is told what a forwarded listing says of some objects, before the client learns it. A
+	// negative size means that there is no object.
+	Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
+	// CompareETag is told likewise of a read's ETag, which is empty if there is no object.
+	CompareETag(path objectstore.Path, etag string)
+	// Invalidate is told likewise of a forwarded request that may have changed an object, and has
+	// ended with err; Deleted, of one that has deleted it.
+	Invalidate(ctx context.Context, path objectstore.Path, err error)
+	Deleted(ctx context.Context, path objectstore.Path)
+}
+
+// upstream returns the Upstream of the request's bucket, or nil.
+func (q *request) upstream() Upstream {
+	if q.bucketName != q.options.Bucket {
+		return nil
+	}
+	return q.options.Upstream
+}
+
+// forwarder returns what serves the request in front of an Upstream. It is nil where there is none,
+// and where the usual operation will do.
+func (x *exchange) forwarder() func() error {
+	if x.upstream() == nil {
+		return nil
+	}
+	f := forwards{x}
+	if x.key == "" {
+		return f.forBucket()
+	}
+	ownUpload := func() bool { return x.upstream().HasUpload(objectstore.Path(x.key), x.query.Get("uploadId")) }
+	switch x.operation {
+	case "GetObject", "HeadObject":
+		if x.isPlainRead() {
+			return f.read
+		}
+	case "PutObject":
+		if x.isPlainWrite(protectsBody) && isPlainCondition(x.r.Header) {
+			return f.put
+		}
+	case "CreateMultipartUpload":
+		if x.isPlainWrite(none, "uploads") && readConditions(x.r.Header).none() {
+			return f.create
+		}
+	case "UploadPart":
+		if x.knowsAll(protectsBody, "uploadId", "partNumber") && ownUpload() {
+			return nil
+		}
+	case "CompleteMultipartUpload":
+		if x.knowsAll(none, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
+			return f.complete
+		}
+	case "AbortMultipartUpload":
+		if x.knowsAll(none, "uploadId") && ownUpload() {
+			return nil
+		}
+	}
+	return f.object
+}
+
+// forBucket is forwarder for a request without a key.
+func (x forwards) forBucket() func() error {
+	if sub, ok := x.subresource(bucketSubresource); ok {
+		if !x.forwardsSetting(sub) {
+			return nil
+		}
+		return func() error { return x.setting(sub) }
+	}
+	switch {
+	case x.operation == "DeleteObjects":
+		return x.deleteMany
+	case strings.HasPrefix(x.operation, "List") && !objectstore.OnlyDots(x.query.Get("prefix")):
+		return x.list
+	}
+	return nil
+}
+
+// forwardsSetting reports whether a request for a setting of the bucket stays within what is served.
+func (x forwards) forwardsSetting(sub string) bool {
+	_, prefix := x.upstream().S3Location()
+	read := x.r.Method == http.MethodGet
+	switch sub {
+	case "location", "session": // clients must sign for this endpoint
+		return false
+	case "cors":
+		return prefix == "" && len(x.options.CORSOrigins) == 0
+	case "acl", "encryption", "object-lock", "ownershipControls", "publicAccessBlock", "requestPayment", "tagging", "versioning":
+		return read || prefix == ""
+	case "analytics", "inventory", "logging", "metadataConfiguration", "metadataTable", "notification", "replication":
+		return read && prefix == "" // they have the bucket write elsewhere
+	}
+	return prefix == "" // they may name other keys
+}
+
+func (q *request) isPlainRead() bool {
+	header := q.r.Header
+	known := func(name string) bool { return name == "X-Amz-Checksum-Mode" }
+	version := q.query.Get("versionId")
+	return q.knowsAll(known, "versionId", "response-cache-control", "response-content-disposition", "response-content-encoding",
+		"response-content-language", "response-content-type", "response-expires") &&
+		(!q.query.Has("versionId") || version != "" && version != "null") &&
+		header["If-Range"] == nil && (header["Range"] == nil || parseRange(header.Get("Range")) != nil)
+}
+
+// isPlainWrite reports whether a copy of what the request writes can answer reads as the bucket would.
+func (q *request) isPlainWrite(known func(name string) bool, parameters ...string) bool {
+	if !q.knowsAll(func(name string) bool { return describesObject(name) || known(name) }, parameters...) {
+		return false
+	}
+	for _, values := range q.headers(describesObject) {
+		if len(values) > 1 || strings.ContainsFunc(values[0], func(c rune) bool { return c < ' ' || c > '~' }) {
+			return false // the bucket may keep them in another form
+		}
+	}
+	_, err := q.givenAttributes()
+	class := q.header("X-Amz-Storage-Class")
+	return err == nil && class != "GLACIER" && class != "DEEP_ARCHIVE" // those cannot be read
+}
+
+// isPlainCondition reports whether the condition of a write is one that a Store has.
+func isPlainCondition(header http.Header) bool {
+	match, noneMatch := header.Get("If-Match"), header.Get("If-None-Match")
+	if header["If-Modified-Since"] != nil || header["If-Unmodified-Since"] != nil {
+		return false
+	}
+	if match == "" {
+		return noneMatch == "" || noneMatch == "*"
+	}
+	tags := objectstore.ParseETags(match, false)
+	return noneMatch == "" && len(tags) == 1 && tags[0] != "*"
+}
+
+// knowsAll reports whether the request has no x-amz- headers and no parameters but some, and those
+// of every request.
+func (q *request) knowsAll(header func(name string) bool, parameters ...string) bool {
+	for _, p := range q.query {
+		if !isHeader(p.Key) && !isIncidental(p.Key) && !slices.Contains(parameters, p.Key) {
+			return false
+		}
+	}
+	known := true
+	q.eachHeader(func(name string, _ []string) {
+		known = known && (header(name) || !strings.HasPrefix(name, "X-Amz-") && name != "Content-Range")
+	})
+	return known
+}
+
+// eachHeader shows the headers by their canonical names, also those in a presigned URL. It leaves
+// out what is only about the request's way to this endpoint.
+func (q *request) eachHeader(see func(name string, values []string)) {
+	show := func(name string, values []string) {
+		switch name {
+		case "X-Amz-Algorithm", "X-Amz-Api-Version", "X-Amz-Content-Sha256", "X-Amz-Credential", "X-Amz-Date",
+			"X-Amz-Decoded-Content-Length", "X-Amz-Expires", "X-Amz-Region-Set", "X-Amz-S3session-Token", "X-Amz-Security-Token",
+			"X-Amz-Signature", "X-Amz-Signedheaders", "X-Amz-Te", "X-Amz-Trailer", "X-Amz-User-Agent":
+			return
+		case "X-Amz-Expected-Bucket-Owner", "X-Amz-Source-Expected-Bucket-Owner":
+			if values[0] == q.owner() {
+				return
+			}
+		case "Content-Encoding":
+			values = []string{contentEncoding(values)}
+			if values[0] == "" {
+				return
+			}
+		}
+		see(name, values)
+	}
+	for name, values := range q.r.Header {
+		if len(values) > 0 {
+			show(name, values)
+		}
+	}
+	for _, p := range q.query {
+		if q.identity.Presigned && isHeader(p.Key) && q.r.Header.Values(p.Key) == nil {
+			show(http.CanonicalHeaderKey(p.Key), []string{p.Value})
+		}
+	}
+}
+
+// headers returns some of those of eachHeader.
+func (q *request) headers(wanted func(name string) bool) http.Header {
+	header := http.Header{}
+	q.eachHeader(func(name string, values []string) {
+		if wanted(name) {
+			header[name] = append(header[name], values...)
+		}
+	})
+	return header
+}
+
+// isHeader reports whether a parameter has the name of an x-amz- header. It counts as that in a
+// presigned URL, and is never forwarded as a parameter: a bucket might take it for the header.
+func isHeader(parameter string) bool {
+	return len(parameter) > len("x-amz-") && strings.EqualFold(parameter[:len("x-amz-")], "x-amz-")
+}
+
+// isIncidental reports whether a parameter is an SDK's name of the operation, or belongs to a signature.
+func isIncidental(parameter string) bool {
+	return parameter == "x-id" || parameter == "AWSAccessKeyId" || parameter == "Expires" || parameter == "Signature"
+}
+
+func none(string) bool { return false }
+
+// describesObject reports whether a header of a write says how to keep the object, and nothing else.
+func describesObject(name string) bool {
+	switch name {
+	case "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires",
+		"X-Amz-Acl", "X-Amz-Storage-Class", "X-Amz-Tagging", "X-Amz-Website-Redirect-Location":
+		return true
+	}
+	return strings.HasPrefix(name, "X-Amz-Meta-") && !leavesKey(name) || strings.HasPrefix(name, "X-Amz-Grant-") || strings.HasPrefix(name, "X-Amz-Object-Lock-") ||
+		strings.HasPrefix(name, "X-Amz-Server-Side-Encryption") && !strings.Contains(name, "-Customer-")
+}
+
+// protectsBody reports whether a header is a digest of the request's body.
+func protectsBody(name string) bool {
+	switch name {
+	case "Content-Md5", "X-Amz-Sdk-Checksum-Algorithm", "X-Amz-Checksum-Crc32", "X-Amz-Checksum-Crc32c", "X-Amz-Checksum-Crc64nvme",
+		"X-Amz-Checksum-Sha1", "X-Amz-Checksum-Sha256":
+		return true
+	}
+	return false
+}
+
+// leavesKey reports whether a header has some servers write other keys than the request names.
+func leavesKey(name string) bool {
+	return name == "X-Amz-Rename-Source" || strings.HasPrefix(name, "X-Amz-Meta-Snowball-") || strings.HasPrefix(name, "X-Amz-Meta-Minio-Snowball-")
+}

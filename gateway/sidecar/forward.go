@@ -1,0 +1,66 @@
+package sidecar
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// A local copy may be stale, so nothing that is written is made from one. An S3 bucket gets every
+// request that the mirror does not serve. In other stores the endpoint imitates S3's copies and
+// tagging, with the store's own Copy or with what it reads from the store.
+
+// bucketBehind returns an upstream that is an S3 bucket as the endpoint needs it, and else nil.
+func bucketBehind(upstream objectstore.Store, m *mirror.Mirror) s3.Upstream {
+	forwarder, ok := upstream.(objectstore.S3Forwarder)
+	if !ok {
+		return nil
+	}
+	return struct {
+		objectstore.S3Forwarder
+		*mirror.Mirror
+	}{forwarder, m}
+}
+
+// forWrite is the extension of the calls that a request makes which changes something.
+type forWrite struct {
+	tagging bool // an object is written again, for its tags
+}
+
+// markWrites implements s3.Options.Extensions.
+func markWrites(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return e
+	}
+	return objectstore.WithExtension(e, forWrite{tagging: r.URL.Query().Has("tagging")})
+}
+
+// getForWrite reads from the upstream.
+func (c *fallback) getForWrite(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, write forWrite) (*objectstore.GetResult, error) {
+	if write.tagging && !options.Head && isCloud(c.upstream) {
+		return nil, fmt.Errorf("%w: writing %q again for its tags would lose its encryption and storage class", objectstore.ErrUnsupported, string(path))
+	}
+	result, err := c.upstream.Get(ctx, path, options)
+	if err == nil && options.Version == "" && result.Meta.ETag != "" {
+		c.CompareETag(path, result.Meta.ETag)
+	}
+	return result, err
+}
+
+// isCloud reports whether a store keeps more of an object than a Store shows.
+func isCloud(store objectstore.Store) bool {
+	scheme, _, _ := strings.Cut(store.String(), "://")
+	return scheme == "s3" || scheme == "gs" || scheme == "az"
+}
+
+// Copy implements objectstore.Store, which a mirror refuses.
+func (c *fallback) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
+	err := c.upstream.Copy(ctx, from, to, options)
+	c.Invalidate(ctx, to, err)
+	return err
+}

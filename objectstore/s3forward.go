@@ -1,0 +1,63 @@
+package objectstore
+
+import (
+	"context"
+	"io"
+)
+
+// An S3Forwarder is a Store in an S3 bucket, to which it sends any request under its own
+// signature. It is an optional interface, for an endpoint that stands in front of the bucket.
+type S3Forwarder interface {
+	// S3Location returns the bucket's name, and what precedes the Store's paths in its keys: "", or
+	// a text that ends in "/".
+	S3Location() (bucket, prefix string)
+	// ForwardS3 sends a request, and returns the answer if its status is 2xx or 304. Requests and
+	// answers name whole keys: it is the caller who keeps them within the prefix. An error has the
+	// usual sentinels, and may have an [S3Error]. It may be called concurrently.
+	ForwardS3(ctx context.Context, request *S3Request) (*S3Response, error)
+}
+
+// S3Request is a request of S3's protocol, without its signature.
+type S3Request struct {
+	// Op is the Op constant under which decorators count and limit it.
+	Op     string
+	Method string
+	Key    Path   // empty for the bucket
+	Query  string // encoded
+	S3Verbatim
+	Body Body
+}
+
+// S3Response is a bucket's answer. The caller closes Body, which is never nil.
+type S3Response struct {
+	Status int
+	Header map[string][]string // by canonical names
+	Body   io.ReadCloser
+}
+
+// S3Verbatim is an extension of a Put, and of the creation and completion of an upload. The S3
+// driver sends these headers in place of those for the write's Attributes, adds no default and no
+// checksum of its own, and sets PutResult.Headers. Other drivers ignore it.
+type S3Verbatim struct {
+	Header map[string][]string // by canonical names
+	// Trailer names a checksum header that follows the body, or is empty. TrailerValue returns
+	// its value, of TrailerLength bytes, once the body has been read.
+	Trailer       string
+	TrailerLength int
+	TrailerValue  func() string
+}
+
+// S3Error is a bucket's refusal of a request, as a client of an endpoint in front of it may see it.
+// Refusals that are about the Store's own credentials or configuration have none.
+type S3Error struct {
+	Status        int
+	Code, Message string              // empty after a HEAD, whose answer has no body
+	Header        map[string][]string // by canonical names
+	Err           error
+}
+
+// Error implements error.
+func (e *S3Error) Error() string { return e.Err.Error() }
+
+// Unwrap returns the driver's error.
+func (e *S3Error) Unwrap() error { return e.Err }
