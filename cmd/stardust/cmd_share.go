@@ -22,6 +22,7 @@ with --at. The path must exist by now; a later file of its name is never shown.
 Once a server has seen the link, the revision of --at is not forgotten while it lasts.
 
 share --list ACCOUNTS lists the links, also those made through the server.
+It leaves out those that a server has seen end.
 share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, all.`,
 		Example: `  stardust share accounts /photos/2026 --server https://files.example --expires 72h
   stardust share --list accounts

@@ -86,7 +86,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/container/pins.go", Right: "_ = c.locks.set(at, false)", Wrong: "",
 		},
 		"a link keeps nothing": {
-			File: root + "gateway/server/link.go", Right: "link.At != 0 && link.Database", Wrong: "false && link.Database",
+			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
 		},
 		"the state shared with a replica goes": {
 			File: root + "internal/engine/pins.go", Right: "if !detach {", Wrong: "if false {",

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/stardustdb/stardust/internal/newfile"
 )
 
 // lockSuffix ends the name of an empty file beside the accounts. A change holds
@@ -21,7 +23,7 @@ const lockSuffix = ".lock"
 func (f *File) change(edit func(*content) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	lock, err := os.OpenFile(f.path+lockSuffix, os.O_RDWR|os.O_CREATE, 0o600)
+	lock, err := f.openLock()
 	if err != nil {
 		return err
 	}
@@ -46,6 +48,18 @@ func (f *File) change(edit func(*content) error) error {
 	return nil
 }
 
+// openLock opens the file of the lock, and makes it if it is missing.
+func (f *File) openLock() (*os.File, error) {
+	lock, err := os.OpenFile(f.path+lockSuffix, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return os.OpenFile(f.path+lockSuffix, os.O_RDWR|os.O_CREATE, 0o600)
+	}
+	if err == nil {
+		f.ownLikeAccounts(lock)
+	}
+	return lock, err
+}
+
 // replace puts a new file in the place of the old one.
 func (f *File) replace(next *content) error {
 	text, err := json.MarshalIndent(next, "", "  ")
@@ -56,6 +70,7 @@ func (f *File) replace(next *content) error {
 	if err != nil {
 		return err
 	}
+	f.ownLikeAccounts(temp)
 	_, err = temp.Write(append(text, '\n'))
 	if err = errors.Join(err, temp.Sync(), temp.Close()); err == nil {
 		err = os.Rename(temp.Name(), f.path)
@@ -65,6 +80,14 @@ func (f *File) replace(next *content) error {
 		return err
 	}
 	return syncDirectory(filepath.Dir(f.path))
+}
+
+// ownLikeAccounts gives a new file the owner of the accounts, whom a server that root runs
+// would otherwise lock out.
+func (f *File) ownLikeAccounts(file *os.File) {
+	if f.info != nil {
+		newfile.OwnLike(file, f.info)
+	}
 }
 
 // syncDirectory makes a rename in a directory durable, where directories can be

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -21,6 +22,9 @@ type User struct {
 	Password string `json:"password"` // an argon2id hash
 	Write    bool   `json:"write,omitempty"`
 	Root     string `json:"root,omitempty"` // the directory the user is confined to; empty means all
+	// ID tells the user from earlier ones of the same name. It is set when the user is added,
+	// and is empty in files of earlier releases.
+	ID string `json:"id,omitempty"`
 }
 
 // Token authenticates a program.
@@ -130,6 +134,19 @@ func (f *File) Users() []User { return f.current(time.Time{}).Users }
 // Tokens returns the tokens, by name.
 func (f *File) Tokens() []Token { return f.current(time.Time{}).Tokens }
 
+// Grants returns what the user and the token of a name may do, as far as they exist.
+func (f *File) Grants(name string, now time.Time) []*grant.Grant {
+	c := f.current(now)
+	var grants []*grant.Grant
+	if i := slices.IndexFunc(c.Users, func(u User) bool { return u.Name == name }); i >= 0 {
+		grants = append(grants, c.Users[i].grant())
+	}
+	if i := slices.IndexFunc(c.Tokens, func(t Token) bool { return t.Name == name }); i >= 0 {
+		grants = append(grants, c.Tokens[i].grant())
+	}
+	return grants
+}
+
 // SetUser adds a user, or replaces the one of that name, restrictions included.
 func (f *File) SetUser(u User, password string) error {
 	_, err := f.UpdateUser(u.Name, password, func(old *User) { old.Write, old.Root = u.Write, u.Root })
@@ -145,7 +162,7 @@ func (f *File) UpdateUser(name, password string, edit func(*User)) (User, error)
 	if len(password) < MinPassword {
 		return User{}, fmt.Errorf("the password is shorter than %d bytes", MinPassword)
 	}
-	u, hash := User{Write: true}, hashPassword(password)
+	u, hash := User{Write: true, ID: newID()}, hashPassword(password)
 	named := func(old User) bool { return old.Name == name }
 	err := f.change(func(c *content) error {
 		i := slices.IndexFunc(c.Users, named)

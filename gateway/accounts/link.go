@@ -25,6 +25,10 @@ type Link struct {
 	// Entity is the node that was shared. Zero means the one that was at Root when the link
 	// was made.
 	Entity int64 `json:"entity,omitempty"`
+	// Revision is the database's latest when the link was made. Zero means that Made tells.
+	Revision int64 `json:"revision,omitempty"`
+	// Ended says that a server has seen its target deleted or moved; see [File.EndLinks].
+	Ended bool `json:"ended,omitempty"`
 	// Maker and MakerAccount are the Name and Account in the grant of the user or token that
 	// made the link, and empty for whoever manages the file.
 	Maker        string `json:"maker,omitempty"`
@@ -52,27 +56,26 @@ var (
 // MaxLinks is the most links that one user or token may have at a time.
 const MaxLinks = 1000
 
-// idLength is the length of a stored link's ID: 60 random bits.
+// idLength is the length of the ID of a stored link or a user: 60 random bits.
 const idLength = 12
+
+func newID() string { return strings.ToLower(rand.Text()[:idLength]) }
 
 // AddLink stores a link, sets its ID, and returns its text, a secret that the file does not
 // keep. Links that had expired at l.Made are dropped. It returns [ErrTooManyLinks], or
 // [ErrLink] if the link's maker may not read its Root.
 func (f *File) AddLink(l *Link) (text string, err error) {
-	l.ID, text = strings.ToLower(rand.Text()[:idLength]), strings.ToLower(rand.Text())
+	l.ID, text = newID(), strings.ToLower(rand.Text())
 	err = f.change(func(c *content) error {
 		c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return !l.Made.Before(old.Expires) })
 		c.Revoked = slices.DeleteFunc(c.Revoked, func(old revokedLink) bool { return !l.Made.Before(old.Expires) })
-		own := 0
-		for i := range c.Links {
-			if old := &c.Links[i]; old.Maker == l.Maker && old.MakerAccount == l.MakerAccount {
-				own++
-			}
+		if c.countLinksBy(l) >= MaxLinks {
+			c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return old.Ended })
 		}
 		switch {
 		case !c.backs(l):
 			return ErrLink
-		case l.Maker != "" && own >= MaxLinks:
+		case l.Maker != "" && c.countLinksBy(l) >= MaxLinks:
 			return ErrTooManyLinks
 		}
 		c.Links = append(c.Links, storedLink{*l, digest(text)})
@@ -81,8 +84,23 @@ func (f *File) AddLink(l *Link) (text string, err error) {
 	return text, err
 }
 
+// countLinksBy counts the stored links that have the same maker as one.
+func (c *content) countLinksBy(l *Link) (n int) {
+	for i := range c.Links {
+		if old := &c.Links[i]; old.Maker == l.Maker && old.MakerAccount == l.MakerAccount {
+			n++
+		}
+	}
+	return n
+}
+
 // Links returns the stored links that are in force, the oldest first.
 func (f *File) Links(now time.Time) []Link {
+	return slices.DeleteFunc(f.AllLinks(now), func(l Link) bool { return l.Ended })
+}
+
+// AllLinks is [File.Links] with the links that are marked as Ended, until they expire.
+func (f *File) AllLinks(now time.Time) []Link {
 	c := f.current(now)
 	var links []Link
 	for i := range c.Links {
@@ -103,7 +121,7 @@ func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
 			l = new(c.Links[i].Link)
 		}
 	}
-	if l == nil || l.Database != database || !now.Before(l.Expires) || !c.backs(l) {
+	if l == nil || l.Ended || l.Database != database || !now.Before(l.Expires) || !c.backs(l) {
 		return nil, ErrLink
 	}
 	return l, nil
@@ -117,6 +135,19 @@ func (f *File) BindLink(id string, entity int64) error {
 			return nil
 		}
 		return ErrLink
+	})
+}
+
+// EndLinks marks stored links as Ended, given their IDs; unknown ones are ignored. Such a link no
+// longer works, but revoking it still succeeds.
+func (f *File) EndLinks(ids ...string) error {
+	return f.change(func(c *content) error {
+		for i := range c.Links {
+			if slices.Contains(ids, c.Links[i].ID) {
+				c.Links[i].Ended = true
+			}
+		}
+		return nil
 	})
 }
 

@@ -102,4 +102,10 @@ func (l *Logins) Current(name string, now time.Time) func(time.Time) *grant.Gran
 	}
 }
 
-func (u *User) grant() *grant.Grant { return &grant.Grant{Name: u.Name, Write: u.Write, Root: u.Root} }
+func (u *User) grant() *grant.Grant {
+	g := &grant.Grant{Name: u.Name, Write: u.Write, Root: u.Root}
+	if u.ID != "" {
+		g.Account = ":" + u.ID // no name has a colon, so the two can be joined
+	}
+	return g
+}

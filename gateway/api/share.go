@@ -59,7 +59,7 @@ func (h *Handler) addShares() {
 	h.describe(huma.Operation{
 		OperationID: "share-make", Method: http.MethodPost, Path: sharesPath, Tags: []string{"access"},
 		Summary:     "Make a link that lets anyone read a file or directory.",
-		Description: "The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted.",
+		Description: "The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted. One that follows changes also ends when that is moved.",
 		RequestBody: jsonBody(schema), Responses: h.responses(h.schema(NewShare{}), "201"),
 	}, func(w http.ResponseWriter, r *http.Request) {
 		made, err := h.share(w, r, schema)
@@ -71,7 +71,7 @@ func (h *Handler) addShares() {
 	})
 	h.describe(huma.Operation{
 		OperationID: "shares-list", Method: http.MethodGet, Path: sharesPath, Tags: []string{"access"},
-		Summary:     "List links, the oldest first.",
+		Summary:     "List the links that work, the oldest first.",
 		Description: "A caller who may write to the whole database sees all of them, and others their own.",
 		Responses:   h.responses(h.schema([]Share{}), "200"),
 	}, fresh(h.shares))
@@ -112,6 +112,10 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 	if in.At < 0 || in.Seconds < 0 {
 		return nil, badRequest("at, seconds: cannot be negative")
 	}
+	latest, err := h.db.Snapshot()
+	if err != nil {
+		return nil, err
+	}
 	view, err := h.view(ctx, in.At)
 	if err != nil {
 		return nil, err
@@ -124,7 +128,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 	}
 	now, life := site.Now().UTC(), time.Duration(min(cmp.Or(in.Seconds, defaultLinkLife), maxLinkLife))*time.Second
 	link := &accounts.Link{
-		Root: path, Entity: record.Entity, At: in.At, Database: site.Database,
+		Root: path, Entity: record.Entity, At: in.At, Revision: latest.Revision(), Database: site.Database,
 		Made: now, Expires: now.Add(life).Truncate(time.Second), Maker: g.Name, MakerAccount: g.Account,
 	}
 	text, err := site.Accounts.AddLink(link)
@@ -144,27 +148,41 @@ func newShare(g *grant.Grant, l *accounts.Link) Share {
 	return Share{ID: l.ID, Target: target, At: l.At, Maker: l.Maker, Made: l.Made.UTC(), Expires: l.Expires.UTC()}
 }
 
-func (h *Handler) shares(r *http.Request) ([]Share, error) {
-	if err := h.mayShare(r.Context()); err != nil {
+// managedLinks returns the links that a request may list and revoke, also those that have ended.
+func (h *Handler) managedLinks(ctx context.Context) ([]accounts.Link, error) {
+	if err := h.mayShare(ctx); err != nil {
 		return nil, err
 	}
-	g, site := grant.From(r.Context()), h.options.Site
-	list := []Share{}
-	for _, link := range site.Accounts.Links(site.Now()) {
-		if link.Database == site.Database && (link.MadeBy(g) || g.Write && !g.Bounded()) {
-			list = append(list, newShare(g, &link))
-		}
+	g, site := grant.From(ctx), h.options.Site
+	return slices.DeleteFunc(site.Accounts.AllLinks(site.Now()), func(link accounts.Link) bool {
+		managed := link.MadeBy(g) || g.Write && !g.Bounded()
+		return link.Database != site.Database || !managed
+	}), nil
+}
+
+func (h *Handler) shares(r *http.Request) ([]Share, error) {
+	links, err := h.managedLinks(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	links = slices.DeleteFunc(links, func(link accounts.Link) bool { return link.Ended })
+	if working := h.options.Site.Working; working != nil {
+		links = working(links)
+	}
+	list := make([]Share, len(links))
+	for i := range links {
+		list[i] = newShare(grant.From(r.Context()), &links[i])
 	}
 	return list, nil
 }
 
 func (h *Handler) revoke(r *http.Request) error {
-	list, err := h.shares(r)
+	links, err := h.managedLinks(r.Context())
 	if err != nil {
 		return err
 	}
 	id, err := r.PathValue("id"), accounts.ErrLink
-	if slices.ContainsFunc(list, func(s Share) bool { return s.ID == id }) {
+	if slices.ContainsFunc(links, func(link accounts.Link) bool { return link.ID == id }) {
 		err = h.options.Site.Accounts.RevokeLink(id)
 	}
 	if errors.Is(err, accounts.ErrLink) {

@@ -15,6 +15,8 @@ import (
 type Site struct {
 	// Accounts keeps the links; without it there are none.
 	Accounts *accounts.File
+	// Working returns those of some stored links whose targets are still there. Nil means all.
+	Working func([]accounts.Link) []accounts.Link
 	// Database is the database's name, where the server has several.
 	Database string
 	// Base is what the server's paths begin with, and Prefix what precedes the handler's.

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -45,22 +47,14 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 }
 
 // KeepLinked keeps the revisions that links show from being forgotten, also those of later links,
-// until stop is called. [Server.Serve] calls it. Call it yourself if a policy is applied before
-// that, or if there is no Server. While it is in force, another call does nothing.
+// and notes in the accounts file which links have ended, until stop is called. [Server.Serve] calls
+// it. Call it yourself if a policy is applied before that, or if there is no Server. While it is in
+// force, another call does nothing.
 func (s *Site) KeepLinked() (stop func()) {
 	if s.options.Accounts == nil || !s.keepsLinked.CompareAndSwap(false, true) {
 		return func() {}
 	}
-	needs := func() (list []stardust.Need) {
-		s.options.Accounts.Refresh() // a link may have been made just now, by another process
-		for _, link := range s.options.Accounts.Links(s.options.Now()) {
-			if link.At != 0 && link.Database == s.options.Name {
-				list = append(list, stardust.Need{Revision: link.At, Until: link.Expires})
-			}
-		}
-		return list
-	}
-	end, err := s.db.KeepNeeded("share link", needs)
+	end, err := s.db.KeepNeeded("share link", s.linkNeeds)
 	if err != nil { // the database is closed already
 		return func() {}
 	}
@@ -70,77 +64,133 @@ func (s *Site) KeepLinked() (stop func()) {
 	}
 }
 
+// linkNeeds returns the revisions that the stored links need. It runs before each forget, so
+// it sees the end of a link while the history still shows it.
+func (s *Site) linkNeeds() (needs []stardust.Need) {
+	s.options.Accounts.Refresh() // a link may have been made just now, by another process
+	links := slices.DeleteFunc(s.options.Accounts.Links(s.options.Now()), func(link accounts.Link) bool {
+		return link.Database != s.options.Name
+	})
+	s.fates.keepOnly(links)
+	for i, fate := range s.fatesOf(links) {
+		switch link := &links[i]; {
+		case fate.proof != 0: // until the accounts file says that it has ended
+			needs = append(needs, stardust.Need{Revision: fate.proof, Until: link.Expires})
+		case link.At != 0 && !fate.gone:
+			needs = append(needs, stardust.Need{Revision: link.At, Until: link.Expires})
+		}
+	}
+	return needs
+}
+
+// workingLinks returns those of some links that show something.
+func (s *Site) workingLinks(links []accounts.Link) (working []accounts.Link) {
+	for i, fate := range s.fatesOf(links) {
+		if fate.gone {
+			continue
+		}
+		// A link that cannot be checked is listed, so that it can be revoked.
+		if _, there, err := s.target(&links[i]); there || err != nil {
+			working = append(working, links[i])
+		}
+	}
+	return working
+}
+
 // linkGrant returns what the text of a link grants, or nil.
 func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 	link, err := s.options.Accounts.CheckLink(text, s.options.Name, now)
 	if err != nil {
 		return nil
 	}
-	g := &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At, HideRemoved: link.At == 0}
-	made, err := s.links.at(s.db, link.Made)
-	var gone bool
-	switch {
-	case err != nil:
-	case link.At != 0:
-		gone, err = s.deletedSince(link, made)
-	default:
-		g.Since, gone, err = s.follow(link, made)
+	fate := s.fatesOf([]accounts.Link{*link})[0]
+	if fate.ended && link.ID == "" {
+		_ = s.options.Accounts.RevokeLink(text) // a signed one; if this fails, the next request tries again
 	}
-	if err != nil {
+	if fate.gone {
+		return nil
+	}
+	g, err := s.openLink(link)
+	if err := cmp.Or(fate.err, err); err != nil {
 		s.options.Logger.Error("cannot check share link", "error", err)
-	}
-	if err != nil || gone {
 		return nil
 	}
 	return g
 }
 
-// follow returns the first revision that a link to the present shows, given the one at which
-// it was made, and whether its node has left its path. The revision is one that is kept: what
-// a commit did is told against the kept revision before it, which must not be hidden.
-func (s *Site) follow(link *accounts.Link, made int64) (since int64, gone bool, err error) {
+// openLink returns the grant of a link that has not ended, or nil if its target is not there.
+func (s *Site) openLink(link *accounts.Link) (*grant.Grant, error) {
+	if link.At != 0 {
+		return &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}, nil
+	}
+	entity, there, err := s.target(link)
+	if err != nil || !there {
+		return nil, err
+	}
+	if link.ID != "" && link.Entity == 0 && entity != 0 && !link.Made.IsZero() {
+		// Forgetting may erase what tells the node's age. If this fails, the next request tries again.
+		_ = s.options.Accounts.BindLink(link.ID, entity)
+	}
+	made, err := s.links.at(s.db, link.Made)
+	if err != nil {
+		return nil, err
+	}
+	// What a commit did is told against the kept revision before it, which must not be hidden.
 	first, err := s.db.KeptFrom(made)
 	if err != nil {
-		return 0, false, err
+		return nil, err
 	}
-	now, err := s.db.Tree().Resolve(link.Root)
-	switch {
-	case err != nil:
-	case link.Entity != 0:
-		gone = now.Entity != link.Entity
-	case !link.Made.IsZero():
-		var then stardust.Record
-		then, err = first.Tree().Resolve(link.Root)
-		// Entities and revisions share one sequence, so a higher one is younger than the link,
-		// though forgetting may have put it into the first kept revision.
-		gone = now.Entity != then.Entity || now.Entity > made
-		if err == nil && !gone && link.ID != "" && now.Entity != 0 {
-			// Forgetting may erase what tells the node's age. If this fails, the next request tries again.
-			_ = s.options.Accounts.BindLink(link.ID, now.Entity)
-		}
-	}
-	if isAbsent(err) {
-		return 0, true, nil
-	}
-	return first.Revision(), gone, err
+	return &grant.Grant{Name: "link", Root: link.Root, Since: first.Revision(), HideRemoved: true}, nil
 }
 
-// deletedSince reports whether the node of a link to one revision was deleted after the link
-// was made. One that was gone by then was shared on purpose.
-func (s *Site) deletedSince(link *accounts.Link, made int64) (bool, error) {
-	var shared stardust.Record
-	pinned, err := s.db.AsOf(link.At)
-	if err == nil {
-		shared, err = pinned.Tree().Resolve(link.Root)
+// target returns the node that a link to the present was made for, and whether that is at the
+// link's path now. The target of a link to one revision is always there.
+func (s *Site) target(link *accounts.Link) (entity int64, there bool, err error) {
+	if link.At != 0 {
+		return link.Entity, true, nil
 	}
-	if err != nil || shared.Entity == 0 || link.Made.IsZero() {
-		return false, nil //nolint:nilerr // the request meets the same error, and tells it
+	now, err := entityAt(s.db.Tree(), link.Root)
+	if err != nil || now == noEntity {
+		return noEntity, false, err
 	}
-	versions, err := s.db.Tree().History(shared.Entity)
+	if link.Entity == 0 && link.Made.IsZero() {
+		return now, true, nil
+	}
+	shared, err := s.sharedEntity(link)
+	return shared, shared == now, err
+}
+
+// sharedEntity returns the node that a link to the present was made for, or noEntity.
+func (s *Site) sharedEntity(link *accounts.Link) (int64, error) {
+	if link.Entity != 0 {
+		return link.Entity, nil
+	}
+	made, err := s.links.at(s.db, link.Made)
 	if err != nil {
-		return false, err
+		return noEntity, err
 	}
-	return versions[len(versions)-1].Until > made, nil
+	first, err := s.db.KeptFrom(made)
+	if err != nil {
+		return noEntity, err
+	}
+	entity, err := entityAt(first.Tree(), link.Root)
+	// Entities and revisions share one sequence, so a higher one is younger than the link,
+	// though forgetting may have put it into the first kept revision.
+	if entity > made {
+		return noEntity, err
+	}
+	return entity, err
+}
+
+// noEntity stands for the node of a path that has none.
+const noEntity = -1
+
+func entityAt(tree stardust.Tree, path string) (int64, error) {
+	record, err := tree.Resolve(path)
+	if isAbsent(err) {
+		return noEntity, nil
+	}
+	return record.Entity, err
 }
 
 // isAbsent reports whether an error of Resolve says that nothing is there.

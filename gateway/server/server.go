@@ -108,6 +108,9 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		ReadHeaderTimeout: s.options.HeaderTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 32 << 10,
 		ErrorLog: slog.NewLogLogger(s.options.Logger.Handler(), slog.LevelWarn),
 	}
+	for _, site := range s.sites {
+		defer site.KeepLinked()()
+	}
 	serving, ended := errgroup.WithContext(ctx)
 	for _, listener := range listeners {
 		bounded := &door{listener, newQuota(s.options.MaxConnections), s.options.TrustedProxies}
@@ -118,9 +121,6 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 			}
 			return fmt.Errorf("serving on %v: %w", listener.Addr(), err)
 		})
-	}
-	for _, site := range s.sites {
-		defer site.KeepLinked()()
 	}
 	serving.Go(func() error {
 		s.sweep(ended)

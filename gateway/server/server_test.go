@@ -24,12 +24,13 @@ const password = "correct horse"
 
 // world is a server with a database.
 type world struct {
-	t      *testing.T
-	db     *stardust.DB
-	people *accounts.File
-	base   string
-	log    *logtest.Log
-	stop   func() error
+	t        *testing.T
+	db       *stardust.DB
+	people   *accounts.File
+	accounts string // the path of their file
+	base     string
+	log      *logtest.Log
+	stop     func() error
 }
 
 // run starts a server, with accounts unless open.
@@ -47,7 +48,8 @@ func run(t *testing.T, open bool, options server.Options, serverOptions server.S
 		}
 	}
 	if !open {
-		w.people, err = accounts.Open(filepath.Join(t.TempDir(), "accounts"), true)
+		w.accounts = filepath.Join(t.TempDir(), "accounts")
+		w.people, err = accounts.Open(w.accounts, true)
 		if err == nil {
 			err = w.people.SetUser(accounts.User{Name: "ann", Write: true}, password)
 		}

@@ -75,6 +75,7 @@ type Site struct {
 	origin   *http.CrossOriginProtection
 	lanes    patience.Lanes // of all protocols, which share one memory budget
 	links    linkRevisions
+	fates    linkFates
 	// keepsLinked says that KeepLinked is in force.
 	keepsLinked atomic.Bool
 }
@@ -103,7 +104,7 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 			MaxUpload: s.options.MaxUpload, Uploads: s.options.Uploads, KeepUploads: s.options.KeepUploads,
 			Closing: s.options.Closing, Logger: s.options.Logger,
 			Site: &api.Site{
-				Accounts: s.options.Accounts, Database: s.options.Name, Base: s.base, Prefix: s.prefix,
+				Accounts: s.options.Accounts, Working: s.workingLinks, Database: s.options.Name, Base: s.base, Prefix: s.prefix,
 				Now: s.options.Now, LogIn: s.logIn, LogOut: s.logOut,
 			},
 		})
@@ -112,9 +113,26 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 		s.page = web.Handler()
 	}
 	if !s.options.WithoutWebDAV {
-		s.dav = webdav.New(db, &webdav.Options{Prefix: s.prefix + davPath, MaxUpload: s.options.MaxUpload, Locks: s.options.Locks, Logger: s.options.Logger})
+		s.dav = webdav.New(db, &webdav.Options{
+			Prefix: s.prefix + davPath, MaxUpload: s.options.MaxUpload, Logger: s.options.Logger,
+			Locks: s.options.Locks, Accounts: lockHolders{s.options.Accounts, s.options.Now},
+		})
 	}
 	return s
+}
+
+// lockHolders are the accounts of a site, of which there may be none, as WebDAV asks for them.
+type lockHolders struct {
+	file *accounts.File
+	now  func() time.Time
+}
+
+// Grants implements [webdav.Accounts].
+func (h lockHolders) Grants(name string) []*grant.Grant {
+	if h.file == nil {
+		return nil
+	}
+	return h.file.Grants(name, h.now())
 }
 
 // Where protocols begin, beneath the site's prefix.

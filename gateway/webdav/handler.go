@@ -42,8 +42,16 @@ type Options struct {
 	// can still save it after a restart. Without one, locks last as long as the
 	// handler.
 	Locks string
+	// Accounts, if not nil, makes a lock end once its holder may no longer write there.
+	Accounts Accounts
 	// Logger gets the errors behind failed requests; nil means none.
 	Logger *slog.Logger
+}
+
+// Accounts knows who may use a handler. It is called concurrently.
+type Accounts interface {
+	// Grants returns the present grants of all accounts that have a name.
+	Grants(name string) []*grant.Grant
 }
 
 // Handler serves a database. It may be used concurrently. What a request may do is
@@ -69,6 +77,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	if h.locks, err = openLocks(h.options.Locks); err != nil {
 		h.options.Logger.Error("webdav: cannot restore saved locks", "error", err)
 	}
+	h.locks.accounts = h.options.Accounts
 	return h
 }
 

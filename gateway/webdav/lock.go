@@ -113,7 +113,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	locks, now := f.handler.locks, f.handler.locks.now()
-	one := lock{scope: scope{f.place(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Ends: now.Add(lasts)}
+	one := lock{scope: scope{f.place(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Account: &f.grant.Account, Ends: now.Add(lasts)}
 	c, err := f.changeOf(r, name, "")
 	switch {
 	case err != nil:

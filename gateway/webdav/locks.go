@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/stardustdb/stardust/gateway/grant"
 )
 
 const (
@@ -45,6 +47,8 @@ type lock struct {
 	Owner string    `json:"owner,omitempty"` // XML
 	User  string    `json:"user,omitempty"`  // who alone may use the token; empty for anybody
 	Ends  time.Time `json:"ends"`
+	// Account is that of the user's grant. It is nil in files of earlier releases.
+	Account *string `json:"account,omitempty"`
 
 	// mover is the client that moved the file, until the token is used again; Ends then
 	// becomes granted. Under RFC 4918 a move ends a lock, so that client may have dropped it.
@@ -53,6 +57,12 @@ type lock struct {
 }
 
 func (o *lock) heldBy(user string) bool { return o.User == "" || o.User == user }
+
+// backedBy reports whether a grant is of the account that made the lock, and may still write there.
+func (o *lock) backedBy(g *grant.Grant) bool {
+	_, inside := g.Relative(o.Root)
+	return (o.Account == nil || *o.Account == g.Account) && g.Write && inside
+}
 
 // change is a request that writes, as locks concern it.
 type change struct {
@@ -67,8 +77,9 @@ func (c *change) touches(s scope) bool { return slices.ContainsFunc(c.scopes, s.
 
 // locks are the locks of clients, all exclusive. It is safe for concurrent use.
 type locks struct {
-	path string // of the file that keeps them, if any
-	now  func() time.Time
+	path     string // of the file that keeps them, if any
+	now      func() time.Time
+	accounts Accounts // may be nil
 
 	mu   sync.Mutex
 	held []*lock
@@ -77,18 +88,36 @@ type locks struct {
 	changes map[*change]bool
 }
 
-// all returns copies of the locks that have not expired.
+// all returns copies of the locks that have not ended.
 func (l *locks) all() []lock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []lock
-	now := l.now()
+	ended := l.ended()
 	for _, one := range l.held {
-		if one.Ends.After(now) {
+		if !ended(one) {
 			all = append(all, *one)
 		}
 	}
 	return all
+}
+
+// ended returns a function that reports whether a lock has expired by now, or has lost its account.
+func (l *locks) ended() func(*lock) bool {
+	now := l.now()
+	grants := make(map[string][]*grant.Grant)
+	return func(one *lock) bool {
+		if !one.Ends.After(now) {
+			return true
+		}
+		if l.accounts == nil || one.User == "" {
+			return false
+		}
+		if _, known := grants[one.User]; !known {
+			grants[one.User] = l.accounts.Grants(one.User)
+		}
+		return !slices.ContainsFunc(grants[one.User], one.backedBy)
+	}
 }
 
 // busy reports whether a change of a scope is under way. The caller holds mu.
@@ -101,10 +130,10 @@ func (l *locks) busy(s scope) bool {
 	return false
 }
 
-// drop ends the locks that have expired, and those that a function names. The caller holds mu.
+// drop removes the locks that have ended, and those that a function names. The caller holds mu.
 func (l *locks) drop(ends func(*lock) bool) (changed bool) {
-	now, before := l.now(), len(l.held)
-	l.held = slices.DeleteFunc(l.held, func(one *lock) bool { return !one.Ends.After(now) || ends(one) })
+	ended, before := l.ended(), len(l.held)
+	l.held = slices.DeleteFunc(l.held, func(one *lock) bool { return ended(one) || ends(one) })
 	return len(l.held) < before
 }
 
@@ -212,7 +241,7 @@ func (l *locks) unlock(token, user string, within scope) error {
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.held, func(one *lock) bool { return one.Token == token && within.covers(one.Root) })
 	switch {
-	case i < 0 || !l.held[i].Ends.After(l.now()):
+	case i < 0 || l.ended()(l.held[i]):
 		return errNoSuchLock
 	case !l.held[i].heldBy(user):
 		return errNotHolder

@@ -791,14 +791,14 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List links, the oldest first.
+         * List the links that work, the oldest first.
          * @description A caller who may write to the whole database sees all of them, and others their own.
          */
         get: operations["shares-list"];
         put?: never;
         /**
          * Make a link that lets anyone read a file or directory.
-         * @description The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted.
+         * @description The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted. One that follows changes also ends when that is moved.
          */
         post: operations["share-make"];
         delete?: never;

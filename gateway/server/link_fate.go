@@ -1,0 +1,279 @@
+package server
+
+// Has a link ended?
+//
+// The present tree cannot tell, since a target may be moved away and back. The history can, but a
+// forget may erase that part of it. So the end is read from the history, and then noted:
+//
+//   - A link has ended if a kept revision since its making lacks its target at its path.
+//   - An end is noted in the accounts file. Until that has succeeded, the revision that proves it
+//     is kept from being forgotten.
+//   - Only a target that was seen to leave counts. One that is merely absent may be yet to reach
+//     this replica, or belong to another database whose server has the same accounts.
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/accounts"
+)
+
+// fate is what the history says of a link.
+type fate struct {
+	// gone says that the link shows nothing, and ended that its target was seen to leave.
+	gone, ended bool
+	// proof is a revision that lacks the target, if that could come back; otherwise zero.
+	proof int64
+	// err says why the rest is not known.
+	err error
+
+	// latest is the revision at which this was found, and stamp the [pathStamp] of the target then.
+	latest, stamp int64
+}
+
+// linkFates remembers the fates of stored links, by their IDs. It is safe for concurrent use.
+type linkFates struct {
+	mu    sync.Mutex
+	known map[string]fate
+}
+
+func (l *linkFates) get(id string) fate {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.known[id]
+}
+
+// set reports whether the fate is the first to say that the link has ended.
+func (l *linkFates) set(id string, f fate) (justEnded bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if id == "" || f.err != nil || l.known[id].ended {
+		return false
+	}
+	if l.known == nil {
+		l.known = make(map[string]fate)
+	}
+	l.known[id] = f
+	return f.ended
+}
+
+func (l *linkFates) keepOnly(links []accounts.Link) {
+	ids := make(map[string]bool, len(links))
+	for i := range links {
+		ids[links[i].ID] = true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.known, func(id string, _ fate) bool { return !ids[id] })
+}
+
+// fatesOf returns the fate of each link, and notes new ends in the accounts file.
+func (s *Site) fatesOf(links []accounts.Link) []fate {
+	fates := make([]fate, len(links))
+	now, err := s.db.Snapshot()
+	var ended []string
+	for i := range links {
+		link, f := &links[i], s.fates.get(links[i].ID)
+		switch {
+		case f.ended:
+		case err != nil:
+			f.err = err
+		case link.At != 0:
+			f = s.pinnedFate(link, now, f)
+		default:
+			f = s.followingFate(link, now, f)
+		}
+		if s.fates.set(link.ID, f) {
+			ended = append(ended, link.ID)
+		}
+		fates[i] = f
+	}
+	if len(ended) == 0 {
+		return fates
+	}
+	if err := s.options.Accounts.EndLinks(ended...); err != nil {
+		s.options.Logger.Warn("cannot note in the accounts file that share links have ended", "links", len(ended), "error", err)
+		return fates
+	}
+	for i := range fates {
+		if slices.Contains(ended, links[i].ID) {
+			fates[i].proof = 0
+		}
+	}
+	return fates
+}
+
+// pinnedFate is that of a link to one revision. It ends if its node is deleted after the link was
+// made. One that was gone by then was shared on purpose.
+func (s *Site) pinnedFate(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+	if link.At > now.Revision() {
+		return fate{} // a replica may yet get it
+	}
+	pinned, err := s.db.AsOf(link.At)
+	if errors.Is(err, stardust.StatusNotFound) {
+		return fate{gone: true}
+	}
+	if err != nil {
+		return fate{err: err}
+	}
+	if known.latest == now.Revision() {
+		return known
+	}
+	f := fate{latest: now.Revision()}
+	shared, err := entityAt(pinned.Tree(), link.Root)
+	if err != nil || shared == noEntity || shared == 0 || link.Made.IsZero() {
+		f.gone, f.err = shared == noEntity, err
+		return f
+	}
+	if _, err := now.Tree().Get(shared); !isAbsent(err) {
+		f.err = err
+		return f
+	}
+	f.ended, f.err = s.deletedSince(link, shared)
+	f.gone = f.ended
+	return f
+}
+
+// deletedSince reports whether a node that is gone was deleted after a link was made.
+func (s *Site) deletedSince(link *accounts.Link, entity int64) (bool, error) {
+	versions, err := s.db.Tree().History(entity)
+	if err != nil {
+		return false, err
+	}
+	made, err := s.madeAt(link)
+	if err != nil {
+		return false, err
+	}
+	return versions[len(versions)-1].Until > made, nil
+}
+
+// followingFate is that of a link to the present.
+func (s *Site) followingFate(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+	if link.Made.IsZero() || known.latest == now.Revision() {
+		return known
+	}
+	f := fate{latest: now.Revision()}
+	f.stamp, f.err = pathStamp(now, link.Root)
+	if f.err != nil || f.stamp == known.stamp {
+		return f
+	}
+	f.proof, f.err = s.departure(link, now)
+	if f.proof == 0 {
+		return f
+	}
+	f.gone, f.ended = true, true
+	if link.Entity == 0 {
+		return f
+	}
+	if _, err := now.Tree().Get(link.Entity); isAbsent(err) {
+		f.proof = 0 // a deleted node never returns
+	}
+	return f
+}
+
+// pathStamp returns a number that changes whenever a node on a path is moved or removed, and
+// seldom otherwise. It is the highest of their revisions.
+func pathStamp(now *stardust.Snapshot, path string) (stamp int64, err error) {
+	var node stardust.Record
+	for name := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' }) {
+		node, err = now.Tree().Lookup(node.Entity, name)
+		if isAbsent(err) {
+			return -now.Revision(), nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		stamp = max(stamp, node.Revision)
+	}
+	return stamp, nil
+}
+
+// departure returns a kept revision in which the target of a link to the present had left its
+// path, or zero if there is none.
+func (s *Site) departure(link *accounts.Link, now *stardust.Snapshot) (int64, error) {
+	past, err := now.Tree().PathHistory(0, link.Root)
+	if isAbsent(err) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	versions := past.Versions()
+	for i, v := range versions {
+		if link.Entity != 0 && v.Record.Entity != link.Entity {
+			continue
+		}
+		if i == 0 || !continues(versions[i-1], v) {
+			if proof, err := s.proofOfReturn(link, v); proof != 0 || err != nil {
+				return proof, err
+			}
+		}
+		if v.Until != 0 && (i == len(versions)-1 || !continues(v, versions[i+1])) {
+			if proof, err := s.proofOfLeaving(link, v); proof != 0 || err != nil {
+				return proof, err
+			}
+		}
+	}
+	return 0, nil
+}
+
+// continues reports whether a node stayed at its path from one version to the next.
+func continues(v, next stardust.PathVersion) bool {
+	return v.Until == next.Since && v.Record.Entity == next.Record.Entity
+}
+
+// proofOfLeaving is [Site.departure] for the version with which a node left the link's path.
+func (s *Site) proofOfLeaving(link *accounts.Link, v stardust.PathVersion) (int64, error) {
+	made, err := s.madeAt(link)
+	if err != nil || v.Until <= made {
+		return 0, err
+	}
+	after, err := s.db.KeptFrom(v.Until)
+	if err != nil {
+		return 0, err
+	}
+	return s.proofIn(link, after)
+}
+
+// proofOfReturn is [Site.departure] for the version with which a node came to the link's path.
+// The version with which it had left may be forgotten.
+func (s *Site) proofOfReturn(link *accounts.Link, v stardust.PathVersion) (int64, error) {
+	came, err := s.db.RevisionTime(v.Since)
+	if link.Revision == 0 && err == nil && !came.After(link.Made) {
+		return 0, nil // the usual case, for which madeAt need not read the log
+	}
+	made, err := s.madeAt(link)
+	if err != nil || v.Record.Entity > made {
+		return 0, err
+	}
+	before, err := s.db.KeptBefore(v.Since)
+	if err != nil || before.Revision() <= made {
+		return 0, err
+	}
+	return s.proofIn(link, before)
+}
+
+// proofIn returns the number of a revision if it lacks the target of a link, and otherwise zero.
+func (s *Site) proofIn(link *accounts.Link, then *stardust.Snapshot) (int64, error) {
+	shared, err := s.sharedEntity(link)
+	if err != nil {
+		return 0, err
+	}
+	occupant, err := entityAt(then.Tree(), link.Root)
+	if err != nil || shared != noEntity && occupant == shared {
+		return 0, err
+	}
+	return then.Revision(), nil
+}
+
+// madeAt returns the revision that was the latest when a link was made.
+func (s *Site) madeAt(link *accounts.Link) (int64, error) {
+	if link.Revision != 0 {
+		return link.Revision, nil
+	}
+	return s.links.at(s.db, link.Made)
+}

@@ -1,0 +1,175 @@
+package server_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/gateway/server"
+)
+
+func (w *world) move(from, to string) {
+	w.t.Helper()
+	node, err := w.db.Tree().Resolve(from)
+	w.must(err)
+	directory, name := path.Split(to)
+	parent, err := w.db.Tree().Resolve(directory)
+	w.must(err)
+	_, err = w.db.Tree().Move(node.Entity, parent.Entity, name, 0, true)
+	w.must(err)
+}
+
+// forget drops all revisions that nothing needs.
+func (w *world) forget() {
+	w.t.Helper()
+	w.put("latest", fmt.Sprint(time.Now()))
+	_, err := w.db.Forget(w.t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	w.must(err)
+}
+
+// restart replaces the server by one that knows only what is stored.
+func (w *world) restart(options server.Options) {
+	w.t.Helper()
+	w.must(w.stop())
+	site := server.NewSite(w.db, &options)
+	stop := site.KeepLinked()
+	next := httptest.NewServer(site)
+	w.base, w.people = next.URL, options.Accounts
+	w.stop = sync.OnceValue(func() error {
+		next.Close()
+		stop()
+		return nil
+	})
+}
+
+// freezeAccounts restarts the server with a copy of its accounts that cannot be changed.
+func (w *world) freezeAccounts() {
+	w.t.Helper()
+	text, err := os.ReadFile(w.accounts)
+	w.must(err)
+	w.accounts = filepath.Join(w.t.TempDir(), "accounts")
+	w.must(os.WriteFile(w.accounts, text, 0o400))
+	w.must(os.Mkdir(w.accounts+".lock", 0o500)) // permissions would not stop root
+	frozen, err := accounts.Open(w.accounts, false)
+	w.must(err)
+	w.restart(server.Options{Accounts: frozen})
+}
+
+func TestAnEndedLinkStaysEnded(t *testing.T) {
+	for name, moved := range map[string]string{"the target": "public/offer", "a directory above": "public"} {
+		t.Run(name, func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			w.put("public/offer/a", "1")
+			links, other := w.linksTo("public/offer", 0), w.linksTo("private", 0)
+			w.move(moved, "away")
+			w.move("away", moved)
+			w.wantAll(404, links, "v1/files/a")
+			w.wantAll(200, other, "v1/files/")
+			if got := w.listed("ann"); !slices.Equal(got, []string{" /private", "ann /private"}) {
+				t.Errorf("listed %q", got)
+			}
+			w.wantAll(200, w.linksTo("public/offer", 0), "v1/files/a")
+
+			w.forget()
+			w.restart(server.Options{Accounts: w.people})
+			w.wantAll(404, links, "v1/files/a")
+		})
+	}
+}
+
+func TestALinkEndsAlsoIfNobodyOpensIt(t *testing.T) {
+	for _, readOnly := range []bool{false, true} {
+		t.Run(fmt.Sprint("read-only accounts ", readOnly), func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			links := w.linksTo("public", 0)[:2] // a server does not know of a signed one
+			if readOnly {
+				w.freezeAccounts()
+			}
+			w.move("public", "away")
+			w.move("away", "public")
+			w.forget()
+			if stored := w.people.Links(time.Now()); !readOnly && len(stored) != 0 {
+				t.Errorf("the accounts file has %+v", stored)
+			}
+			for range 2 {
+				w.must(w.stop())
+				w.forget()
+				w.restart(server.Options{Accounts: w.people})
+				w.wantAll(404, links, "v1/files/")
+			}
+			if got := w.listed("ann"); len(got) != 0 {
+				t.Errorf("listed %q", got)
+			}
+		})
+	}
+}
+
+func TestAServerFindsTheMovesThatItMissed(t *testing.T) {
+	w := run(t, false, server.Options{}, server.ServerOptions{})
+	links := w.linksTo("public", 0)
+	w.must(w.stop())
+	w.move("public", "away")
+	w.move("away", "public")
+	w.restart(server.Options{Accounts: w.people})
+	if stored := w.people.Links(time.Now()); len(stored) != 0 {
+		t.Errorf("the accounts file has %+v", stored)
+	}
+	w.wantAll(404, links, "v1/files/")
+}
+
+func TestAnEndedLinkKeepsNoRevision(t *testing.T) {
+	for _, readOnly := range []bool{false, true} {
+		t.Run(fmt.Sprint("read-only accounts ", readOnly), func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			scan := w.put("scan", "1")
+			links := w.linksTo("scan", scan.Revision)
+			if readOnly {
+				w.freezeAccounts()
+			}
+			w.move("scan", "moved")
+			w.forget()
+			w.wantAll(200, links, "v1/files/")
+
+			w.must(w.db.Tree().Remove(scan.Entity, 0))
+			w.forget()
+			if _, err := w.db.AsOf(scan.Revision); !errors.Is(err, stardust.StatusNotFound) {
+				t.Errorf("the revision is kept: %v", err)
+			}
+			w.restart(server.Options{Accounts: w.people})
+			w.wantAll(404, links, "")
+			if got := w.listed("ann"); len(got) != 0 {
+				t.Errorf("listed %q", got)
+			}
+		})
+	}
+}
+
+func TestAnEndedLinkCanStillBeRevoked(t *testing.T) {
+	w := run(t, false, server.Options{}, server.ServerOptions{})
+	made := w.shareAs(`{"path":"public"}`, "user", "ann")
+	w.move("public", "away")
+	w.want(404, "GET", made.Path, "")
+	w.want(204, "DELETE", "/v1/shares/"+made.ID, "", "user", "ann")
+}
+
+func TestTheServerOfAnotherDatabaseEndsNoLink(t *testing.T) {
+	w := run(t, false, server.Options{}, server.ServerOptions{})
+	file := w.put("only here", "1")
+	links := append(w.linksTo("only here", 0), w.linksTo("only here", file.Revision)...)
+	other := run(t, true, server.Options{}, server.ServerOptions{})
+	other.put("other", "1")
+	other.put("other", "2")
+	other.restart(server.Options{Accounts: w.people})
+	other.wantAll(http.StatusNotFound, links, "v1/files/")
+	w.wantAll(200, links, "v1/files/")
+}
