@@ -1,5 +1,5 @@
 // What a person reaches for in the first minutes: node everyday.mjs ADDRESS CHROMIUM [SCREENSHOTS]
-import { check, withPage } from './browser.mjs';
+import { check, eventually, withPage } from './browser.mjs';
 
 await withPage(async ({ address, page, row, button, said, put, post, send, text, shoot }) => {
   const visit = path => page.goto(`${address}#/${path}`), strangers = [];
@@ -20,6 +20,19 @@ await withPage(async ({ address, page, row, button, said, put, post, send, text,
   await button('Restore', '#chosen').click();
   await page.getByText('Nothing that was deleted here').waitFor();
   check('so are several at once', await text('notes.md') === '# Notes\n' && await text('docs/plan.txt') !== 404);
+  const album = ['album/a.jpg', 'album/may/b.jpg'];
+  for (const path of album) await put(path, path);
+  const deleteAlbum = async () => {
+    for (const path of [...album, 'album/may', 'album']) await send('DELETE', `v1/files/${path}`);
+  };
+  const albumIsBack = async () => String(await Promise.all(album.map(text))) === String(album);
+  await deleteAlbum();
+  await button('Restore album').click();
+  await eventually('a folder that was deleted file by file comes back whole', albumIsBack);
+  await deleteAlbum();
+  await visit('album');
+  await page.getByText('This folder was deleted.').getByRole('button', { name: 'Restore' }).click();
+  await eventually('also from its own address', albumIsBack);
 
   // The folder picker.
   await visit('readme.txt');

@@ -114,6 +114,14 @@ func TestThePageHasWhatPeopleReachFor(t *testing.T) {
 	drive(t, "everyday.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
+// e2e/page/reading.mjs.
+func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "reading.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // Ten tabs work, and tell of a lost server or login: see e2e/page/away.mjs.
 func TestTabsFollowAServerThatComesAndGoes(t *testing.T) {
 	t.Parallel()

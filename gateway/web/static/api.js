@@ -1,4 +1,5 @@
 // The TypeScript client, and what only a page needs besides: sessions, links, progress.
+import { decode } from './decode.js';
 import { Problem, Stardust, address } from './vendor/stardust.js';
 
 export { Problem, address };
@@ -17,22 +18,19 @@ export const client = new Stardust(new URL('.', location.href).href, {
 
 const post = (url, body) => client.request(url, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
 
-// text returns the beginning of a file as text, and null if it is none.
-export async function text(path, at, most) {
+/** Returns the first bytes of a file. @param {string} path @param {number} at @param {number} most */
+export async function beginning(path, at, most) {
   const answer = await client.read(path, { at, length: most }).catch(error => {
     if (error.http === 416) return null; // an empty file has no range
     throw error;
   });
-  const bytes = new Uint8Array(await answer?.arrayBuffer() ?? 0);
-  const marked = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.length > 1 ? (bytes[0] << 8 | bytes[1]).toString(16) : ''];
-  let decoded;
-  try {
-    decoded = new TextDecoder(marked ?? 'utf-8', { fatal: true }).decode(bytes, { stream: bytes.length === most }); // the cut may split a character
-  } catch {
-    decoded = new TextDecoder('windows-1252').decode(bytes);
-    if (/[\x01-\x08\x0e-\x19]/.test(decoded)) return null;
-  }
-  return decoded.includes('\0') ? null : decoded;
+  return new Uint8Array(await answer?.arrayBuffer() ?? 0);
+}
+
+// text returns the beginning of a file as text, and null if it is none.
+export async function text(path, at, most) {
+  const bytes = await beginning(path, at, most);
+  return decode(bytes, bytes.length === most)?.text ?? null;
 }
 
 /** @returns {Promise<Share & {path: string}>} */

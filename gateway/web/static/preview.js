@@ -1,6 +1,8 @@
 // What a file looks like.
 import { h, put, size, kindOf, ending } from './dom.js';
 import * as api from './api.js';
+import { codePages } from './codepage.js';
+import { decode } from './decode.js';
 import { explain } from './errors.js';
 
 export const mostText = 256 << 10;
@@ -32,14 +34,37 @@ async function source(text, name) {
   return shown;
 }
 
+/**
+ * Names the code page in which a text is read, and offers the others.
+ * @param {import('./codepage.js').CodePage} current @param {(chosen: import('./codepage.js').CodePage) => void} choose
+ */
+function codePageMenu(current, choose) {
+  const options = codePages.map(page => h('option', { selected: page === current }, page.name));
+  const menu = h('select', { 'aria-label': 'Encoding', title: 'The file is not Unicode, so its encoding is a guess' }, ...options);
+  menu.onchange = () => choose(codePages[menu.selectedIndex]);
+  return menu;
+}
+
 async function fillText(place, file) {
-  const text = await api.text(file.path, file.at, mostText), cut = file.size > mostText;
-  if (text === null) return put(place, none());
-  const render = text && renderers[ending(file.name)] && (await import(renderers[ending(file.name)])).render;
-  const draw = async rendered => put(place,
-    rendered ? await render(text, { ...file, cut }) : await source(text, file.name),
-    (cut || render) && h('div', { class: 'foot' }, h('span', {}, cut ? `The first ${size(mostText)} of ${size(file.size)}` : ''),
-      render && h('button', { class: 'link', onclick: () => draw(!rendered) }, rendered ? 'Source' : 'Rendered')));
+  const bytes = await api.beginning(file.path, file.at, mostText);
+  const cut = file.size > mostText;
+  let decoded = decode(bytes, cut);
+  if (!decoded) return put(place, none());
+  const render = decoded.text && renderers[ending(file.name)] && (await import(renderers[ending(file.name)])).render;
+  const draw = async rendered => {
+    const { text, codePage } = decoded;
+    const choose = async chosen => {
+      decoded = decode(bytes, cut, chosen);
+      await draw(rendered);
+      place.querySelector('.foot select').focus();
+    };
+    const foot = h('div', { class: 'foot' },
+      h('span', {}, cut ? `The first ${size(mostText)} of ${size(file.size)}` : ''),
+      codePage && codePageMenu(codePage, choose),
+      Boolean(render) && h('button', { class: 'link', onclick: () => draw(!rendered) }, rendered ? 'Source' : 'Rendered'));
+    const content = rendered ? await render(text, { ...file, cut }) : await source(text, file.name);
+    put(place, content, Boolean(cut || render || codePage) && foot);
+  };
   await draw(Boolean(render));
 }
 

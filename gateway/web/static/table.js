@@ -1,11 +1,10 @@
 // CSV and TSV as a table, whose cells are text.
+import { readRows } from './csv.js';
 import { h } from './dom.js';
-
-/** @typedef {{parse(text: string, options: object): {data: string[][]}}} Papa */
 
 const mostRows = 1000, mostColumns = 100;
 
-/** @type {Promise<Papa>} Papa Parse is no module: it sets a global. */
+/** @type {Promise<import('./csv.js').Papa>} Papa Parse is no module: it sets a global. */
 const papa = new Promise((resolve, reject) => document.head.append(h('script', {
   src: new URL('vendor/papaparse.js', import.meta.url).href,
   onload: () => resolve(Reflect.get(window, 'Papa')),
@@ -14,14 +13,14 @@ const papa = new Promise((resolve, reject) => document.head.append(h('script', {
 
 /** @param {string} text @param {{name: string, cut: boolean}} file cut says that the text is only its beginning */
 export async function render(text, { name, cut }) {
-  const { data } = (await papa).parse(text, { delimiter: /\.tsv$/i.test(name) ? '\t' : '', skipEmptyLines: true, preview: 2 * mostRows });
-  if (cut && data.length > 1) data.pop(); // it may lack its end
+  const { rows: data, misquoted } = readRows(await papa, text, { tabs: /\.tsv$/i.test(name), cut, most: mostRows + 2 });
   const [head = [], ...rows] = data.slice(0, mostRows + 1), widest = Math.max(...data.map(row => row.length));
-  const columns = Array.from({ length: Math.min(widest, mostColumns) }, (_, i) => (rows.length && rows.every(row => /^[-+]?[\d.,]*\s?%?$/.test(row[i] ?? '')) ? 'right' : null));
+  const columns = Array.from({ length: Math.min(widest, mostColumns) }, (_, i) => (rows.length && rows.every(row => /^[-+]?[\d.,'\s]*[%€]?$/.test(row[i] ?? '')) ? 'right' : null));
   /** @param {string[]} row @param {'th' | 'td'} tag */
   const line = (row, tag) => h('tr', {}, ...columns.map((align, i) => h(tag, { class: align }, row[i] ?? '')));
   const limits = [data.length > mostRows + 1 && `${mostRows.toLocaleString()} rows`, widest > mostColumns && `${mostColumns} columns`].filter(Boolean);
   return h('div', { class: 'table', tabindex: '0', role: 'region', 'aria-label': 'Content' },
+    misquoted && h('p', { class: 'notice' }, 'A quotation mark is out of place, so cells may have run together. Source shows the text.'),
     h('table', {}, h('thead', {}, line(head, 'th')), h('tbody', {}, ...rows.map(row => line(row, 'td')))),
     limits.length > 0 && h('p', { class: 'notice' }, `Only the first ${limits.join(' and ')} are shown.`));
 }

@@ -4,10 +4,11 @@ import * as api from './api.js';
 import { explain } from './errors.js';
 import { iconButton } from './icons.js';
 import * as resumable from './resumable.js';
-import { join } from './state.js';
+import { addressOf, join } from './state.js';
 
 const atOnce = 3;
 const mostDone = 20; // rows of finished uploads
+const mostReplaced = 1000; // rows of those that replaced a file
 const rateWindow = 5000; // in milliseconds
 
 const active = new Set();
@@ -36,7 +37,7 @@ function summarize() {
   overall.value = sent / Math.max(1, batch.bytes);
   summary.textContent = busy
     ? facts(`${batch.done.toLocaleString()} of ${count(batch.files, 'file')}`, `${size(sent)} of ${size(batch.bytes)}`, rate > 0 && `${size(rate)}/s`, rate > 0 && `${left} left`)
-    : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.done < batch.files && `${(batch.files - batch.done).toLocaleString()} not`);
+    : facts(`${count(batch.done, 'file')} uploaded`, size(sent), batch.replaced > 0 && `${count(batch.replaced, 'file')} replaced`, batch.done < batch.files && `${(batch.files - batch.done).toLocaleString()} not`);
 }
 
 function row(one, ...buttons) {
@@ -57,7 +58,7 @@ function clear(one) {
 export function add(files) {
   if (!files.length) return;
   if (!active.size) {
-    batch = { files: 0, done: 0, bytes: 0, doneBytes: 0, moved: 0, samples: [] };
+    batch = { files: 0, done: 0, replaced: 0, bytes: 0, doneBytes: 0, moved: 0, samples: [] };
     const clock = setInterval(() => (active.size ? summarize() : clearInterval(clock)), 250);
   }
   for (const { path, file, id } of files) {
@@ -92,6 +93,15 @@ function next() {
   summarize();
 }
 
+// tellReplaced says that an upload replaced a file. Its row outlasts those of new files.
+function tellReplaced(one) {
+  batch.replaced++;
+  one.row.classList.add('replaced');
+  const versions = h('a', { href: addressOf(one.path, 0), 'aria-label': `The versions of ${one.path}` }, 'its versions');
+  put(one.detail, 'It replaced a file: the one before is among ', versions);
+  rows.querySelectorAll('.replaced')[mostReplaced]?.remove();
+}
+
 async function run(one) {
   row(one, h('button', { 'aria-label': `Cancel ${one.path}`, onclick: () => one.cancel() }, 'Cancel'));
   const tell = done => {
@@ -111,8 +121,9 @@ async function run(one) {
     one.note.textContent = `✓ ${one.path}`;
     one.row.classList.add('done');
     one.buttons.replaceChildren();
-    one.detail.textContent = replaced ? 'It replaced a file: the one before is among its versions' : size(one.file.size);
-    rows.querySelectorAll('.done')[mostDone]?.remove();
+    if (replaced) tellReplaced(one);
+    else one.detail.textContent = size(one.file.size);
+    rows.querySelectorAll('.done:not(.replaced)')[mostDone]?.remove();
   } catch (error) {
     batch.bytes -= one.file.size;
     one.detail.textContent = explain(error);
