@@ -6,6 +6,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // PurgeReport says what a purge did, or would do.
@@ -52,7 +53,8 @@ func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptio
 			return nil, withOp(op, invalid("patterns: %v", err))
 		}
 	}
-	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: rules.Match})
+	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
+	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches})
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/engine"
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -91,9 +92,12 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 	if n := max(len(o.Sources), len(o.Destinations)); n > maxRunPaths {
 		return ctx, nil, false, invalid("a run has at most %d sources and destinations, not %d", maxRunPaths, n)
 	}
-	mark := tree.RunMark{Command: o.Command, Sources: o.Sources, Host: o.Host, Stepwise: o.Stepwise}
+	mark := tree.RunMark{Command: o.Command, Host: o.Host, Stepwise: o.Stepwise}
 	if mark.Host == "" {
 		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
+	}
+	for _, source := range o.Sources {
+		mark.Sources = append(mark.Sources, localname.Stored(source))
 	}
 	for _, path := range o.Destinations {
 		path, err := runPath("Destinations", path)

@@ -16,8 +16,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 func newGetCommand(e *env) *cobra.Command {

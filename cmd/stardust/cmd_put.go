@@ -15,8 +15,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // putting holds the flags of put.
@@ -217,7 +217,7 @@ func (p *putting) putSymlink(e *env, s *open.Session, d destination, local strin
 		return err
 	}
 	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve))
-	return p.name(e, s, d, info.Name(), published, &known)
+	return p.name(e, s, d, localname.Escape(info.Name()), published, &known)
 }
 
 // knownOf returns the file system metadata of a regular file. The error says which

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 func newShareCommand(e *env) *cobra.Command {
@@ -54,7 +55,7 @@ share --revoke ACCOUNTS LINK revokes one, by its ID or address; without LINK, al
 		case life <= 0 || link.At < 0:
 			return ui.Usagef("--expires and --at cannot be negative")
 		}
-		link.Root, link.Expires = strings.Trim(args[1], "/"), e.Now().Add(life).UTC().Truncate(time.Second)
+		link.Root, link.Expires = localname.Stored(strings.Trim(args[1], "/")), e.Now().Add(life).UTC().Truncate(time.Second)
 		link.Made = e.Now()
 		text, err := people.AddLink(&link)
 		if err != nil {

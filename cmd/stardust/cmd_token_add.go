@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 func newTokenAddCommand(e *env) *cobra.Command {
@@ -17,7 +18,7 @@ func newTokenAddCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			secret, err := people.AddToken(accounts.Token{Name: args[1], Write: !f.readOnly, Root: f.root}, s3)
+			secret, err := people.AddToken(accounts.Token{Name: args[1], Write: !f.readOnly, Root: localname.Stored(f.root)}, s3)
 			if err != nil {
 				return err
 			}

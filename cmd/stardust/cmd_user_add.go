@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 func newUserAddCommand(e *env) *cobra.Command {
@@ -39,7 +40,7 @@ and --root / lift them.`,
 					if cmd.Flags().Changed("read-only") {
 						u.Write = !f.readOnly
 					}
-					u.Root = cmp.Or(f.root, u.Root)
+					u.Root = cmp.Or(localname.Stored(f.root), u.Root)
 				})
 				if err == nil {
 					e.Notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), ui.Quote(absolute(user.Root)))

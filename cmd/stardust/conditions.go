@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
@@ -47,7 +48,7 @@ func (c *conditions) addFlags(cmd *cobra.Command) {
 
 // check refuses conditions that make no sense.
 func (c *conditions) check() error {
-	c.lower = strings.ToLower(c.iname)
+	c.lower = lowerName(c.iname)
 	for _, pattern := range []string{c.name, c.path, c.iname} {
 		if !doublestar.ValidatePattern(pattern) {
 			return ui.Usagef("%q is not a pattern", pattern)
@@ -99,7 +100,7 @@ func (c *conditions) match(path string, r *stardust.Record) bool {
 	if c.digest != "" && (isDirectory(*r) || !strings.HasPrefix(r.Digest.String(), c.digest)) {
 		return false
 	}
-	return matches(c.name, r.Name) && matches(c.lower, strings.ToLower(r.Name)) && c.matchPath(path)
+	return matches(c.name, r.Name) && (c.lower == "" || matches(c.lower, lowerName(r.Name))) && c.matchPath(path)
 }
 
 // matchPath reports whether a path matches --path, which may begin at the root or, without a
@@ -121,12 +122,17 @@ func (c *conditions) accept(tree stardust.Tree, path string, r *stardust.Record)
 	return known.Symlink, err
 }
 
-// matches reports whether a text matches a pattern that was found valid; the
-// empty one matches everything.
-func matches(pattern, text string) bool {
-	if pattern == "" {
+// matches reports whether a stored name or path matches a pattern that was found valid; the
+// empty one matches everything. A name that is not UTF-8 matches as it is on disk, or as it is listed.
+func matches(pattern, stored string) bool {
+	if pattern == "" || doublestar.MatchUnvalidated(pattern, stored) {
 		return true
 	}
-	ok, err := doublestar.Match(pattern, text)
-	return ok && err == nil
+	local := localname.Unescape(stored)
+	return local != stored && doublestar.MatchUnvalidated(localname.Letters(pattern), localname.Letters(local))
+}
+
+// lowerName returns a name or pattern in lower case, with the bytes that are not UTF-8 kept apart.
+func lowerName(name string) string {
+	return strings.ToLower(localname.Letters(localname.Unescape(name)))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // importSource is a local directory, and where an import puts it.

@@ -5,18 +5,20 @@ import (
 	"fmt"
 	"path"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/transfer/localname"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // cleanPath returns a path of the tree without leading, trailing and doubled
 // slashes; the root's is empty. Since no name can be "." or "..", these mean
-// what they do in a shell, but never lead out of the root.
-func cleanPath(p string) string { return strings.TrimPrefix(path.Clean("/"+p), "/") }
+// what they do in a shell, but never lead out of the root. A name that is not UTF-8
+// becomes the one that an import stores. Every typed path goes through here.
+func cleanPath(p string) string {
+	return localname.Stored(strings.TrimPrefix(path.Clean("/"+p), "/"))
+}
 
 // absolute returns a path of the tree as people and JSON see it: "/a/b".
 func absolute(p string) string { return "/" + p }
@@ -39,9 +41,6 @@ func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirecto
 
 // resolvePath returns the record at a path. If only earlier revisions have one, the error says which.
 func resolvePath(s *open.Session, p string) (stardust.Record, error) {
-	if !utf8.ValidString(p) { // as it was on disk
-		p = localname.Escape(p)
-	}
 	r, err := s.Tree.Resolve(p)
 	if !isMissing(err) {
 		return r, err

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 var (
@@ -26,15 +27,16 @@ var (
 	_ fs.NodeSetattrer = (*directory)(nil)
 )
 
-// mayMake refuses a name for a new node.
-func (d *directory) mayMake(name string) syscall.Errno {
-	switch {
-	case !d.view.writable:
-		return syscall.EROFS
-	case d.view.waiting(d.entity, name) != nil:
-		return syscall.EEXIST
+// newName returns the stored name of a new node, or refuses it.
+func (d *directory) newName(local string) (string, syscall.Errno) {
+	if !d.view.writable {
+		return "", syscall.EROFS
 	}
-	return checkName(name)
+	name, errno := storedName(local)
+	if errno == 0 && d.view.waiting(d.entity, name) != nil {
+		errno = syscall.EEXIST
+	}
+	return name, errno
 }
 
 // make makes a node that is whole from the start.
@@ -62,8 +64,9 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 
 // createFile makes an empty file and opens it. The kernel serializes creates within a
 // directory.
-func (d *directory) createFile(name string, mode uint32) (*file, syscall.Errno) {
-	if errno := d.mayMake(name); errno != 0 {
+func (d *directory) createFile(local string, mode uint32) (*file, syscall.Errno) {
+	name, errno := d.newName(local)
+	if errno != 0 {
 		return nil, errno
 	}
 	if _, err := d.view.tree.Lookup(d.entity, name); err == nil {
@@ -96,8 +99,9 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 }
 
 // Mkdir implements fs.NodeMkdirer.
-func (d *directory) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	if errno := d.mayMake(name); errno != 0 {
+func (d *directory) Mkdir(ctx context.Context, local string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	name, errno := d.newName(local)
+	if errno != 0 {
 		return nil, errno
 	}
 	m := meta{directory: true, mode: mode & 0o7777, mtime: d.view.now()}
@@ -109,8 +113,9 @@ func (d *directory) Mkdir(ctx context.Context, name string, mode uint32, out *fu
 }
 
 // Symlink implements fs.NodeSymlinker.
-func (d *directory) Symlink(ctx context.Context, target, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	if errno := d.mayMake(name); errno != 0 {
+func (d *directory) Symlink(ctx context.Context, target, local string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	name, errno := d.newName(local)
+	if errno != 0 {
 		return nil, errno
 	}
 	if target == "" || len(target) > maxTarget {
@@ -144,9 +149,13 @@ func (d *directory) Rmdir(_ context.Context, name string) syscall.Errno {
 	return d.remove(name, true)
 }
 
-func (d *directory) remove(name string, isDirectory bool) syscall.Errno {
+func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 	if !d.view.writable {
 		return syscall.EROFS
+	}
+	name, errno := storedName(local)
+	if errno != 0 {
+		return errno
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {
 		if isDirectory {
@@ -200,7 +209,7 @@ func (d *directory) unlinking(record *stardust.Record) (undo func()) {
 	if f := d.view.openFile(record.Entity); f != nil {
 		f.stat()
 	}
-	if child := d.GetChild(record.Name); child != nil {
+	if child := d.GetChild(localname.Unescape(record.Name)); child != nil {
 		if r, ok := child.Operations().(*regular); ok && r.who.entity.Load() == record.Entity {
 			r.who.unlinked.Store(true)
 			return func() { r.who.unlinked.Store(false) }
@@ -225,7 +234,7 @@ func (v *view) forget(entity int64) {
 }
 
 // Rename implements fs.NodeRenamer.
-func (d *directory) Rename(ctx context.Context, name string, newParent fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
+func (d *directory) Rename(ctx context.Context, local string, newParent fs.InodeEmbedder, newLocal string, flags uint32) syscall.Errno {
 	to, ok := newParent.(*directory)
 	if !ok || !d.view.writable || !to.view.writable {
 		return syscall.EROFS
@@ -233,7 +242,12 @@ func (d *directory) Rename(ctx context.Context, name string, newParent fs.InodeE
 	if flags&^unix.RENAME_NOREPLACE != 0 {
 		return syscall.EINVAL // exchanging two takes more than one commit
 	}
-	if errno := checkName(newName); errno != 0 {
+	name, errno := storedName(local)
+	if errno != 0 {
+		return errno
+	}
+	newName, errno := storedName(newLocal)
+	if errno != 0 {
 		return errno
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {

@@ -25,10 +25,9 @@ var (
 )
 
 // Lookup implements fs.NodeLookuper.
-func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	if errno := checkName(name); errno == syscall.EILSEQ {
-		return nil, syscall.ENOENT // the tree has no such names
-	} else if errno != 0 {
+func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	name, errno := storedName(local)
+	if errno != 0 {
 		return nil, errno
 	}
 	if f := d.view.waiting(d.entity, name); f != nil {

@@ -50,7 +50,6 @@ func TestEveryCallGetsItsErrno(t *testing.T) {
 		{"open of a loop", open("loop", syscall.O_RDONLY), syscall.ELOOP},
 		{"open of a name of 256 bytes", open(long, syscall.O_CREAT|syscall.O_WRONLY), syscall.ENAMETOOLONG},
 		{"open of a name of 255 bytes", open(long[1:], syscall.O_CREAT|syscall.O_WRONLY), nil},
-		{"open of a name that is no UTF-8", open("\xc3", syscall.O_CREAT|syscall.O_WRONLY), syscall.EILSEQ},
 		{"look-up of it", syscall.Access(at("\xc3"), 0), syscall.ENOENT},
 		{"a file without a name", open("d", unix.O_TMPFILE|syscall.O_RDWR), syscall.EOPNOTSUPP},
 		{"append and empty", open("a", syscall.O_WRONLY|syscall.O_APPEND), nil},

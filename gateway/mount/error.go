@@ -5,9 +5,9 @@ package mount
 import (
 	"errors"
 	"syscall"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // errnoOf maps a database error to an errno.
@@ -64,13 +64,11 @@ func codeErrno(code string) syscall.Errno {
 // ones; listings leave them out, since the kernel refuses a listing with one.
 const maxName = 255
 
-// checkName says why the tree can't hold a name that the kernel lets through.
-func checkName(name string) syscall.Errno {
-	switch {
-	case len(name) > maxName:
-		return syscall.ENAMETOOLONG
-	case !utf8.ValidString(name):
-		return syscall.EILSEQ
+// storedName returns the tree's name for one that the kernel passes, which may be any bytes.
+// Every call of the kernel converts its names here first.
+func storedName(local string) (string, syscall.Errno) {
+	if len(local) > maxName {
+		return "", syscall.ENAMETOOLONG
 	}
-	return 0
+	return localname.Escape(local), 0
 }

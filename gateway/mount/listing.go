@@ -13,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // listing reads a directory, one page of the tree after another. An offset is
@@ -61,11 +62,11 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		l.waiting = l.waiting[1:]
 		l.at++
 		l.last = nil
-		return &fuse.DirEntry{Name: f.name, Mode: syscall.S_IFREG, Ino: number(f.who.number, 0), Off: l.at}, 0
+		return &fuse.DirEntry{Name: localname.Unescape(f.name), Mode: syscall.S_IFREG, Ino: number(f.who.number, 0), Off: l.at}, 0
 	}
 	record, err, ok := l.next()
-	for ok && err == nil && (len(record.Name) > maxName || l.made[record.Name]) {
-		if len(record.Name) > maxName {
+	for ok && err == nil && (tooLong(record.Name) || l.made[record.Name]) {
+		if tooLong(record.Name) {
 			l.view.log.Warn("name too long for the mount", "entity", record.Entity, "directory", l.directory.entity)
 		}
 		record, err, ok = l.next()
@@ -84,8 +85,11 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		mode = syscall.S_IFLNK
 	}
 	l.last = &record
-	return &fuse.DirEntry{Name: record.Name, Mode: mode, Ino: number(l.view.numberOf(record.Entity), l.view.revision), Off: l.at}, 0
+	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: number(l.view.numberOf(record.Entity), l.view.revision), Off: l.at}, 0
 }
+
+// tooLong reports whether the kernel would refuse a listing with a stored name.
+func tooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
 
 func (l *listing) begin() {
 	l.began, l.changes = l.view.now(), l.view.changes.Load()
@@ -109,7 +113,7 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	if l.at > maxDescribed {
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	}
-	if l.last == nil || l.last.Name != name || l.old() || l.view.openFile(l.last.Entity) != nil {
+	if l.last == nil || localname.Unescape(l.last.Name) != name || l.old() || l.view.openFile(l.last.Entity) != nil {
 		return l.directory.Lookup(ctx, name, out)
 	}
 	m := l.view.metaWith(&l.last.Record, &l.last.File)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 func TestWhatTheDatabaseHasIsRead(t *testing.T) {
@@ -155,13 +156,8 @@ func TestAMovedDatabaseLosesNothingOnceItIsBack(t *testing.T) {
 func TestOddNamesGetTheRightErrors(t *testing.T) {
 	f := mounted(t, nil)
 	long := strings.Repeat("n", maxName+1)
-	for _, c := range []struct {
-		name string
-		want error
-	}{{long, syscall.ENAMETOOLONG}, {"\xff\xfe", syscall.EILSEQ}} {
-		if err := syscall.Mkdir(f.path(c.name), 0o755); err != c.want {
-			t.Errorf("mkdir %.10q: %v, want %v", c.name, err, c.want)
-		}
+	if err := syscall.Mkdir(f.path(long), 0o755); err != syscall.ENAMETOOLONG {
+		t.Errorf("mkdir of a long name: %v", err)
 	}
 	f.sh("mkdir -- 'a b' '*' '-x' ' ' '\\' 'ä' ./--; touch './ /x'; ls -A | wc -l; rmdir ./--")
 	for script, want := range map[string]string{
@@ -171,6 +167,21 @@ func TestOddNamesGetTheRightErrors(t *testing.T) {
 		if got := f.sh("(" + script + ") 2>&1 || true"); !strings.Contains(got, want) && !strings.Contains(got, "not found") {
 			t.Errorf("%s: got %q, want %q", script, got, want)
 		}
+	}
+}
+
+func TestNamesThatAreNotUTF8AreShownAsOnDisk(t *testing.T) {
+	f := mounted(t, nil)
+	long := strings.Repeat("\xe0", maxName)
+	if _, err := f.db.Tree().Put(localname.Escape(long), strings.NewReader("imported"), nil); err != nil {
+		t.Fatal(err)
+	}
+	f.sh("mkdir d\xff gone\xff; cat " + long + " >d\xff/a\xfe; ln -s a l\xfd; mv d\xff/a\xfe b\xfe; rmdir gone\xff; rm " + long)
+	if got := f.sh("LC_ALL=C ls -A | cat"); strings.Join(strings.Fields(got), " ") != "b\xfe d\xff l\xfd" {
+		t.Errorf("the mount lists %q", got)
+	}
+	if got := f.content(localname.Escape("b\xfe")); got != "imported" {
+		t.Errorf("the database has %q", got)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // Other processes and machines write the database, too. The kernel has one size and one set of
@@ -135,7 +136,11 @@ func (f *file) update(digest *stardust.Digest) error {
 // directory is gone, and returns errConflict. Its later writes go there. The caller holds f.mu.
 func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) error {
 	suffix := ".conflict-" + strings.ToLower(rand.Text()[:8])
-	name = strings.ToValidUTF8(name[:min(len(name), maxName-len(suffix))], "") + suffix
+	local := localname.Unescape(name)
+	if room := maxName - len(suffix); len(local) > room {
+		local = strings.ToValidUTF8(local[:room], "")
+	}
+	name = localname.Escape(local + suffix)
 	node := stardust.NewNode{Name: name, Parent: parent, Digest: digest, File: f.meta.kept()}
 	made, err := f.view.tree.Create(node)
 	if errors.Is(err, stardust.StatusNotFound) {

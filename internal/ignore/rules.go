@@ -8,10 +8,13 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // Rules say what an import leaves alone, by patterns in the form of gitignore.
-// The last one that matches decides. A nil *Rules matches nothing.
+// The last one that matches decides. Paths have local names, and patterns may have local or
+// stored ones; see package localname. A nil *Rules matches nothing.
 type Rules struct {
 	rules []rule
 	text  strings.Builder
@@ -45,7 +48,7 @@ func (r *Rules) Add(line string) error {
 	if line == "" {
 		return nil // "/" matches nothing
 	}
-	line, ok := translateBrackets(line)
+	line, ok := translateBrackets(localname.Letters(localname.Unescape(line)))
 	add.pattern = translate(line)
 	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
@@ -123,6 +126,7 @@ func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
+	path = localname.Letters(path)
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	for i := range slices.Backward(r.rules) {
 		rule := &r.rules[i]

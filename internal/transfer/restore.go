@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // restorer restores stored file metadata other than the time.
@@ -115,7 +116,10 @@ func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *
 		return Failed, err
 	}
 	defer func() { _ = file.Close() }() // nothing was written through it
-	has, _ := readXattrs(file, func(name string) bool { _, stored := kept.Xattrs[name]; return stored })
+	has, _ := readXattrs(file, func(name string) bool {
+		_, stored := kept.Xattrs[localname.Escape(name)]
+		return stored
+	})
 	switch {
 	case owned && maps.EqualFunc(has, kept.Xattrs, bytes.Equal):
 		return Unchanged, nil

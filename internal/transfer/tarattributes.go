@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // paxXattr begins the names of the records that hold extended attributes.
@@ -86,10 +86,7 @@ func tarXattrs(h *tar.Header, want func(string) bool) (map[string][]byte, error)
 		if size += len(name) + len(value); size > maxXattrs {
 			return nil, fmt.Errorf("its extended attributes are not kept: they have more than %d bytes", maxXattrs)
 		}
-		if !utf8.ValidString(name) {
-			return nil, fmt.Errorf("its extended attributes are not kept: the name %q is not UTF-8", name)
-		}
-		found[name] = []byte(value)
+		found[localname.Escape(name)] = []byte(value)
 	}
 	return found, nil
 }
@@ -115,6 +112,6 @@ func tarDescribe(h *tar.Header, kept *attributes.File) {
 		if h.PAXRecords == nil {
 			h.PAXRecords = make(map[string]string)
 		}
-		h.PAXRecords[paxXattr+escapeXattr(name)] = string(value)
+		h.PAXRecords[paxXattr+escapeXattr(localname.Unescape(name))] = string(value)
 	}
 }

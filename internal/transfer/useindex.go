@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
-	"github.com/stardustdb/stardust/internal/transfer/localname"
 )
 
 // openIndex opens the index of an earlier import, unless it is of another state,

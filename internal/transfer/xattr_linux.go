@@ -7,11 +7,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // readXattrs returns the extended attributes of an open file that are wanted. The error
@@ -34,10 +34,6 @@ func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 		if name == "" || !want(name) {
 			continue
 		}
-		if !utf8.ValidString(name) {
-			errs = append(errs, fmt.Errorf("its extended attribute %q is not kept: its name is not UTF-8", name))
-			continue
-		}
 		value, err := readAll(func(to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), name, to) })
 		if errors.Is(err, unix.ENODATA) {
 			continue // gone meanwhile
@@ -50,7 +46,7 @@ func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 			continue
 		}
 		size += len(name) + len(value)
-		found[name] = value
+		found[localname.Escape(name)] = value
 	}
 	return found, errors.Join(errs...)
 }
@@ -90,7 +86,7 @@ func setXattrs(file *os.File, xattrs map[string][]byte) error {
 			errs = append(errs, fmt.Errorf("its extended attribute %q: invalid name", name))
 			continue
 		}
-		if err := unix.Fsetxattr(int(file.Fd()), name, xattrs[name], 0); err != nil {
+		if err := unix.Fsetxattr(int(file.Fd()), localname.Unescape(name), xattrs[name], 0); err != nil {
 			errs = append(errs, fmt.Errorf("its extended attribute %q: %w", name, err))
 		}
 	}

@@ -42,6 +42,41 @@ func Unescape(path string) string {
 	})
 }
 
+// Stored returns the tree's path for one that a person typed, who may have copied each name from
+// the disk or from a listing of the tree. Unlike [Escape], it leaves every name in UTF-8 as it is.
+func Stored(typed string) string {
+	if utf8.ValidString(typed) {
+		return typed
+	}
+	return eachName(typed, func(name string) string {
+		if utf8.ValidString(name) {
+			return name
+		}
+		return encode(name)
+	})
+}
+
+// firstByteLetter begins the last block of Unicode's private use area.
+const firstByteLetter = 0x10fe00
+
+// Letters returns a local path or pattern with a letter of its own for each byte that is not UTF-8.
+// Matchers of patterns need that: to them, all such bytes are the same letter.
+func Letters(local string) string {
+	if utf8.ValidString(local) {
+		return local
+	}
+	var b strings.Builder
+	for local != "" {
+		r, size := utf8.DecodeRuneInString(local)
+		if r == utf8.RuneError && size == 1 {
+			r = firstByteLetter + rune(local[0])
+		}
+		b.WriteRune(r)
+		local = local[size:]
+	}
+	return b.String()
+}
+
 func eachName(path string, convert func(string) string) string {
 	names := strings.Split(path, "/")
 	for i := range names {
