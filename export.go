@@ -27,7 +27,7 @@ type ExportOptions struct {
 	// Replace overwrites files that have other content.
 	Replace bool
 	// ReplaceMetadata gives files and directories that exist their stored permissions and
-	// times. A file with other content still needs Replace.
+	// times, and the owners and extended attributes that Preserve selects. A file with other content still needs Replace.
 	ReplaceMetadata bool
 	// Change, if not nil, is called for every change, one call at a time.
 	Change func(TransferChange)
@@ -54,6 +54,9 @@ type ExportOptions struct {
 	// Preserve selects additional metadata to restore. It applies to files that the
 	// export writes and, with Replace, to files whose content is already up to date.
 	Preserve Preserve
+	// NumericOwners restores owners by their recorded numbers, and not by what their names
+	// mean on this system, which may be a rescue system.
+	NumericOwners bool
 }
 
 // Export copies a file or directory of the tree, with everything beneath it, to a
@@ -66,6 +69,9 @@ type ExportOptions struct {
 // then keep their permissions, as do directories that exist, unless ReplaceMetadata is
 // set. Symbolic links become links again. A link in the way of a file is removed with Replace; one in the way of a
 // directory, or that leads to a directory outside, only with Delete.
+//
+// Where the disk takes two names for one, as by ignoring case, the later one is reported
+// and not written.
 //
 // Nothing is ever written outside the directory, whatever names and symbolic links
 // there are. Entries that the target can't hold, and payloads that are damaged, are
@@ -97,7 +103,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
 			Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
 			Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: o.KeyFiles,
-			Preserve: transfer.Preserve(o.Preserve),
+			Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners,
 		})
 		report.Revision = pinned.at
 	}

@@ -67,6 +67,9 @@ type ImportOptions struct {
 	// Preserve selects additional file metadata to store. Metadata that is not selected
 	// stays unchanged in the tree, with the exceptions in docs/attributes.md.
 	Preserve Preserve
+	// OptionalXattrs reports extended attributes that cannot be read or kept as skipped, so that
+	// they are no failure.
+	OptionalXattrs bool
 
 	// Message, if not empty, describes the import's last revision: a commit of its
 	// own, which is made even if nothing changed.
@@ -95,8 +98,9 @@ type ImportOptions struct {
 // TransferReport.Problems, and the import goes on; so are special files, leftovers of
 // an interrupted export, and the database itself, under any name. Symbolic links are
 // never followed: where the file system can read them (fs.ReadLinkFS) they are kept as
-// docs/attributes.md says, otherwise skipped and reported. A file that changes while it
-// is read is read again, up to three times; if it changed each time, it is stored as it
+// docs/attributes.md says, otherwise skipped and reported. A file that only grows while it
+// is read is stored as it was when it was opened. One that changes otherwise
+// is read again, up to three times; if it changed each time, it is stored as it
 // was last read and also counts as failed. One that is removed meanwhile is skipped. Names
 // that are not UTF-8 are escaped as docs/attributes.md says, and exports restore them.
 //
@@ -133,7 +137,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 		Options: common,
 		Delete:  o.Delete, Exclude: rules, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
 		Index: index, IndexDir: o.IndexDir, IndexCipher: cipher, Source: o.Source, ReadAll: o.ReadAll, Now: v.db.options.Now,
-		Message: o.Message, Only: o.Only, Preserve: transfer.Preserve(o.Preserve),
+		Message: o.Message, Only: o.Only, Preserve: transfer.Preserve(o.Preserve), OptionalXattrs: o.OptionalXattrs,
 	})
 	return newTransferReport(report), withOp(opImport, end(err))
 }

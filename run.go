@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -19,10 +20,11 @@ import (
 type RunOptions struct {
 	// Command says what the run is, such as "import".
 	Command string
-	// Sources say where its files come from, for people.
+	// Sources say where its files come from, for people. The first 64 are recorded.
 	Sources []string
 	// Destinations are the directories in the tree that it brings up to date. The runs with the
 	// same Host and destination are a [Series]. A run without any counts as a single commit does.
+	// Of more than 64, the deepest are replaced by the directories above them until 64 or fewer are left.
 	Destinations []string
 	// Host names the machine; empty means its host name.
 	Host string
@@ -55,7 +57,7 @@ type Run struct {
 	Stepwise bool `json:"stepwise,omitempty"`
 }
 
-// maxRunPaths bounds a run's sources and its destinations: each of its commits repeats them.
+// maxRunPaths bounds the sources and the destinations that a run records: each of its commits repeats them.
 const maxRunPaths = 64
 
 // Run calls fn, and makes one run of the commits that it makes with the context that it is
@@ -64,7 +66,7 @@ const maxRunPaths = 64
 // runs, and keeps only their last revisions. Imports make a run by themselves. Within another
 // run, Run only calls fn.
 //
-// It returns fn's error; StatusInvalidArgument for more than 64 sources or destinations; and
+// It returns fn's error; StatusInvalidArgument for a destination that is no path; and
 // the errors of a commit. It is safe for concurrent use.
 func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Context) error) error {
 	const op = "run"
@@ -89,14 +91,11 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 	if run := db.engine.Queue.RunOf(ctx); run != nil {
 		return ctx, run, false, nil
 	}
-	if n := max(len(o.Sources), len(o.Destinations)); n > maxRunPaths {
-		return ctx, nil, false, invalid("a run has at most %d sources and destinations, not %d", maxRunPaths, n)
-	}
 	mark := tree.RunMark{Command: o.Command, Host: o.Host, Stepwise: o.Stepwise}
 	if mark.Host == "" {
 		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
 	}
-	for _, source := range o.Sources {
+	for _, source := range o.Sources[:min(len(o.Sources), maxRunPaths)] {
 		mark.Sources = append(mark.Sources, localname.Stored(source))
 	}
 	for _, path := range o.Destinations {
@@ -106,9 +105,30 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 		}
 		mark.Destinations = append(mark.Destinations, path)
 	}
-	mark.Destinations = slices.Compact(slices.Sorted(slices.Values(mark.Destinations)))
+	mark.Destinations = fewDestinations(mark.Destinations)
 	ctx, run = db.engine.Queue.NewRun(ctx, mark, o.Time)
 	return ctx, run, true, nil
+}
+
+// fewDestinations sorts paths and removes repeated ones. While there are too many, it replaces
+// the deepest by their directories, so that /etc and a thousand homes become /etc and /home.
+func fewDestinations(paths []string) []string {
+	for {
+		slices.Sort(paths)
+		paths = slices.Compact(paths)
+		if len(paths) <= maxRunPaths {
+			return paths
+		}
+		deepest := 0
+		for _, p := range paths {
+			deepest = max(deepest, strings.Count(p, "/"))
+		}
+		for i, p := range paths {
+			if strings.Count(p, "/") == deepest {
+				paths[i] = path.Dir(p)
+			}
+		}
+	}
 }
 
 // runPath returns the path of an option in the one form that runs and policies record.
@@ -183,4 +203,26 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 	})
 	slices.SortFunc(runs, func(a, b FinishedRun) int { return cmp.Compare(a.Revision, b.Revision) })
 	return slices.CompactFunc(runs, func(a, b FinishedRun) bool { return a.Revision == b.Revision }), withOp("runs", err)
+}
+
+// UnfinishedRun is a run that was cut short, or is still under way.
+type UnfinishedRun struct {
+	// Destination is the directory that may lack files, or hold a mix of old and new ones.
+	Destination string
+	// LastFinished is the last revision before it that finished a run into Destination and can
+	// still be read. It is zero if there is none.
+	LastFinished int64
+}
+
+// UnfinishedRuns returns the directories whose last run had not finished at a revision, in the
+// order of their paths. It returns the errors of [DB.AsOf].
+func (db *DB) UnfinishedRuns(revision int64) (runs []UnfinishedRun, err error) {
+	err = db.view(context.Background(), revision, true, func(v *catalog.View) error {
+		found, err := tree.UnfinishedRuns(v, revision)
+		for _, run := range found {
+			runs = append(runs, UnfinishedRun(run))
+		}
+		return err
+	})
+	return runs, withOp("runs", err)
 }

@@ -39,11 +39,26 @@ type TransferReport struct {
 	// read.
 	Revision int64
 	// OtherMetadata counts the files and directories that an export left with other
-	// permissions or times than the stored ones; see [ExportOptions.ReplaceMetadata].
+	// permissions, owners or times than the stored ones; see [ExportOptions.ReplaceMetadata].
 	OtherMetadata int64
+	// Excluded counts what patterns, SkipCaches and OneFileSystem left out. A directory counts once.
+	Excluded int64
+	// Omitted counts what an export wrote without metadata that is recorded.
+	Omitted Omitted
+	// Ownerless counts the files that an export was to give their owners, and that have none recorded.
+	Ownerless int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
+}
+
+// Omitted counts the files and directories that an export wrote without recorded metadata,
+// because its [Preserve] did not select that.
+type Omitted struct {
+	Owners     int64 `json:"owners,omitempty"`     // recorded for another user or group than the process's
+	Xattrs     int64 `json:"xattrs,omitempty"`     // with extended attributes of users
+	HardLinks  int64 `json:"hardLinks,omitempty"`  // names that became files of their own
+	Privileges int64 `json:"privileges,omitempty"` // with special bits, an access list, or other extended attributes of the system
 }
 
 // TransferAction is what an import or export did to a file or directory.
@@ -138,7 +153,7 @@ func newTransferReport(r *transfer.Report) *TransferReport {
 		Progress: Progress(r.Progress),
 		Created:  r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
-		OtherMetadata: r.OtherMetadata,
+		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: Omitted(r.Omitted), Ownerless: r.Ownerless,
 	}
 	for _, p := range r.Problems {
 		report.Problems = append(report.Problems, newProblem(p))

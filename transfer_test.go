@@ -1,7 +1,6 @@
 package stardust_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -98,6 +97,7 @@ func TestFailuresComeBeforeSkips(t *testing.T) {
 type growing struct {
 	dir   string
 	times *int
+	log   bool
 }
 
 func (g growing) Open(name string) (fs.File, error) {
@@ -114,18 +114,22 @@ type growingFile struct {
 	name string
 }
 
+// Read adds a line when it is at the end. If the file is no log, it also changes the first letter.
 func (f *growingFile) Read(p []byte) (int, error) {
 	n, err := f.File.Read(p)
 	if n > 0 || *f.g.times == 0 {
 		return n, err
 	}
 	*f.g.times--
-	log, failed := os.OpenFile(filepath.Join(f.g.dir, f.name), os.O_WRONLY|os.O_APPEND, 0)
-	if failed == nil {
-		_, failed = log.WriteString("line\n")
-		failed = firstOf(failed, log.Close())
+	path := filepath.Join(f.g.dir, f.name)
+	text, failed := os.ReadFile(path)
+	if failed != nil {
+		return n, failed
 	}
-	return n, firstOf(failed, err)
+	if !f.g.log {
+		text[0]++
+	}
+	return n, firstOf(os.WriteFile(path, append(text, "line\n"...), 0o666), err)
 }
 
 func (f *growingFile) ReadDir(n int) ([]fs.DirEntry, error) { return f.File.ReadDir(n) }
@@ -138,23 +142,24 @@ func firstOf(a, b error) error {
 }
 
 // TestAFileThatChangesWhileItIsReadIsReadAgain uses one file that is stable on the
-// second read and one that never is.
+// second read, one that never is, and a log, which is stored as it was when it was opened.
 func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 	for _, test := range []struct {
 		times  int
-		want   int // lines
+		log    bool
+		want   string
 		failed int64
-	}{{1, 2, 0}, {100, 3, 1}} {
+	}{{1, false, "mine\nline\n", 0}, {100, false, "nine\nline\nline\n", 1}, {100, true, "line\n", 0}} {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"log": "line\n"})
 		db := open(t)
-		report, err := db.Tree().Import(t.Context(), growing{dir, &test.times}, 0, nil)
+		report, err := db.Tree().Import(t.Context(), growing{dir, &test.times, test.log}, 0, nil)
 		if err != nil || report.Created != 1 || report.Failed != test.failed {
 			t.Errorf("%+v, %v", report, err)
 		}
 		got, err := fs.ReadFile(db.Tree().FS(), "log")
-		if err != nil || !bytes.Equal(got, []byte(strings.Repeat("line\n", test.want))) {
-			t.Errorf("stored %q, %v; want %d lines", got, err, test.want)
+		if err != nil || string(got) != test.want {
+			t.Errorf("stored %q, %v; want %q", got, err, test.want)
 		}
 	}
 }

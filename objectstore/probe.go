@@ -66,7 +66,7 @@ func ProbeCreate(ctx context.Context, store Store, prefix Path) error {
 	}
 	switch {
 	case errors.Is(failed, ErrUnsupported):
-		return unsupported("the store refuses them (%v)", errs[slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrUnsupported) })])
+		return unsupported("the store refuses them (%w)", errs[slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrUnsupported) })])
 	case failed != nil:
 		return failed
 	case len(winners) > 1:

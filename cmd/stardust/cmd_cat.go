@@ -29,7 +29,7 @@ verified against its digest before it is printed.`,
 			if r.offset < 0 || r.length < -1 {
 				return ui.Usagef("--offset and --length cannot be negative")
 			}
-			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
 				for _, path := range args[1:] {
 					if err := r.print(e, s, path); err != nil {
 						return err

@@ -27,7 +27,8 @@ latest if left out: + created, - removed, > moved, ~ changed content, = changed
 permissions or other attributes. The contents of a moved directory are not listed.
 
 With a local directory instead of both revisions, show what stardust import --delete
-would change. Files unchanged since an import are not read.`,
+would change. Files unchanged since an import are not read. Owners, hard links and
+extended attributes are compared only if --preserve lists them.`,
 		Example: `  stardust diff notes.stardust 12 latest
   stardust diff notes.stardust yesterday latest essays --json
   stardust diff photos.stardust ~/Pictures`,
@@ -36,7 +37,7 @@ would change. Files unchanged since an import are not read.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if info, err := os.Stat(args[1]); len(args) < 4 && err == nil && info.IsDir() {
 				local.delete, local.dryRun, local.json = true, true, asJSON
-				return local.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
+				return local.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
 			}
 			if len(local.patterns.list) > 0 || local.skipCaches || local.oneDevice {
 				return ui.Usagef("--exclude, --include and the other flags of an import apply only to a local directory, not to two revisions")
@@ -127,11 +128,11 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 
 // diffRevisions compares a part of the tree at two revisions.
 func diffRevisions(ctx context.Context, e *env, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
-	old, err := from.View(s.DB, e.Notice)
+	old, err := from.looking(path).View(s.DB, &e.Terminal)
 	if err != nil {
 		return nil, err
 	}
-	now, err := to.View(s.DB, e.Notice)
+	now, err := to.looking(path).View(s.DB, &e.Terminal)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ the parts may add up to more than the total.`,
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
+			return e.Read(ctx, args[0], at.looking(args[1:]...), func(s *open.Session) error {
 				u := usage{summary: summary}
 				if err := u.measure(ctx, s, cleanPath(argument(args, 1))); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 func newExportCommand(e *env) *cobra.Command {
@@ -18,7 +19,7 @@ func newExportCommand(e *env) *cobra.Command {
 	var at revision
 	var options stardust.ExportOptions
 	var keep preserve
-	var exclude patterns
+	exclude := patterns{exports: true}
 	var allowEmpty bool
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
@@ -37,9 +38,11 @@ Permissions, times and holes are restored; what exists already gets them with
 --replace-metadata. Because the database may be untrusted, other metadata is
 restored only if listed in --preserve: owner, xattrs (user extended attributes),
 hardlinks, and privileges (setuid and setgid bits; with xattrs, also the other
-extended attributes). Metadata that cannot be applied is reported.`,
+extended attributes). What was left out, or cannot be applied, is reported.
+To restore a machine, run it as root with --preserve all --numeric-ids.`,
 		Example: `  stardust export photos.stardust /tmp/photos
-  stardust export work.stardust projects/app src --at 118 --replace`,
+  stardust export work.stardust projects/app src --at 118 --replace
+  stardust export host.stardust /mnt/new-disk --preserve all --numeric-ids`,
 		Args:    arguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,12 +53,13 @@ extended attributes). Metadata that cannot be applied is reported.`,
 			if len(args) == 3 {
 				path = cleanPath(args[1])
 			}
-			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) (err error) {
+			return e.Read(cmd.Context(), args[0], at.copying(path), func(s *open.Session) (err error) {
 				exclude.protect = options.Delete || options.DeleteExcluded
-				if options.Exclude, err = exclude.under(&e.Terminal, args[len(args)-1], path, hasBelow(s, path)); err != nil {
+				if options.Exclude, err = exclude.under(&e.Terminal, args[len(args)-1], localname.Unescape(path), hasBelow(s, path)); err != nil {
 					return err
 				}
-				options.Preserve = stardust.Preserve(keep)
+				keep.Owner = keep.Owner || options.NumericOwners
+				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
 				if (options.Delete || options.DeleteExcluded) && !allowEmpty {
 					if err := checkFilled(s, args[0], path, args[len(args)-1], &options); err != nil {
@@ -71,12 +75,13 @@ extended attributes). Metadata that cannot be applied is reported.`,
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
 	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
-	cmd.Flags().BoolVar(&options.ReplaceMetadata, "replace-metadata", false, "give files and directories that exist their stored permissions and times")
+	cmd.Flags().BoolVar(&options.ReplaceMetadata, "replace-metadata", false, "give files and directories that exist their stored permissions and times, and what --preserve lists")
 	allowEmptyFlag(cmd, &allowEmpty, "PATH")
 	exclude.addFlags(cmd)
 	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
 	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change without changing anything")
 	preserveFlag(cmd, &keep, "restore")
+	cmd.Flags().BoolVar(&options.NumericOwners, "numeric-ids", false, "restore owners by number and not by name, as on a rescue system")
 	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
 }
@@ -95,7 +100,11 @@ func checkFilled(s *open.Session, file, path, to string, options *stardust.Expor
 	if err != nil {
 		return err
 	}
-	m := mirroring{from: source, to: os.DirFS(to), exclude: options.Exclude, deleteExcluded: options.DeleteExcluded, oneDevice: true}
+	rules, err := newRules(options.Exclude)
+	if err != nil {
+		return err
+	}
+	m := mirroring{from: source, to: os.DirFS(to), exclude: rules, deleteExcluded: options.DeleteExcluded, oneDevice: true}
 	return m.check(s, file+":"+absolute(path), "a new database")
 }
 
@@ -117,10 +126,23 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	report, err := s.Tree.Export(ctx, r.Entity, to, options)
 	summed()
 	b.Done(report.Bytes)
-	if n := report.OtherMetadata; n > 0 {
-		e.Notice("%s other permissions or times than in the database; --replace-metadata restores them", ui.Plural(n, "path keeps", "paths keep"))
-	}
+	noticeMetadata(e, report, options)
 	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
+}
+
+// noticeMetadata says where the exported files differ from what was recorded.
+func noticeMetadata(e *env, report *stardust.TransferReport, options *stardust.ExportOptions) {
+	if n := report.OtherMetadata; n > 0 {
+		what := "permissions or times"
+		if options.Preserve.Owner {
+			what = "permissions, owners or times"
+		}
+		e.Notice("%s other %s than in the database; --replace-metadata restores them", ui.Plural(n, "path keeps", "paths keep"), what)
+	}
+	(&preserve{Preserve: options.Preserve}).noticeOmitted(e, report.Omitted, "--replace --replace-metadata")
+	if n := report.Ownerless; n > 0 {
+		e.Notice("the database records no owner for %s, so none was restored", ui.Files(n))
+	}
 }
 
 // sum counts the bytes for the bar, if it is shown, while the export goes on.

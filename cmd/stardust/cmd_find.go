@@ -43,7 +43,7 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 				return ui.Usagef("--since latest: nothing is newer than that")
 			}
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
+			return e.Read(ctx, args[0], at.looking(args[1:]...), func(s *open.Session) error {
 				return runFind(ctx, e, s, cleanPath(argument(args, 1)), &c, &l)
 			})
 		},

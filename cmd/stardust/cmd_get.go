@@ -41,7 +41,7 @@ printed.`,
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], &at, func(s *open.Session) (err error) {
+			return e.Read(ctx, args[0], at.looking(args[1]), func(s *open.Session) (err error) {
 				if deleted {
 					if s, err = withDeleted(ctx, e, s, args[1]); err != nil {
 						return err
@@ -85,8 +85,12 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 		return err
 	}
 	b := e.NewBar("get", r.Size)
-	err = saveLocal(stream, b, directory, name, keep.filtered(&known), replace)
+	kept, omitted := keep.filtered(&known)
+	err = saveLocal(stream, b, directory, name, kept, replace)
 	b.Done(b.Count())
+	if err == nil {
+		keep.noticeOmitted(e, omitted, "--replace")
+	}
 	if lost, ok := errors.AsType[*transfer.LostAttributesError](err); ok {
 		return ui.About(ui.Quote(filepath.Join(directory, name)), lost)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
@@ -22,7 +23,6 @@ type importing struct {
 	transferFlags
 	delete     bool
 	patterns   patterns
-	exclude    []string // the patterns, for one directory
 	skipCaches bool
 	oneDevice  bool
 	excluded   bool // removed, too
@@ -38,14 +38,15 @@ type importing struct {
 }
 
 func newImportCommand(e *env) *cobra.Command {
-	var im importing
+	im := importing{preserve: preserve{Preserve: stardust.PreserveAll()}}
 	var under, when string
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
 		Short: "Copy a local directory's files and directories into the database",
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
-root by default). FILE and PATH are created if missing. With --into PATH, every
-argument after FILE is a DIR, and each is stored at its own path below PATH.
+root by default). FILE and PATH are created if missing. DIR may also be a single
+file. With --into PATH, every argument after FILE is such a source, and each is
+stored at its own path below PATH. A source that is missing fails alone.
 
 Content is stored only once. Files with unchanged content keep their revision;
 others get a new version. Files whose size, times and inode match an earlier import
@@ -55,11 +56,13 @@ not stop the import. To resume an interrupted import, run it again.
 
 --delete makes PATH match DIR exactly: missing files are removed, renamed files are
 moved, and the old state stays in the history. Patterns use gitignore syntax. The
-last match wins, so --include can override an earlier exclusion.
+last match wins, so --include can override an earlier exclusion. With --into, a
+pattern that is a full path, such as /var/tmp, means that path alone.
 
-Permissions, times and holes are always kept. --preserve can add owner, xattrs (user
-extended attributes), hardlinks, and privileges (with xattrs, also the other
-extended attributes, such as capabilities).`,
+Permissions, times, owners, hard links, extended attributes and holes are recorded.
+--preserve narrows that to the first two, the holes, and what it lists: owner, xattrs
+(user extended attributes), hardlinks, and privileges (with xattrs, also the other
+extended attributes, such as access lists).`,
 		Example: `  stardust import photos.stardust ~/Pictures
   stardust import work.stardust src projects/app --delete --exclude '*.o' --dry-run
   stardust import host.stardust /home /etc --into / --delete --detailed-exit-code`,
@@ -68,7 +71,7 @@ extended attributes, such as capabilities).`,
 				return arguments(2, -1)(cmd, args)
 			}
 			if len(args) > 3 {
-				return ui.Usagef("%w; several directories need --into PATH", arguments(2, 3)(cmd, args))
+				return ui.Usagef("%w; several sources need --into PATH", arguments(2, 3)(cmd, args))
 			}
 			return arguments(2, 3)(cmd, args)
 		},
@@ -81,13 +84,13 @@ extended attributes, such as capabilities).`,
 			}
 			if !cmd.Flags().Changed("into") {
 				noteSecondSource(e, args[1], argument(args, 2))
-				return im.run(cmd.Context(), e, args[0], args[1], cleanPath(argument(args, 2)))
+				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
 			}
 			sources, err := sourcesUnder(cleanPath(under), args[1:])
 			if err != nil {
 				return err
 			}
-			return im.runAll(cmd.Context(), e, args[0], sources)
+			return im.run(cmd.Context(), e, args[0], sources)
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
@@ -101,7 +104,7 @@ extended attributes, such as capabilities).`,
 	flags.StringVarP(&im.message, "message", "m", "", "message for the import's revision in the history")
 	flags.StringVar(&im.tag, "tag", "", "tag the import's revision with this name, if nothing failed")
 	flags.BoolVar(&im.readAll, "read-all", false, "also read files that seem unchanged")
-	flags.StringVar(&under, "into", "", "import one or more DIRs, each to its own path below this `PATH`")
+	flags.StringVar(&under, "into", "", "import several files and directories, each to its own path below this `PATH`")
 	flags.StringVar(&when, "time", "", "record the import as made at this earlier `time`")
 	flags.BoolVar(&im.detailed, "detailed-exit-code", false, "exit with 3, not 1, if the import finished but some files failed")
 	return cmd
@@ -129,13 +132,8 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 	preserveFlag(cmd, &im.preserve, "keep")
 }
 
-// run imports one directory.
-func (im *importing) run(ctx context.Context, e *env, file, from, into string) error {
-	return im.runAll(ctx, e, file, []*importSource{{dir: from, into: into}})
-}
-
-// runAll imports directories as one run.
-func (im *importing) runAll(ctx context.Context, e *env, file string, sources []*importSource) error {
+// run imports sources as one run.
+func (im *importing) run(ctx context.Context, e *env, file string, list *sourceList) error {
 	im.quiet = e.Quiet
 	if err := im.check(); err != nil {
 		return err
@@ -143,46 +141,33 @@ func (im *importing) runAll(ctx context.Context, e *env, file string, sources []
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return open.Failure(file, errIsDirectory)
 	}
-	for _, source := range sources {
-		if err := source.open(&e.Terminal, &im.patterns); err != nil {
-			return err
-		}
-		defer source.root.Close()
+	if err := list.checkAny(); err != nil {
+		return err
 	}
-	r := &importRun{importing: im, e: e, sources: sources}
+	if err := im.patterns.apply(&e.Terminal, list); err != nil {
+		return err
+	}
+	var report *stardust.TransferReport
 	var err error
 	if im.dryRun {
-		err = r.plan(ctx, file)
+		err = e.ReadOrNothing(ctx, file, func(s *open.Session) (err error) {
+			report, err = im.plan(ctx, e, s, list)
+			return err
+		})
 	} else {
-		err = e.Write(ctx, file, true, func(s *open.Session) error { return inRun(ctx, s, r.options(), r.store) })
+		err = e.Write(ctx, file, true, func(s *open.Session) (err error) {
+			report, err = im.store(ctx, e, s, list)
+			return err
+		})
 		err = ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if err != nil {
 		return err
 	}
-	if err = leftOut(&r.report); err != nil && im.detailed {
+	if err = leftOut(report); err != nil && im.detailed {
 		return ui.Partial(err)
 	}
 	return err
-}
-
-// checkMounted refuses to mirror a directory without files into one with some: after a few
-// such imports and forgets the history would have nothing else.
-func (im *importing) checkMounted(s *open.Session, from string, source fs.FS, entity int64) error {
-	return im.checkSource(s, from, source, entity, im.exclude)
-}
-
-// checkSource is checkMounted with a source's own patterns.
-func (im *importing) checkSource(s *open.Session, from string, source fs.FS, entity int64, exclude []string) error {
-	if !im.delete && !im.excluded || im.allowEmpty {
-		return nil
-	}
-	target, err := directoryFS(s, entity)
-	if err != nil {
-		return err
-	}
-	m := mirroring{from: source, to: target, exclude: exclude, deleteExcluded: im.excluded, oneDevice: im.oneDevice}
-	return m.check(s, from, "an unmounted disk")
 }
 
 // indexDir is where imports remember what they saw, or empty if there is no
@@ -197,7 +182,7 @@ func indexDir() string {
 
 // scan counts the bytes for the bar, if it is shown, while the import goes on.
 // The caller calls the function returned to end it and wait for it.
-func scan(ctx context.Context, source fs.FS, b *ui.Bar) (end func()) {
+func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 	if !b.Visible() {
 		return func() {}
 	}
@@ -205,8 +190,7 @@ func scan(ctx context.Context, source fs.FS, b *ui.Bar) (end func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		total := int64(0)
-		// The import reports what cannot be read.
-		_ = fs.WalkDir(source, ".", func(_ string, entry fs.DirEntry, err error) error {
+		count := func(_ string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.Type().IsRegular() {
 				if info, err := entry.Info(); err == nil {
 					total += info.Size()
@@ -214,7 +198,12 @@ func scan(ctx context.Context, source fs.FS, b *ui.Bar) (end func()) {
 				}
 			}
 			return ctx.Err()
-		})
+		}
+		for _, source := range list.sources {
+			if source.err == nil && !source.excluded {
+				_ = filepath.WalkDir(resolved(source.local), count) // the import reports what cannot be read
+			}
+		}
 	})
 	return func() {
 		cancel()

@@ -57,7 +57,7 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 			if len(paths) == 0 {
 				paths = []string{""}
 			}
-			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
 				return l.list(e, s, paths)
 			})
 		},

@@ -69,7 +69,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 	switch {
 	case f.at.set:
 		return e.Read(ctx, file, nil, func(s *open.Session) error {
-			snapshot, err := f.at.View(s.DB, e.Notice)
+			snapshot, err := f.at.looking().View(s.DB, &e.Terminal)
 			if err != nil {
 				return err
 			}

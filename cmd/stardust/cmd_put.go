@@ -216,7 +216,7 @@ func (p *putting) putSymlink(e *env, s *open.Session, d destination, local strin
 	if err != nil {
 		return err
 	}
-	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve))
+	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve.Preserve))
 	return p.name(e, s, d, localname.Escape(info.Name()), published, &known)
 }
 
@@ -231,7 +231,7 @@ func (p *putting) knownOf(local string) (*attributes.File, error) {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // only read from
-	f, err := transfer.Describe(file, transfer.Preserve(p.preserve))
+	f, err := transfer.Describe(file, transfer.Preserve(p.preserve.Preserve))
 	return &f, err
 }
 

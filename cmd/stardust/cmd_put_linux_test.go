@@ -1,8 +1,7 @@
 package main
 
 import (
-	"errors"
-	"os"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -11,14 +10,24 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 )
 
-func TestPutFailsWhenAnAttributeThatWasAskedForIsLost(t *testing.T) {
-	need.Ask(t, need.Attributes)
-	dir := t.TempDir()
-	file := filepath.Join(dir, "a")
-	if err := errors.Join(os.WriteFile(file, []byte("kept"), 0o600), syscall.Setxattr(file, "user.\xff", []byte("v"), 0)); err != nil {
-		t.Fatal(err)
+func TestAnAttributeThatIsLostIsAFailureIfItWasAskedFor(t *testing.T) {
+	dir := need.FastDir(t) // tmpfs has room for more attributes than are kept
+	saveFiles(t, dir, map[string]string{"src/a": "kept"})
+	for i := range 9 {
+		if err := syscall.Setxattr(filepath.Join(dir, "src/a"), fmt.Sprint("user.", i), make([]byte, 64<<10), 0); err != nil {
+			t.Skip(err)
+		}
 	}
-	if code, _, stderr := stardustCommand(t, dir, "put", "db", "a", "/", "--preserve", "xattrs"); code != 1 || !strings.Contains(stderr, "was stored, but") {
-		t.Errorf("exit code %d: %s", code, stderr)
+	for _, c := range []struct {
+		line, says string
+		code       int
+	}{
+		{"put db src/a / --preserve xattrs", "was stored, but", 1},
+		{"import db src --preserve xattrs", "failed: a: its extended attribute", 1},
+		{"import db src", "skipped: a: its extended attribute", 0},
+	} {
+		if code, _, stderr := stardustCommand(t, dir, strings.Fields(c.line)...); code != c.code || !strings.Contains(stderr, c.says) {
+			t.Errorf("%s: exit code %d: %s", c.line, code, stderr)
+		}
 	}
 }

@@ -77,7 +77,7 @@ func runRestore(ctx context.Context, s *open.Session, e *env, path string, at *r
 	if err != nil {
 		return err
 	}
-	at.noticeUnfinished(s.DB, revision, e.Notice)
+	at.copying(path).warnUnfinished(s.DB, revision, &e.Terminal)
 	report, err := history.Restore(ctx, s.DB, revision, path, to)
 	for _, conflict := range report.Conflicts {
 		e.Notice("failed: %s", ui.Explain(conflict))

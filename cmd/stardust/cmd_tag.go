@@ -47,7 +47,7 @@ moved; its old position stays in the history.`,
 }
 
 func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revision) error {
-	view, err := at.View(s.DB, e.Notice)
+	view, err := at.looking().View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 func newTarCommand(e *env) *cobra.Command {
 	var at revision
-	keep := preserve(stardust.PreserveAll())
+	keep := preserve{Preserve: stardust.PreserveAll()}
 	cmd := &cobra.Command{
 		Use:   "tar FILE [PATH]",
 		Short: "Write files and directories as a tar archive to standard output",
@@ -31,12 +31,12 @@ when unpacked. Use export or get to restore holes.`,
 			if e.OutTerminal {
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
-			return e.Read(ctx, args[0], &at, func(s *open.Session) error {
+			return e.Read(ctx, args[0], at.copying(argument(args, 1)), func(s *open.Session) error {
 				r, err := s.Tree.Resolve(cleanPath(argument(args, 1)))
 				if err != nil {
 					return err
 				}
-				return s.Tree.ExportTar(ctx, r.Entity, e.Out, (*stardust.Preserve)(&keep))
+				return s.Tree.ExportTar(ctx, r.Entity, e.Out, &keep.Preserve)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),

@@ -30,7 +30,7 @@ func newTreeCommand(e *env) *cobra.Command {
 		Args:    arguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.Read(cmd.Context(), args[0], &at, func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
 				return d.draw(e, s, cleanPath(argument(args, 1)))
 			})
 		},

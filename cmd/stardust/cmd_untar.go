@@ -15,7 +15,7 @@ import (
 
 func newUntarCommand(e *env) *cobra.Command {
 	var flags transferFlags
-	keep := preserve(stardust.PreserveAll())
+	keep := preserve{Preserve: stardust.PreserveAll()}
 	var host string
 	cmd := &cobra.Command{
 		Use:   "untar FILE [PATH]",
@@ -62,7 +62,7 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 			}
 			b := e.NewBar("untar", 0)
 			report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
-				Progress: t.progress(b), Problem: t.problem(b), Preserve: stardust.Preserve(keep), JoinedArchives: true, EndsRun: true,
+				Progress: t.progress(b), Problem: t.problem(b), Preserve: keep.Preserve, JoinedArchives: true, EndsRun: true,
 			})
 			b.Done(report.Bytes)
 			return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,6 +40,7 @@ type watching struct {
 	from      string
 	into      string
 	start     fs.FileInfo // of from
+	list      *sourceList
 	// The database as the last batch left it; nil before the first.
 	last     fs.FileInfo
 	revision int64
@@ -48,6 +50,7 @@ type watching struct {
 
 func newWatchCommand(e *env) *cobra.Command {
 	var w watching
+	w.preserve.Preserve = stardust.PreserveAll()
 	cmd := &cobra.Command{
 		Use:   "watch FILE DIR [PATH]",
 		Short: "Import a local directory's files as they change",
@@ -115,20 +118,15 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if w.exclude, err = w.patterns.under(&e.Terminal, w.from, w.into, nil); err != nil {
+	w.list = oneSource(w.from, w.into)
+	if err := w.patterns.apply(&e.Terminal, w.list); err != nil {
 		return err
-	}
-	rules := new(ignore.Rules)
-	for _, pattern := range w.exclude {
-		if err := rules.Add(pattern); err != nil {
-			return err
-		}
 	}
 	dismissing, dismiss := context.WithCancel(ctx)
 	defer dismiss()
 	w.session = watchSession{e: e, file: w.file, dismissing: dismissing}
 	err = watch.Run(ctx, watch.Options{
-		Dir: w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
+		Dir: w.from, Skip: w.skipper(w.list.sources[0].exclude, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
 	dismiss()
 	err = cmp.Or(err, w.session.wait())
@@ -213,38 +211,8 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	}
 	err = w.session.run(ctx, w.last == nil, func(s *open.Session) error {
 		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx)} // it may be open since an earlier batch
-		entity, err := makeTarget(s, w.into, root)
-		if err != nil {
-			return err
-		}
-		before, err := s.DB.Snapshot()
-		if err != nil {
-			return err
-		}
-		if w.last == nil {
-			if err := w.checkMounted(s, w.from, root.FS(), entity); err != nil {
-				return err
-			}
-		}
-		another, err := w.replaced(before.Revision())
-		if err != nil {
-			return err
-		}
-		b.All = b.All || another || hasLinked(root, b.Paths)
-		options := w.options(e, b)
-		show := w.problem(e.NewBar("watch", 0))
-		options.Problem = func(p stardust.Problem) {
-			if errors.Is(p.Err, transfer.ErrChanged) {
-				again = append(again, p.Path)
-				return
-			}
-			show(p)
-		}
-		report, err := s.Tree.Import(ctx, root.FS(), entity, options)
-		w.revision = max(report.Revision, before.Revision())
-		if err == nil && (b.All || report.Revision != before.Revision()) {
-			w.say(e, report, len(again))
-		}
+		b.All = b.All || hasLinked(root, b.Paths)
+		again, err = w.store(ctx, e, s, b)
 		if err == nil {
 			w.expiry.apply(ctx, e, s.DB)
 		}
@@ -258,6 +226,57 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	return again, err
 }
 
+// store imports a batch as one run, and returns the paths of the files that kept changing.
+func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.Batch) (again []string, err error) {
+	if w.last == nil {
+		if err := w.checkSources(s, w.list); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkWay(s, w.into); err != nil {
+		return nil, err
+	}
+	before, err := s.DB.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	another, err := w.replaced(before.Revision())
+	if err != nil {
+		return nil, err
+	}
+	all := b.All || another
+	options := w.options(e, w.list)
+	if !all {
+		options.Only = w.inTree(b.Paths)
+	}
+	show := w.problem(e.NewBar("watch", 0))
+	options.Problem = func(p stardust.Problem) {
+		if errors.Is(p.Err, transfer.ErrChanged) {
+			again = append(again, p.Path)
+			return
+		}
+		show(p)
+	}
+	err = inRun(ctx, s, w.list.runOptions(w.host), func(ctx context.Context, s *open.Session) error {
+		report, err := importSources(ctx, s, w.list, options)
+		w.revision = max(report.Revision, before.Revision())
+		if err == nil && (all || report.Revision != before.Revision()) {
+			w.say(e, report, len(again))
+		}
+		return err
+	})
+	return again, err
+}
+
+// inTree returns where paths in the watched directory go. The result is never nil, which would mean all.
+func (w *watching) inTree(paths []string) []string {
+	places := make([]string, len(paths))
+	for i, p := range paths {
+		places[i] = path.Join(w.list.sources[0].localPlace(), p)
+	}
+	return places
+}
+
 // replaced reports whether another database (such as a backup) has replaced the one the
 // last batch used: it may lack anything, so that everything must be looked at.
 func (w *watching) replaced(revision int64) (bool, error) {
@@ -268,20 +287,6 @@ func (w *watching) replaced(revision int64) (bool, error) {
 	another := w.last != nil && (!os.SameFile(w.last, now) || revision < w.revision)
 	w.last = now
 	return another, nil
-}
-
-// options are those of a batch's import.
-func (w *watching) options(e *env, b watch.Batch) *stardust.ImportOptions {
-	o := &stardust.ImportOptions{
-		Workers: w.workers, Delete: w.delete, Exclude: w.exclude, SkipCaches: w.skipCaches,
-		OneFileSystem: w.oneDevice, Preserve: stardust.Preserve(w.preserve), IndexDir: e.indexes, Host: w.host,
-	}
-	if !b.All {
-		o.Only = b.Paths
-		return o
-	}
-	o.Source, _ = filepath.Abs(w.from) // an index of another directory only misses
-	return o
 }
 
 // say prints the outcome of a batch, at once.

@@ -22,7 +22,7 @@ func allowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
 // mirroring is an import or export that removes what its source does not have.
 type mirroring struct {
 	from, to       fs.FS
-	exclude        []string
+	exclude        *ignore.Rules
 	deleteExcluded bool
 	// oneDevice says that the local side ends at other file systems.
 	oneDevice bool
@@ -31,13 +31,7 @@ type mirroring struct {
 // check refuses to remove files because the source has none: that is what an unmounted disk
 // or a mistyped name looks like. The error begins with the source's name.
 func (m *mirroring) check(s *open.Session, source, like string) error {
-	rules := new(ignore.Rules)
-	for _, pattern := range m.exclude {
-		if err := rules.Add(pattern); err != nil {
-			return err
-		}
-	}
-	copied := transfer.Selection{Exclude: rules, OneDevice: m.oneDevice, Owns: s.DB.Owns}
+	copied := transfer.Selection{Exclude: m.exclude, OneDevice: m.oneDevice, Owns: s.DB.Owns}
 	removed := copied
 	if m.deleteExcluded {
 		removed.Exclude = nil

@@ -88,6 +88,7 @@ func withoutRates(output string) string {
 	if strings.HasPrefix(output, "Imported") {
 		_, output, _ = strings.Cut(output, "\n")
 	}
+	output, _, _ = strings.Cut(output, "the newest at") // the clock goes on between the two
 	return output
 }
 

@@ -2,136 +2,163 @@ package main
 
 import (
 	"context"
-	"path"
-	"path/filepath"
+	"fmt"
+	"os"
 	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
-// importRun is one import of one or more sources.
-type importRun struct {
-	*importing
-	e       *env
-	sources []*importSource
-	report  stardust.TransferReport // of all sources so far
-	seen    problemCounts
-}
-
-func (r *importRun) options() *stardust.RunOptions {
-	o := &stardust.RunOptions{Command: "import", Host: r.host, Time: r.time}
-	for _, source := range r.sources {
-		o.Sources, o.Destinations = append(o.Sources, source.absolute), append(o.Destinations, source.into)
+// store imports the sources as one run, and says what that did.
+func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	report := new(stardust.TransferReport)
+	if err := im.checkSources(s, list); err != nil {
+		return report, err
 	}
-	return o
-}
-
-// store imports the sources, once it is known that none is refused.
-func (r *importRun) store(ctx context.Context, s *open.Session) error {
-	for _, source := range r.sources {
-		if err := source.makeTarget(s); err != nil {
+	run := list.runOptions(im.host)
+	run.Time = im.time
+	err := inRun(ctx, s, run, func(ctx context.Context, s *open.Session) error {
+		before, err := s.DB.Snapshot()
+		if err != nil {
 			return err
 		}
-		if err := r.checkSource(s, source.dir, source.root.FS(), source.entity, source.exclude); err != nil {
-			return err
+		defer collectLessOften()()
+		report, err = im.transfer(ctx, e, s, list)
+		if err == nil {
+			err = im.setTag(ctx, e, s, report)
 		}
-	}
-	defer collectLessOften()()
-	before, err := s.DB.Snapshot()
-	if err != nil {
+		err = im.summarize(ctx, e, "Imported", list.where(), report, err)
+		switch {
+		case im.json || err != nil || report.Failed > 0:
+		case report.Revision == before.Revision():
+			e.Printf("Revision %d, as before.\n", report.Revision)
+		default:
+			e.Printf("Revision %d.\n", report.Revision)
+		}
 		return err
-	}
-	for i := 0; err == nil && i < len(r.sources); i++ {
-		err = r.transfer(ctx, s, r.sources[i])
-	}
-	switch {
-	case err != nil || r.tag == "":
-	case r.report.Failed > 0:
-		r.e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", r.report.Revision)
-	default:
-		err = moveTag(ctx, r.e, s.DB, r.tag, r.report.Revision)
-	}
-	err = r.summarize(ctx, r.e, "Imported", r.where(), &r.report, err)
-	if !r.json && err == nil && r.report.Failed == 0 {
-		as := ""
-		if r.report.Revision == before.Revision() {
-			as = ", as before"
-		}
-		r.e.Printf("Revision %d%s.\n", r.report.Revision, as)
-	}
-	return err
-}
-
-// plan is a dry run. Where the database or a directory in it would have to be made, it uses an
-// empty one instead.
-func (r *importRun) plan(ctx context.Context, file string) error {
-	var missing []*importSource
-	err := r.e.ReadOrNothing(ctx, file, func(s *open.Session) error {
-		for _, source := range r.sources {
-			target, err := directoryAt(s, source.into)
-			if isMissing(err) {
-				missing = append(missing, source)
-				continue
-			}
-			if source.entity = target.Entity; err == nil {
-				err = r.checkSource(s, source.dir, source.root.FS(), source.entity, source.exclude)
-			}
-			if err == nil {
-				err = r.transfer(ctx, s, source)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
 	})
-	for i := 0; err == nil && i < len(missing); i++ {
-		err = r.e.ReadOrNothing(ctx, "", func(s *open.Session) error { return r.transfer(ctx, s, missing[i]) })
-	}
-	if err != nil && r.report.Files == 0 {
-		return err
-	}
-	return r.summarize(ctx, r.e, "Would import", r.where(), &r.report, err)
+	return report, err
 }
 
-func (r *importRun) where() string {
+func (im *importing) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport) error {
+	switch {
+	case im.tag == "":
+		return nil
+	case report.Failed > 0:
+		e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
+		return nil
+	}
+	return moveTag(ctx, e, s.DB, im.tag, report.Revision)
+}
+
+// plan is store for a dry run.
+func (im *importing) plan(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	if err := im.checkSources(s, list); err != nil {
+		return nil, err
+	}
+	report, err := im.transfer(ctx, e, s, list)
+	if err != nil && report.Files == 0 {
+		return nil, err
+	}
+	return report, im.summarize(ctx, e, "Would import", list.where(), report, err)
+}
+
+// checkSources fails each directory without files that would be mirrored into one with some: after
+// a few such imports and forgets the history would have nothing else. It returns an error if no
+// source is left, or if a file is in the way of all.
+func (im *importing) checkSources(s *open.Session, list *sourceList) error {
+	if err := checkWay(s, list.into); err != nil {
+		return err
+	}
+	if !im.delete && !im.excluded || im.allowEmpty {
+		return nil
+	}
+	for _, source := range list.sources {
+		if source.err != nil || source.isFile || source.excluded {
+			continue
+		}
+		stored, err := s.Tree.Resolve(source.place)
+		if err != nil || !isDirectory(stored) {
+			continue // there is nothing to lose, or the import says what is wrong
+		}
+		target, err := directoryFS(s, stored.Entity)
+		if err != nil {
+			return err
+		}
+		m := mirroring{from: os.DirFS(source.local), to: target, exclude: source.exclude, deleteExcluded: im.excluded, oneDevice: im.oneDevice}
+		source.err = m.check(s, source.local, "an unmounted disk")
+	}
+	return list.checkAny()
+}
+
+// checkWay returns an error if a path, or one above it, is a file's.
+func checkWay(s *open.Session, path string) error {
+	for ; path != ""; path, _ = splitPath(path) {
+		if r, err := s.Tree.Resolve(path); err == nil && !isDirectory(r) {
+			return ui.About(absolute(path), open.ErrNotDirectory)
+		}
+	}
+	return nil
+}
+
+// namedDestinations is how many destinations a summary names.
+const namedDestinations = 8
+
+// where says where the sources go.
+func (l *sourceList) where() string {
 	var paths []string
-	for _, source := range r.sources {
-		paths = append(paths, absolute(source.into))
+	seen := make(map[string]bool)
+	for _, source := range l.sources {
+		if path := absolute(source.destination()); source.err == nil && !source.excluded && !seen[path] {
+			seen[path] = true
+			paths = append(paths, path)
+		}
+	}
+	if len(paths) == 0 {
+		paths = append(paths, absolute(l.into))
+	}
+	if more := len(paths) - namedDestinations; more > 0 {
+		return fmt.Sprintf("into %s and %d more", strings.Join(paths[:namedDestinations], ", "), more)
 	}
 	return "into " + strings.Join(paths, ", ")
 }
 
-// transfer imports one source.
-func (r *importRun) transfer(ctx context.Context, s *open.Session, source *importSource) error {
-	b := r.e.NewBar("import", 0)
-	scanned := scan(ctx, source.root.FS(), b)
-	show := r.problemAfter(&r.seen, b)
-	options := &stardust.ImportOptions{
-		Workers: r.workers, Progress: r.progress(b), Problem: func(p stardust.Problem) { show(r.located(source, p)) },
-		Delete: r.delete, DeleteExcluded: r.excluded, Exclude: source.exclude, SkipCaches: r.skipCaches, OneFileSystem: r.oneDevice,
-		ReadAll: r.readAll, DryRun: r.dryRun, Source: source.absolute, IndexDir: r.e.indexes,
-		Change:   r.change(r.e, func(path string) string { return absolute(join(source.into, path)) }, r.dryRun),
-		Preserve: stardust.Preserve(r.preserve),
+// options are those of the import that the flags ask for, without callbacks.
+func (im *importing) options(e *env, list *sourceList) *stardust.ImportOptions {
+	return &stardust.ImportOptions{
+		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
+		ReadAll: im.readAll, DryRun: im.dryRun, Source: list.indexName(), IndexDir: e.indexes,
+		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message, EndsRun: true,
 	}
-	if source == r.sources[len(r.sources)-1] {
-		options.Message, options.EndsRun = r.message, true
-	}
-	report, err := s.Tree.Import(ctx, source.root.FS(), source.entity, options)
-	scanned()
-	b.Done(report.Bytes)
-	for i, p := range report.Problems {
-		report.Problems[i] = r.located(source, p)
-	}
-	addReport(&r.report, report)
-	return err
 }
 
-// located says which source a problem lies in, if there are several.
-func (r *importRun) located(source *importSource, p stardust.Problem) stardust.Problem {
-	if len(r.sources) > 1 {
-		p.Path = path.Join(filepath.ToSlash(source.dir), p.Path)
+// transfer imports the sources, with a bar.
+func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	b := e.NewBar("import", 0)
+	scanned := scan(ctx, list, b)
+	options := im.options(e, list)
+	options.Progress, options.Problem = im.progress(b), im.problem(b)
+	options.Change = im.change(e, absolute, im.dryRun)
+	report, err := importSources(ctx, s, list, options)
+	scanned()
+	b.Done(report.Bytes)
+	return report, err
+}
+
+// importSources imports a list. Its problems have the paths that messages show.
+func importSources(ctx context.Context, s *open.Session, list *sourceList, options *stardust.ImportOptions) (*stardust.TransferReport, error) {
+	sources := list.open()
+	defer sources.Close()
+	o := *options
+	o.Problem = func(p stardust.Problem) {
+		p.Path = list.shown(sources, p.Path)
+		options.Problem(p)
 	}
-	return p
+	report, err := s.Tree.Import(ctx, sources, 0, &o)
+	for i := range report.Problems {
+		report.Problems[i].Path = list.shown(sources, report.Problems[i].Path)
+	}
+	return report, err
 }

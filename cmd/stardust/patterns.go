@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,15 +21,16 @@ const longestPatternFile = 64 << 20
 type patterns struct {
 	list     []pattern
 	excludes bool // a flag that excludes has been seen
-	// protect says that they keep local files from being deleted, so that none may be misread.
+	// exports says that they are those of an export. With protect, they keep local files from
+	// being deleted, so that none may be misread.
+	exports bool
 	protect bool
 }
 
 // pattern is a line of a gitignore file, as it was given.
 type pattern struct {
-	text   string
-	where  string // its file and line; empty for a flag
-	warned bool
+	text  string
+	where string // its file and line; empty for a flag
 }
 
 func (p *patterns) addFlags(cmd *cobra.Command) {
@@ -49,6 +49,19 @@ func (p *patterns) addFlags(cmd *cobra.Command) {
 	flags.Var(patternFlag{p.exclude, "pattern"}, "exclude", "exclude paths that match this gitignore pattern, or this path in DIR; may be repeated")
 	flags.Var(patternFlag{p.include, "pattern"}, "include", "re-include excluded paths that match this pattern; may be repeated")
 	flags.Var(patternFlag{read, "file"}, "exclude-from", "read exclude patterns from this file, or - for standard input; may be repeated")
+}
+
+// checkTyped refuses a pattern in a flag that is not well formed. Only a file may have one, as for git.
+func (p *patterns) checkTyped() error {
+	for _, one := range p.list {
+		if one.where != "" {
+			continue
+		}
+		if err := new(ignore.Rules).Add(one.text); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *patterns) exclude(text string) error {
@@ -93,41 +106,44 @@ func (p *patterns) read(name string, from io.Reader) error {
 // database, with those that are written as paths made relative. stored, if not nil, tells
 // whether the database has a path below that one.
 func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
-	working, err := os.Getwd()
-	if err != nil && len(p.list) > 0 && !filepath.IsAbs(dir) {
+	if err := p.checkTyped(); err != nil {
 		return nil, err
 	}
-	home, _ := os.UserHomeDir() // without one, ~ is a name like others
-	top := ignore.Top{Dir: dir, Path: path, Working: working, Home: home, Stored: stored}
+	top := newTop()
+	top.Dir, top.Path, top.Stored = dir, path, stored
 	var all []string
 	for i := range p.list {
 		one := &p.list[i]
-		lines, err := top.Patterns(one.text, one.where == "")
+		lines, doubt := top.Patterns(one.text, one.where == "")
+		all = append(all, lines...)
 		switch {
-		case err == nil:
-			all = append(all, lines...)
+		case doubt == nil, p.exports && errors.Is(doubt, ignore.ErrAnchored):
+		case !p.protect || errors.Is(doubt, ignore.ErrOutside):
+			one.warn(t, doubt)
 		case one.where == "":
-			return nil, err
-		case p.protect && !errors.Is(err, ignore.ErrOutside):
-			return nil, ui.About(one.where, err)
+			return nil, doubt
 		default:
-			all = append(all, one.asInGit(t, err)...)
+			return nil, ui.About(one.where, doubt)
 		}
 	}
 	return all, nil
 }
 
-// asInGit warns of a doubtful line of a file, once, and returns what git makes of it. Such a
-// file is often shared with git, and one line of it must not end a nightly backup.
-func (p *pattern) asInGit(t *ui.Terminal, doubt error) []string {
-	if !p.warned {
-		p.warned = true
-		t.Warn("warning: %s: %v; it is taken as git takes it", p.where, doubt)
+// newTop returns what patterns that are written as paths start from.
+func newTop() ignore.Top {
+	working, _ := os.Getwd()    // without one, no relative path can be opened either
+	home, _ := os.UserHomeDir() // without one, ~ is a name like others
+	return ignore.Top{Working: working, Home: home}
+}
+
+// warn speaks of a doubtful pattern. One pattern must not end a nightly backup, least of all one
+// from a file that is shared with git.
+func (p *pattern) warn(t *ui.Terminal, doubt error) {
+	if p.where == "" {
+		t.Warn("warning: %v", doubt)
+		return
 	}
-	if new(ignore.Rules).Add(p.text) != nil {
-		return nil // for git, a malformed pattern matches nothing
-	}
-	return []string{p.text}
+	t.Warn("warning: %s: %v", p.where, doubt)
 }
 
 // patternFlag is one of several flags that add to the same patterns, so that

@@ -7,13 +7,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // preserve selects which further attributes of files are kept or restored. It
 // is a pflag.Value.
-type preserve stardust.Preserve
+type preserve struct {
+	stardust.Preserve
+	given bool // by the flag, and not by default
+}
 
 // preserveKinds returns the words of the flag.
 func preserveKinds() []string {
@@ -37,7 +41,7 @@ func completePreserve(_ *cobra.Command, _ []string, typed string) ([]cobra.Compl
 
 // Set takes a list of words.
 func (p *preserve) Set(text string) error {
-	set := preserve{}
+	var set stardust.Preserve
 	for word := range strings.SplitSeq(text, ",") {
 		switch strings.TrimSpace(word) {
 		case "owner":
@@ -49,14 +53,14 @@ func (p *preserve) Set(text string) error {
 		case "privileges":
 			set.Privileges = true
 		case "all":
-			set = preserve(stardust.PreserveAll())
+			set = stardust.PreserveAll()
 		case "none":
-			set = preserve{}
+			set = stardust.Preserve{}
 		default:
 			return fmt.Errorf("%q is not one of %s", word, strings.Join(preserveKinds(), ", "))
 		}
 	}
-	*p = set
+	*p = preserve{Preserve: set, given: true}
 	return nil
 }
 
@@ -65,7 +69,7 @@ func (p *preserve) Type() string { return "list" }
 
 // String returns the flag's value.
 func (p *preserve) String() string {
-	if *p == preserve(stardust.PreserveAll()) {
+	if p.Preserve == stardust.PreserveAll() {
 		return "all"
 	}
 	var words []string
@@ -77,8 +81,8 @@ func (p *preserve) String() string {
 	return strings.Join(words, ",")
 }
 
-// filtered returns those of a file's attributes that are to be restored.
-func (p *preserve) filtered(known *stardust.FileAttributes) *attributes.File {
+// filtered returns those of a file's attributes that are to be restored, and what the others are.
+func (p *preserve) filtered(known *stardust.FileAttributes) (*attributes.File, stardust.Omitted) {
 	kept := attributes.File{MTime: known.ModTime, Owner: (*attributes.Owner)(known.Owner), Xattrs: known.Xattrs, Sparse: known.Sparse}
 	if known.Symlink {
 		kept.Type = attributes.Symlink
@@ -86,6 +90,35 @@ func (p *preserve) filtered(known *stardust.FileAttributes) *attributes.File {
 	if known.HasMode {
 		kept.SetMode(known.Mode)
 	}
-	transfer.Preserve(*p).Filter(&kept)
-	return &kept
+	omitted := transfer.Preserve(p.Preserve).Omits(&kept)
+	transfer.Preserve(p.Preserve).Filter(&kept)
+	return &kept, stardust.Omitted(omitted)
+}
+
+// noticeOmitted says which recorded metadata was not restored, and what restores it. Again are the
+// further flags that it takes now that the files exist.
+func (p *preserve) noticeOmitted(e *env, omitted stardust.Omitted, again string) {
+	var lost []string
+	needed := *p
+	for _, kind := range []struct {
+		count int64
+		what  string
+		words []*bool
+	}{
+		{omitted.Owners, "owners", []*bool{&needed.Owner}},
+		{omitted.Xattrs, "extended attributes", []*bool{&needed.Xattrs}},
+		{omitted.HardLinks, "hard links", []*bool{&needed.HardLinks}},
+		{omitted.Privileges, "setuid bits, access lists or capabilities", []*bool{&needed.Owner, &needed.Xattrs, &needed.Privileges}},
+	} {
+		if kind.count == 0 {
+			continue
+		}
+		lost = append(lost, kind.what+" of "+ui.Plural(kind.count, "path", "paths"))
+		for _, word := range kind.words {
+			*word = true
+		}
+	}
+	if len(lost) > 0 {
+		e.Notice("not restored: %s; to restore them, add --preserve %s %s", strings.Join(lost, "; "), &needed, again)
+	}
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -25,6 +28,10 @@ type revision struct {
 	set    bool
 	text   string
 	number int64
+	// paths are those that the command reads, and none if it does not read the tree. With
+	// copies, it copies all that is beneath them.
+	paths  []string
+	copies bool
 }
 
 func (r *revision) Set(text string) error {
@@ -137,30 +144,72 @@ func withTables(ctx context.Context, store objectstore.Store, at int64, fn func(
 	return db.Close()
 }
 
-// View returns the database as it was at the revision.
-func (r *revision) View(db *stardust.DB, notice func(string, ...any)) (*stardust.Snapshot, error) {
-	if r == nil || !r.set {
-		return db.Snapshot()
+// looking names the typed paths that a command reads, so that it hears of unfinished runs there.
+// None means the root.
+func (r *revision) looking(paths ...string) *revision {
+	r.paths = []string{""}
+	if len(paths) > 0 {
+		r.paths = paths
 	}
-	number, err := r.of(db)
-	if err != nil {
-		return nil, err
-	}
-	r.number = number
-	r.noticeUnfinished(db, number, notice)
-	return db.AsOf(number)
+	return r
 }
 
-// noticeUnfinished says if a time or tag led to a revision in the middle of a run.
-func (r *revision) noticeUnfinished(db *stardust.DB, number int64, notice func(string, ...any)) {
-	if _, exact := history.Number(r.text); exact || !r.set {
+// copying is looking for a command whose result would pass for a whole backup. --quiet does not
+// hide its warning.
+func (r *revision) copying(path string) *revision {
+	r.copies = true
+	return r.looking(path)
+}
+
+// View returns the database as it was at the revision.
+func (r *revision) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapshot, err error) {
+	if r == nil {
+		return db.Snapshot()
+	}
+	if r.set {
+		r.number, err = r.of(db)
+		if err != nil {
+			return nil, err
+		}
+		view, err = db.AsOf(r.number)
+	} else {
+		view, err = db.Snapshot()
+	}
+	if err == nil {
+		r.warnUnfinished(db, view.Revision(), t)
+	}
+	return view, err
+}
+
+// warnUnfinished says if a revision lies in the middle of a run into what the command reads,
+// unless it was named by its number.
+func (r *revision) warnUnfinished(db *stardust.DB, number int64, t *ui.Terminal) {
+	if _, exact := history.Number(r.text); exact && r.set || len(r.paths) == 0 {
 		return
 	}
-	for t := range db.Transactions(number) {
-		if run := t.Run(); t.ID == number && run != nil && !run.Finished {
-			notice("%s is revision %d, in the middle of a run, so files may be missing; stardust log shows the finished runs", r.text, number)
+	runs, _ := db.UnfinishedRuns(number) // damage is the command's to find
+	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {
+		return !slices.ContainsFunc(r.paths, func(path string) bool { return overlap(cleanPath(path), cleanPath(run.Destination)) })
+	})
+	say := t.Notice
+	if r.copies {
+		say = t.Warn
+	}
+	for len(runs) > 0 { // one line for the destinations of a run
+		last := runs[0].LastFinished
+		var places []string
+		for _, run := range runs {
+			if run.LastFinished == last {
+				places = append(places, ui.Quote(run.Destination))
+			}
 		}
-		break
+		runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool { return run.LastFinished == last })
+		advice := "no run into it has finished"
+		if last > 0 {
+			advice = fmt.Sprintf("--at %d reads the last finished one", last)
+		}
+		say("warning: %s is revision %d, in the middle of a run into %s, so files may be missing; %s",
+			cmp.Or(r.text, history.Latest), number, strings.Join(places, ", "), advice)
 	}
 }
 

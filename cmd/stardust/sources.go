@@ -1,130 +1,213 @@
 package main
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
-// importSource is a local directory, and where an import puts it.
+// importSource is a local file or directory, and where an import puts it.
 type importSource struct {
-	dir  string // as it was given
-	into string
-	// levels counts the last names of into that come from dir, as with --into.
-	levels int
-
-	// Set by open and makeTarget.
+	local    string // as it was given
 	absolute string
-	root     *os.Root
-	exclude  []string
-	entity   int64
+	place    string // its path in the tree
+	// own is the end of place that comes from local, with --into.
+	own    string
+	isFile bool
+	err    error // why it is not imported
+
+	// Set from the patterns.
+	exclude  *ignore.Rules
+	excluded bool
 }
 
-// sourcesUnder puts each directory at its own path beneath a path of the tree, as tar does:
+// sourceList is what one import stores.
+type sourceList struct {
+	into string
+	// shared says that each source lies at its own path beneath into, as with --into.
+	shared  bool
+	sources []*importSource
+}
+
+func newImportSource(local string) *importSource {
+	s := &importSource{local: local}
+	info, err := transfer.StatSource(local)
+	if err == nil {
+		s.isFile = !info.IsDir()
+	}
+	s.absolute, s.err = filepath.Abs(local)
+	s.err = cmp.Or(err, s.err)
+	return s
+}
+
+// oneSource puts a directory's contents into a path of the tree, or a file under its name.
+func oneSource(local, into string) *sourceList {
+	s := newImportSource(local)
+	s.place = into
+	if s.isFile {
+		s.place = join(into, localname.Escape(filepath.Base(local)))
+	}
+	return &sourceList{into: into, sources: []*importSource{s}}
+}
+
+// sourcesUnder puts each source at its own path beneath a path of the tree, as tar does:
 // without the slash or the .. that it begins with.
-func sourcesUnder(path string, dirs []string) ([]*importSource, error) {
-	var sources []*importSource
-	for _, dir := range dirs {
-		own := localname.Escape(cleanPath(filepath.ToSlash(dir[len(filepath.VolumeName(dir)):])))
-		s := &importSource{dir: dir, into: join(path, own)}
-		if own != "" {
-			s.levels = 1 + strings.Count(own, "/")
+func sourcesUnder(into string, locals []string) (*sourceList, error) {
+	list := &sourceList{into: into, shared: true}
+	byPlace := make(map[string]*importSource, len(locals))
+	for _, local := range locals {
+		s := newImportSource(local)
+		s.own = cleanPath(localname.Escape(filepath.ToSlash(local[len(filepath.VolumeName(local)):])))
+		s.place = join(into, s.own)
+		if other := byPlace[s.place]; other != nil {
+			return nil, sharedPlace(other, s)
 		}
-		for _, other := range sources {
-			if s.into == other.into || s.covers(other) || other.covers(s) {
-				return nil, ui.Usagef("%s and %s would share %s in the database; name each once, by its full path",
-					ui.Quote(other.dir), ui.Quote(dir), ui.Quote(absolute(max(s.into, other.into))))
-			}
-		}
-		sources = append(sources, s)
+		byPlace[s.place] = s
+		list.sources = append(list.sources, s)
 	}
-	return sources, nil
-}
-
-// covers reports whether another source's place in the tree lies in this one's, although the
-// directory itself does not lie there. Each would undo the other's import.
-func (s *importSource) covers(other *importSource) bool {
-	rest, inside := strings.CutPrefix(other.into, s.into+"/")
-	if !inside && s.into != "" {
-		return false
-	}
-	there, err := os.Lstat(filepath.Join(s.dir, localname.Unescape(rest)))
-	meant, missing := os.Stat(other.dir)
-	return missing == nil && (err != nil || !os.SameFile(there, meant))
-}
-
-// open opens the directory. The caller closes root if there is no error.
-func (s *importSource) open(t *ui.Terminal, p *patterns) (err error) {
-	if s.absolute, err = filepath.Abs(s.dir); err != nil {
-		return err
-	}
-	if s.root, err = openLocalDirectory(s.dir); err != nil {
-		return err
-	}
-	if s.exclude, err = p.under(t, s.dir, s.into, nil); err != nil {
-		_ = s.root.Close() // nothing was written through it
-	}
-	return err
-}
-
-// makeTarget makes the directory to import into, and those above it that stand for local ones.
-func (s *importSource) makeTarget(in *open.Session) (err error) {
-	names := strings.Split(s.into, "/")
-	for up := s.levels - 1; up > 0; up-- {
-		local := os.DirFS(filepath.Join(s.absolute, strings.Repeat("../", up)))
-		if _, err := makeLike(in, strings.Join(names[:len(names)-up], "/"), local); err != nil {
-			return err
+	for _, s := range list.sources {
+		if outer := enclosing(s, byPlace); outer != nil && s.err == nil && !outer.holds(s) {
+			return nil, sharedPlace(outer, s)
 		}
 	}
-	s.entity, err = makeTarget(in, s.into, s.root)
-	return err
+	return list, nil
 }
 
-// makeTarget returns the directory to import a local one into.
-func makeTarget(s *open.Session, path string, local *os.Root) (int64, error) {
-	return makeLike(s, path, local.FS())
+func sharedPlace(one, other *importSource) error {
+	return ui.Usagef("%s and %s would share %s in the database; name each once, by its full path",
+		ui.Quote(one.local), ui.Quote(other.local), ui.Quote(absolute(other.place)))
 }
 
-// makeLike returns a directory of the tree. If it has to be made and the local one is not
-// open to all, it gets the same permissions: they may be what keeps the files private.
-func makeLike(s *open.Session, path string, local fs.FS) (int64, error) {
-	mode := transfer.PrivateMode(local)
-	if _, missing := s.Tree.Resolve(path); !isMissing(missing) || mode == 0 {
-		return makeDirectories(s, path)
+// enclosing returns the nearest source whose place lies above another's, or nil.
+func enclosing(s *importSource, byPlace map[string]*importSource) *importSource {
+	for at := s.place; at != ""; {
+		at, _ = splitPath(at)
+		if outer := byPlace[at]; outer != nil {
+			return outer
+		}
 	}
-	directory, name := splitPath(path)
-	parent, err := makeDirectories(s, directory)
-	if err != nil {
-		return 0, err
-	}
-	made, err := s.Tree.Create(stardust.NewNode{Parent: parent, Name: name, File: &stardust.FileAttributes{HasMode: true, Mode: mode}})
-	if err != nil {
-		return makeDirectories(s, path) // another machine was first, or this says what is wrong
-	}
-	return made[0].Entity, nil
+	return nil
 }
 
-// noteSecondSource speaks up if PATH names a local directory besides DIR, as when both were
+// holds reports whether a source lies in this one on the disk as it does in the tree, with no
+// link on the way. Otherwise each would undo the other's import.
+func (s *importSource) holds(inner *importSource) bool {
+	rest := strings.TrimPrefix(strings.TrimPrefix(inner.place, s.place), "/")
+	at := s.local
+	var there fs.FileInfo
+	for name := range strings.SplitSeq(localname.Unescape(rest), "/") {
+		var err error
+		at = filepath.Join(at, name)
+		there, err = os.Lstat(at)
+		if err != nil || there.Mode().Type() == fs.ModeSymlink {
+			return false
+		}
+	}
+	meant, err := os.Stat(inner.local)
+	return err == nil && os.SameFile(there, meant)
+}
+
+// checkAny returns an error if no source can be imported.
+func (l *sourceList) checkAny() error {
+	if slices.ContainsFunc(l.sources, func(s *importSource) bool { return s.err == nil }) {
+		return nil
+	}
+	if len(l.sources) > 1 {
+		return fmt.Errorf("none of the %d sources can be imported; the first is %s", len(l.sources), ui.Explain(l.sources[0].err))
+	}
+	return l.sources[0].err
+}
+
+// localPlace returns a source's place as an import takes it.
+func (s *importSource) localPlace() string { return cmp.Or(localname.Unescape(s.place), ".") }
+
+// open returns the sources as one file system, to import into the root. The caller closes it.
+func (l *sourceList) open() *transfer.Sources {
+	var paths []transfer.SourcePath
+	for _, s := range l.sources {
+		paths = append(paths, transfer.SourcePath{
+			Local: s.local, Place: s.localPlace(), Levels: strings.Count(s.own, "/"),
+			Exclude: s.exclude, Excluded: s.excluded, Err: s.err,
+		})
+	}
+	return transfer.OpenSources(paths)
+}
+
+// shown returns a path of those sources as a message names it: from the directory if there is
+// only one, and otherwise as it is on the disk.
+func (l *sourceList) shown(opened *transfer.Sources, path string) string {
+	if len(l.sources) > 1 || l.sources[0].isFile {
+		return filepath.ToSlash(opened.LocalPath(path))
+	}
+	place := l.sources[0].localPlace()
+	if path == place {
+		return "."
+	}
+	return strings.TrimPrefix(path, place+"/")
+}
+
+// destination returns the directory of the tree that a source brings up to date. For a file that is
+// the one that it lies in: files of ever new names must not each begin a series.
+func (s *importSource) destination() string {
+	if s.isFile {
+		directory, _ := splitPath(s.place)
+		return directory
+	}
+	return s.place
+}
+
+// runOptions describe the import. A source that is left out is no part of it, so its series keeps
+// the runs that had it.
+func (l *sourceList) runOptions(host string) *stardust.RunOptions {
+	o := &stardust.RunOptions{Command: "import", Host: host}
+	for _, s := range l.sources {
+		if s.err == nil && !s.excluded {
+			o.Sources = append(o.Sources, s.absolute)
+			o.Destinations = append(o.Destinations, s.destination())
+		}
+	}
+	return o
+}
+
+// indexName tells the index of this job from others. It stays the same while sources after the
+// first directory come and go.
+func (l *sourceList) indexName() string {
+	for _, s := range l.sources {
+		if !s.isFile {
+			return s.absolute + absolute(s.place)
+		}
+	}
+	return filepath.Dir(l.sources[0].absolute) + absolute(l.into) + "/*"
+}
+
+// noteSecondSource speaks up if PATH names something local besides DIR, as when both were
 // meant to be imported.
 func noteSecondSource(e *env, dir, path string) {
 	source, err := os.Stat(dir)
 	other, missing := os.Stat(path)
-	if err != nil || missing != nil || !other.IsDir() || os.SameFile(source, other) || cleanPath(path) == "" {
+	if err != nil || missing != nil || os.SameFile(source, other) || cleanPath(path) == "" {
 		return
 	}
 	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
 		return // it gets its own name
 	}
-	e.Notice("%s is where %s goes in the database; the local directory %s is not imported; --into / imports both",
-		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), ui.Quote(path))
+	kind := "file"
+	if other.IsDir() {
+		kind = "directory"
+	}
+	e.Notice("%s is where %s goes in the database; the local %s %s is not imported; --into / imports both",
+		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), kind, ui.Quote(path))
 }
 
 // openLocalDirectory opens a directory so that nothing outside it can be reached

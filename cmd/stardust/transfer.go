@@ -47,18 +47,11 @@ func (t *transferFlags) progress(b *ui.Bar) func(stardust.Progress) {
 // problem prints problems above the bar: failures and skipped things, each up
 // to the limit, so that a failure among many skipped links is seen.
 func (t *transferFlags) problem(b *ui.Bar) func(stardust.Problem) {
-	return t.problemAfter(new(problemCounts), b)
-}
-
-// problemCounts are the problems that a command has met so far.
-type problemCounts struct{ failed, skipped int }
-
-// problemAfter is problem for one of a command's several transfers.
-func (t *transferFlags) problemAfter(seen *problemCounts, b *ui.Bar) func(stardust.Problem) {
+	var failed, skipped int
 	return func(p stardust.Problem) {
-		what, count := "failed", &seen.failed
+		what, count := "failed", &failed
 		if p.Skipped {
-			what, count = "skipped", &seen.skipped
+			what, count = "skipped", &skipped
 			if t.quiet {
 				return
 			}
@@ -111,9 +104,13 @@ func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where strin
 		if r.Removed > 0 {
 			rare += fmt.Sprintf("%d removed, ", r.Removed)
 		}
-		e.Printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.\n",
+		excluded := ""
+		if r.Excluded > 0 {
+			excluded = " " + ui.Plural(r.Excluded, "path", "paths") + " excluded."
+		}
+		e.Printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.%s\n",
 			verb, ui.Files(done(r)), ui.Size(r.Bytes), ui.Printable(where),
-			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed)
+			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed, excluded)
 	}
 	if err != nil {
 		note := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
@@ -128,22 +125,6 @@ func leftOut(r *stardust.TransferReport) error {
 		return errors.New(ui.Plural(r.Failed, "thing", "things") + " failed; everything else is done")
 	}
 	return nil
-}
-
-// addReport adds the report of a transfer to those before it.
-func addReport(sum, r *stardust.TransferReport) {
-	sum.Directories += r.Directories
-	sum.Files += r.Files
-	sum.Bytes += r.Bytes
-	sum.Created += r.Created
-	sum.Updated += r.Updated
-	sum.Unchanged += r.Unchanged
-	sum.Moved += r.Moved
-	sum.Removed += r.Removed
-	sum.Skipped += r.Skipped
-	sum.Failed += r.Failed
-	sum.Revision = max(sum.Revision, r.Revision)
-	sum.Problems = append(sum.Problems, r.Problems...)
 }
 
 // done returns how many files a transfer has done.
@@ -185,6 +166,9 @@ type outcome struct {
 	Failed        int64            `json:"failed"`
 	Revision      int64            `json:"revision,omitempty"`
 	OtherMetadata int64            `json:"otherMetadata,omitempty"`
+	Excluded      int64            `json:"excluded,omitempty"`
+	Omitted       stardust.Omitted `json:"omitted,omitzero"`
+	Ownerless     int64            `json:"ownerless,omitempty"`
 	Problems      []outcomeProblem `json:"problems,omitempty"`
 }
 
@@ -201,7 +185,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 		Directories: r.Directories, Files: r.Files, Bytes: r.Bytes,
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
-		OtherMetadata: r.OtherMetadata,
+		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: r.Omitted, Ownerless: r.Ownerless,
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{

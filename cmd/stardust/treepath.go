@@ -37,6 +37,12 @@ func splitPath(p string) (directory, name string) {
 	return p[:max(i, 0)], p[i+1:]
 }
 
+// overlap reports whether one of two clean paths is the other, or lies beneath it.
+func overlap(a, b string) bool {
+	a, b = min(a, b), max(a, b)
+	return a == "" || a == b || strings.HasPrefix(b, a+"/")
+}
+
 func isDirectory(r stardust.Record) bool { return r.Kind == stardust.KindDirectory }
 
 // resolvePath returns the record at a path. If only earlier revisions have one, the error says which.

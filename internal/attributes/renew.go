@@ -53,16 +53,34 @@ func Renew(old, value []byte, speaks Members, newContent bool) []byte {
 	return merged
 }
 
-// Changed reports whether renewing old to value means that the file itself changed. It does
-// not if nothing was known of the file, or if only its directory's mode differs.
+// Changed reports whether renewing old to value means that the file itself changed. It does not if
+// only more is recorded of it, or if only its directory's mode or the number of its inode differs.
 func Changed(old, value []byte) bool {
 	now, err := Decode(value)
 	if err != nil || old == nil {
 		return err != nil || now.Type != ""
 	}
 	before, err := Decode(old)
+	if err != nil {
+		return true
+	}
 	before.ParentMode = now.ParentMode
-	return err != nil || !reflect.DeepEqual(before, now)
+	ownerIsNew := before.Owner == nil && now.Owner != nil
+	if ownerIsNew {
+		before.Owner = now.Owner
+	}
+	if ownerIsNew && before.Xattrs == nil {
+		before.Xattrs = now.Xattrs
+	}
+	if now.Link != "" && (ownerIsNew || before.Link != "") {
+		before.Link = now.Link
+	}
+	// A writer that leaves out the access list records a narrower mode.
+	acl := now.Xattrs[XattrACL]
+	if before.Mode == ModeWithoutACL(now.Mode, acl) || now.Mode == ModeWithoutACL(before.Mode, acl) {
+		before.Mode = now.Mode
+	}
+	return !reflect.DeepEqual(before, now)
 }
 
 // dropCapabilities removes a program's capabilities from its members, as Linux does when the file

@@ -69,3 +69,34 @@ func TestNewContentInheritsNoCapabilities(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileIsNotChangedByWhatIsRecordedOfItForTheFirstTime(t *testing.T) {
+	acl, err := attributes.ParseACL("u::rw,u:7:rw,g::-,m::rw,o::-", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bare := attributes.File{HasMode: true, Mode: 0o600}
+	whole := attributes.File{HasMode: true, Mode: 0o660, Owner: &attributes.Owner{UID: 1}, Xattrs: map[string][]byte{attributes.XattrACL: acl}, Link: "1:2"}
+	with := func(change func(*attributes.File)) attributes.File {
+		f := whole
+		change(&f)
+		return f
+	}
+	for name, c := range map[string]struct {
+		before, now attributes.File
+		want        bool
+	}{
+		"more is recorded":  {bare, whole, false},
+		"another inode":     {whole, with(func(f *attributes.File) { f.Link = "3:4" }), false},
+		"another owner":     {whole, with(func(f *attributes.File) { f.Owner = &attributes.Owner{UID: 2} }), true},
+		"another mode":      {bare, with(func(f *attributes.File) { f.Mode = 0o760 }), true},
+		"a new access list": {with(func(f *attributes.File) { f.Xattrs = nil }), whole, true},
+		"a new link":        {with(func(f *attributes.File) { f.Link = "" }), whole, true},
+	} {
+		before, _ := c.before.Encode()
+		now, _ := c.now.Encode()
+		if got := attributes.Changed(before, now); got != c.want {
+			t.Errorf("%s: changed is %v", name, got)
+		}
+	}
+}

@@ -58,6 +58,24 @@ func (v *View) Notes(prefix string, fn func(*AttributeRow) bool) error {
 	})
 }
 
+// NoteNames returns the names with a prefix of ASCII that notes have ever had, in order. Unlike
+// Notes, it takes no longer if they have had many values.
+func (v *View) NoteNames(prefix string) (names []string, err error) {
+	for from := prefix; ; {
+		next := ""
+		err := v.conn.query(`SELECT name FROM attribute WHERE entity = 0 AND name >= ? AND name < ? ORDER BY name LIMIT 1`,
+			func(s *sqlite3.Stmt) (bool, error) {
+				next = s.ColumnText(0)
+				return false, nil
+			}, []byte(from), []byte(prefix+"\xff"))
+		if err != nil || next < from {
+			return names, err
+		}
+		names = append(names, next)
+		from = next + "\x00"
+	}
+}
+
 // forgetNotes removes the notes that no kept revision shows, and those about versions that go. Each
 // kept note extends to the next kept one, if no other value came in between.
 func (t *Tx) forgetNotes(f *Forgetting) error {

@@ -14,8 +14,18 @@ import (
 	"github.com/stardustdb/stardust/internal/parse"
 )
 
-// ErrOutside says that a pattern leads out of the top directory, so that nothing in it can be meant.
-var ErrOutside = errors.New("matches nothing")
+// Doubts about a pattern that callers tell from the others.
+var (
+	// ErrOutside says that a pattern leads out of the top directory, so that nothing in it can be meant.
+	ErrOutside = errors.New("matches nothing")
+	// ErrWhole says that a pattern names the top directory itself.
+	ErrWhole = errors.New("name what is in it")
+	// ErrAnchored says that a pattern matches a path below the top, and is also the full path of something else.
+	ErrAnchored = errors.New("patterns start at that directory")
+)
+
+// wildcards are the characters that a pattern does not take literally.
+const wildcards = `*?[\`
 
 // Top is the directory at which patterns are anchored, in the ways that people name it.
 type Top struct {
@@ -31,9 +41,10 @@ type Top struct {
 // shell: /home/ann/.ssh, ~/.ssh or ./.ssh, none of which excludes .ssh in gitignore. A typed
 // line, unlike one from a file, may also start at the working directory or at Path.
 //
-// Where the line names something as it stands, it keeps that meaning. It is refused if it also
-// names something else as a full path, if it cannot match, and if it is not well formed.
-func (t *Top) Patterns(line string, typed bool) ([]string, error) {
+// Where the line names something as it stands, it keeps that meaning. The error is a doubt: the line
+// cannot match, has two readings, or is not well formed. The patterns are valid all the same, and
+// are then what git makes of the line.
+func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error) {
 	if err := new(Rules).Add(line); err != nil {
 		return nil, err
 	}
@@ -42,27 +53,50 @@ func (t *Top) Patterns(line string, typed bool) ([]string, error) {
 	if body == "" || text[0] == '#' {
 		return []string{line}, nil
 	}
-	if !typed && !utf8.ValidString(body) {
-		return nil, fmt.Errorf("pattern %q: is not UTF-8; save the file as UTF-8, or write ? for a byte of a name that is not", text)
-	}
 	if strings.Contains(body, `\`) && regexp.MustCompile(`(^|[^\\])(\\\\)*\\[\pL\d]`).MatchString(body) {
-		return nil, fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
+		return []string{line}, fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
 	}
 	body, directory := strings.CutSuffix(body, "/")
 	below, err := t.locate(body, typed)
-	if err != nil {
-		return nil, fmt.Errorf("pattern %s: %w", text, err)
+	patterns = []string{line}
+	switch {
+	case err != nil:
+		return patterns, fmt.Errorf("pattern %s: %w", text, err)
+	case below != "":
+		patterns = append(patterns, anchored(below, negated, directory))
+	case !negated && t.meansTwo(body):
+		return patterns, fmt.Errorf("pattern %s: excludes %s, since %w (write .%s to say so)", text, filepath.Join(t.Dir, body), ErrAnchored, body)
 	}
-	if below == "" {
-		return []string{line}, nil
+	if !typed && !utf8.ValidString(body) {
+		doubt = fmt.Errorf("pattern %q: is not UTF-8, so it matches only names that are not; save the file as UTF-8, or write ? for such a byte", text)
 	}
-	if below = "/" + below; directory {
-		below += "/"
+	return patterns, doubt
+}
+
+// anchored returns the pattern for a path below the top.
+func anchored(below string, negated, directory bool) string {
+	pattern := "/" + below
+	if directory {
+		pattern += "/"
 	}
 	if negated {
-		below = "!" + below
+		pattern = "!" + pattern
 	}
-	return []string{line, below}, nil
+	return pattern
+}
+
+// meansTwo reports whether a pattern names one thing below the top and another as a full path, as
+// /tmp may in a home directory.
+func (t *Top) meansTwo(pattern string) bool {
+	if !path.IsAbs(pattern) || strings.ContainsAny(pattern, wildcards) {
+		return false
+	}
+	outside, err := os.Lstat(pattern)
+	if err != nil {
+		return false
+	}
+	inside, err := os.Lstat(filepath.Join(t.Dir, pattern))
+	return err == nil && !os.SameFile(outside, inside)
 }
 
 // locate returns the path below the top that a pattern also stands for, or nothing.
@@ -76,8 +110,8 @@ func (t *Top) locate(pattern string, typed bool) (string, error) {
 		certain = false
 	}
 	switch {
-	case inside && below == "" && certain && typed && !t.has(asWritten):
-		return "", fmt.Errorf("is all of %s, so it leaves nothing; name what is in it", t.Dir)
+	case inside && below == "" && typed && !t.has(asWritten):
+		return "", fmt.Errorf("is all of %s, which no pattern leaves out; %w", t.Dir, ErrWhole)
 	case inside && below != "" && below != asWritten:
 		written, meant := t.has(asWritten), t.has(below)
 		if written && meant && certain {
@@ -167,7 +201,7 @@ func (t *Top) after(names, top []string) (rest string, inside bool) {
 // has reports whether something below the top has the names that a pattern begins with, up to
 // its first wildcard.
 func (t *Top) has(pattern string) bool {
-	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
+	if i := strings.IndexAny(pattern, wildcards); i >= 0 {
 		pattern = path.Dir(pattern[:i] + "x")
 	}
 	if !filepath.IsLocal(pattern) {

@@ -76,7 +76,7 @@ func TestAPatternThatReadsWellKeepsItsMeaning(t *testing.T) {
 	}
 }
 
-func TestAPatternThatCannotBeMeantIsRefused(t *testing.T) {
+func TestAPatternThatCannotBeMeantIsDoubted(t *testing.T) {
 	top := newTop(t, "a", "ann/a")
 	for line, want := range map[string]string{
 		"./ann/a": "(write /[a]) or " + top.Dir + "/ann/a (write /[a]nn/a)", top.Dir: "is all of", "../x": "is outside", `docs\secret`: "write /", "a[": "not well formed",
@@ -93,8 +93,38 @@ func FuzzPatterns(f *testing.F) {
 		f.Add(seed, true)
 	}
 	f.Fuzz(func(t *testing.T, line string, typed bool) {
+		if full := ParseFullPath(line, top.Home); full != nil {
+			full.Beneath([]string{top.Dir})
+		}
 		if got, err := top.Patterns(line, typed); err == nil && got[0] != line {
 			t.Errorf("%q lost its own meaning: %q", line, got)
 		}
 	})
+}
+
+func TestAFullPathMeansThatPathAlone(t *testing.T) {
+	for _, c := range []struct{ line, top, want string }{
+		{"/tmp", "/var", ""},
+		{"/var", "/var/lib", ""},
+		{"/var/tmp/", "/var", "/tmp/"},
+		{"/var/tmp", "/", "/var/tmp"},
+		{"/var/t*", "/var/tmp", "itself"},
+		{"!/home/*/.ssh", "/home/ada", "!/.ssh"},
+		{"~/a//b", "/home/ada", "/a/b"},
+		{"/home/**/ada/x", "/home/ada", "/**/ada/x /x"},
+		{"/srv/[x]/a", "/srv/[x]", "/a"},
+	} {
+		patterns, itself := ParseFullPath(c.line, "/home/ada").Beneath([]string{c.top})
+		if itself {
+			patterns = append(patterns, "itself")
+		}
+		if got := strings.Join(patterns, " "); got != c.want {
+			t.Errorf("%s in %s is %q, want %q", c.line, c.top, got, c.want)
+		}
+	}
+	for _, line := range []string{"", "/", "tmp", "a/b", "./a", "/*.log", "#/a", "/a["} {
+		if ParseFullPath(line, "/home/ada") != nil {
+			t.Errorf("%q is taken for a full path", line)
+		}
+	}
 }

@@ -64,6 +64,8 @@ const (
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
 	Rsync           Thing = "rsync"              // rsync
+	ACLTools        Thing = "acl"                // setfacl and setfattr
+	ExFAT           Thing = "exfat"              // exfat-fuse, and the right to mount an image
 	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
 	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
 	Mypy            Thing = "mypy"               // Debian's checker of Python's types
@@ -139,6 +141,8 @@ func entries() []entry {
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
+		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
+		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
 		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
 		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},

@@ -47,3 +47,20 @@ func davfs() (string, error) {
 	}
 	return present("mount.davfs")()
 }
+
+// exFAT asks for the programs that make and mount an image, and for a loop device.
+func exFAT() (string, error) {
+	if _, err := fuse(); err != nil {
+		return "", err
+	}
+	if _, err := mount(); err != nil {
+		return "", err
+	}
+	if _, err := output("losetup", "--find"); err != nil {
+		return "", err
+	}
+	if _, err := present("mkfs.exfat")(); err != nil {
+		return "", err
+	}
+	return present("mount.exfat-fuse")()
+}

@@ -11,3 +11,5 @@ func fuse() (string, error) { return "", errors.New("the mount is for Linux") }
 func davfs() (string, error) { return "", errors.New("the test is for Linux") }
 
 func attributes() (string, error) { return "", nil } // macOS has them, and Windows none of the tests
+
+func exFAT() (string, error) { return mount() }

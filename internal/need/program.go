@@ -182,3 +182,10 @@ func sanitizers(compiler string) func() (string, error) {
 		return path, err
 	}
 }
+
+func aclTools() (string, error) {
+	if _, err := present("setfattr")(); err != nil {
+		return "", err
+	}
+	return present("setfacl")()
+}

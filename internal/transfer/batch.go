@@ -30,7 +30,7 @@ func (im *importer) batch(ctx, caller context.Context) error {
 		if !ok && caller.Err() != nil {
 			ctx = context.WithoutCancel(caller)
 		}
-		if !ok || len(items) >= batchItems || size >= batchBytes {
+		if !ok || item.endsBatch || len(items) >= batchItems || size >= batchBytes {
 			if err := im.commitLast(ctx, items, !ok && caller.Err() == nil); err != nil {
 				return err
 			}
@@ -46,7 +46,7 @@ func (im *importer) batch(ctx, caller context.Context) error {
 // they join the same commit.
 func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
 	// Saying that the import has finished costs no commit of its own if nothing else follows.
-	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && im.o.Message == ""
+	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 && im.o.Message == ""
 	if ends && !im.o.Delete {
 		im.to.Ending(im.failures())
 	}
@@ -125,9 +125,12 @@ func (im *importer) committed(item *Item) {
 		}
 		return
 	case item.Made != nil:
-		im.update(func(r *Report) { r.Directories++ })
+		im.countDirectory(item)
 	default:
 		im.done(item.Outcome)
+	}
+	if item.given && item.Outcome == Created {
+		return // it is where the changes go
 	}
 	switch item.Outcome {
 	case Created:

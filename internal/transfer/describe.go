@@ -3,6 +3,7 @@ package transfer
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/attributes"
 )
@@ -31,12 +32,8 @@ func (im *importer) describe(item *Item, open fs.File) {
 		f.Link = s.inodeText()
 	}
 	file, local := open.(*os.File)
-	if local && im.o.Preserve.Xattrs {
-		var err error
-		if f.Xattrs, err = readXattrs(file, im.o.Preserve.wantsXattr); err != nil {
-			im.fail(item.path, err)
-			item.stat.exact = false // the next import tries again
-		}
+	if im.o.Preserve.Xattrs {
+		f.Xattrs = im.xattrsOf(item, file)
 	}
 	if local {
 		leaveOutACL(&f, readACL(file))
@@ -46,6 +43,36 @@ func (im *importer) describe(item *Item, open fs.File) {
 		return // cannot happen for the fields set here
 	}
 	item.Attributes = text
+}
+
+// xattrsOf returns the extended attributes of a symbolic link, or of an item that is open as file.
+func (im *importer) xattrsOf(item *Item, file *os.File) (xattrs map[string][]byte) {
+	var err error
+	switch {
+	case file != nil:
+		xattrs, err = readXattrs(file, im.o.Preserve.wantsXattr)
+	case item.stat.mode.Type() == fs.ModeSymlink && im.local != nil:
+		xattrs, err = im.xattrsOfLink(item.path)
+	}
+	if err == nil {
+		return xattrs
+	}
+	if im.o.OptionalXattrs {
+		im.skip(item.path, err)
+	} else {
+		im.fail(item.path, err)
+	}
+	item.stat.exact = false // the next import tries again
+	return xattrs
+}
+
+func (im *importer) xattrsOfLink(path string) (map[string][]byte, error) {
+	dir, err := im.local.OpenFile(filepath.FromSlash(parentOf(path)), os.O_RDONLY|openNonblock, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // only read from
+	return readLinkXattrs(dir, baseOf(path), im.o.Preserve.wantsXattr)
 }
 
 // describeDirectory describes a directory that is not open.

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust/internal/ignore"
 )
@@ -21,7 +22,7 @@ type ExportOptions struct {
 	Options
 	// Replace overwrites files that have other content.
 	Replace bool
-	// ReplaceMetadata gives what exists its stored permissions and times.
+	// ReplaceMetadata gives what exists its stored permissions and times, and what Preserve selects.
 	ReplaceMetadata bool
 	// Delete makes the directory equal to the tree. It implies Replace.
 	Delete bool
@@ -29,6 +30,8 @@ type ExportOptions struct {
 	Sparse bool
 	// Preserve selects which additional file metadata is restored.
 	Preserve Preserve
+	// NumericOwners restores owners by their numbers, whatever their names mean here.
+	NumericOwners bool
 	// Exclude, when not nil, says what is neither exported nor removed, by paths
 	// beneath the export; with DeleteExcluded it is removed.
 	Exclude        *ignore.Rules
@@ -47,7 +50,8 @@ func Export(ctx context.Context, from Source, entity int64, to string, options E
 		rules: options.Exclude, sparse: options.Sparse,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
 		to: to, spared: findSpared(options.Spare), modeless: make(modeless),
-		files: make(chan exportFile, 4*options.Workers),
+		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
+		numericOwners: options.NumericOwners, linksSeen: make(map[string]bool),
 	}
 	err := ex.run(ctx, entity, to)
 	if end, ok := errors.AsType[*EndError](err); ok {
@@ -71,16 +75,18 @@ type exporter struct {
 	// incomplete says that a file or directory of the tree could not be made.
 	incomplete atomic.Bool
 	// skipped is the excluded directory that the walk is in, absent one that a dry
-	// run did not make, and barred one that it could not, with a "/" at the end;
+	// run did not make, and barred one that cannot be made, with a "/" at the end;
 	// empty for none.
 	skipped, absent, barred string
 	// swapped are the paths at which a dry run left a file in place of a directory, or the
 	// other way round.
 	swapped sync.Map
 
-	sparse   bool
-	preserve Preserve
-	from     Source
+	sparse        bool
+	preserve      Preserve
+	numericOwners bool
+	linksSeen     map[string]bool // without Preserve.HardLinks
+	from          Source
 	// links are files with several names; linkOrder lists those with names still to be
 	// created.
 	links     map[linkGroup]*linkedNames
@@ -88,6 +94,8 @@ type exporter struct {
 	// directories are those that were made or found, with Delete.
 	directories []Node
 	files       chan exportFile
+	writing     *semaphore.Weighted // held for each of files until it is written
+	siblings    []*siblings         // of the directories that the walk is in, the innermost last
 	unfinished  []unfinished
 	madeTop     bool
 
@@ -194,7 +202,7 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if err != nil {
 			return err
 		}
-		ex.preserve.filterNode(&node)
+		ex.filter(&node)
 		if node.Path == "" {
 			if err := ex.enterTop(top, &node); err != nil {
 				return err
@@ -204,6 +212,15 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		dir, err := ex.parent(path, node.Path)
 		if err == nil {
 			err = ex.narrowParent(dir, &node)
+		}
+		if err == nil {
+			err = ex.claim(ctx, dir, &node)
+			if err != nil && !node.File {
+				ex.barred = node.Path + "/"
+			}
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
 		if err != nil {
 			ex.lost(&node, err)
@@ -219,17 +236,28 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if later {
 			continue
 		}
-		if dir != nil {
-			dir.retain()
-		}
-		select {
-		case ex.files <- exportFile{node, dir, group}:
-		case <-ctx.Done():
-			dir.release()
-			return ctx.Err()
+		if err := ex.queue(ctx, exportFile{node, dir, group}); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// queue hands a file to the workers.
+func (ex *exporter) queue(ctx context.Context, f exportFile) error {
+	if err := ex.writing.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	if f.dir != nil {
+		f.dir.retain()
+	}
+	select {
+	case ex.files <- f:
+		return nil
+	case <-ctx.Done():
+		f.dir.release()
+		return ctx.Err()
+	}
 }
 
 // excluded reports whether a node is left out, because of its name or that of a
@@ -242,6 +270,9 @@ func (ex *exporter) excluded(node *Node) bool {
 		return true
 	}
 	out := ex.rules.Match(node.Path, !node.File)
+	if out {
+		ex.exclude()
+	}
 	if out && !node.File {
 		ex.skipped = node.Path + "/"
 	}
@@ -274,6 +305,7 @@ func (ex *exporter) write(ctx context.Context) error {
 	for f := range ex.files {
 		outcome, err := ex.writeFile(ctx, &f)
 		f.dir.release()
+		ex.writing.Release(1)
 		if f.group != nil {
 			f.group.outcome = outcome
 		}
@@ -304,6 +336,9 @@ func (ex *exporter) written(ctx context.Context, node *Node, outcome Outcome, er
 		outcome = Failed
 	}
 	ex.done(outcome)
+	if outcome == Created || outcome == Updated {
+		ex.countOmitted(node)
+	}
 	switch outcome {
 	case Created:
 		ex.changed(Change{Action: ActionCreated, Path: node.Path})

@@ -50,7 +50,7 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		}
 	}
 	made := info == nil || other
-	if !made && !ex.replaceMetadata && ex.otherMode(info, &node.Attributes) && !isUnfinished(info, &node.Attributes) {
+	if !made && ex.keepsOtherMetadata(info, &node.Attributes) {
 		ex.keepMetadata()
 	}
 	if !ex.options.DryRun {
@@ -65,6 +65,7 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		}
 	}
 	if made {
+		ex.countOmitted(node)
 		ex.changed(Change{Action: ActionCreated, Path: node.Path, Directory: true})
 	}
 	if ex.delete && !(made && ex.options.DryRun) {
@@ -72,6 +73,11 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 	}
 	ex.update(func(r *Report) { r.Directories++ })
 	return nil
+}
+
+// keepsOtherMetadata reports whether a directory that exists is left with other permissions or another owner.
+func (ex *exporter) keepsOtherMetadata(info fs.FileInfo, kept *attributes.File) bool {
+	return ex.keepsOtherOwner(info, kept) || !ex.replaceMetadata && ex.otherMode(info, kept) && !isUnfinished(info, kept)
 }
 
 // givesWay reports whether a directory may take the place of a local entry of another kind.
@@ -115,10 +121,16 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 		return err
 	}
 	if !ex.madeTop {
-		kept.Owner, kept.Xattrs = nil, nil // it may be somebody's home, or /tmp
+		if !ex.replaceMetadata { // it may be somebody's home, or /tmp
+			if kept.Owner != nil && !ex.owns(info, kept.Owner) {
+				ex.keepMetadata()
+			}
+			kept.Owner, kept.Xattrs = nil, nil
+		}
 		ex.adopt(top.root, ".", info, kept)
 		return nil
 	}
+	ex.countOmitted(node)
 	ex.finishLater(".", kept)
 	if extra := info.Mode().Perm() &^ whileWritten(kept); kept.HasMode && extra != 0 {
 		_ = top.root.Chmod(".", info.Mode()&^extra) // finishing it reports a failure
@@ -145,7 +157,7 @@ func (ex *exporter) finishLater(path string, kept *attributes.File) {
 // export made it so or files may be replaced.
 func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, kept *attributes.File) {
 	d := unfinished{path: path, kept: attributes.File{MTime: kept.MTime}, mode: info.Mode()}
-	if ex.replace {
+	if ex.refreshes() {
 		d.kept.Owner, d.kept.Xattrs = kept.Owner, kept.Xattrs
 	}
 	has, stored := info.Mode().Perm(), kept.FileMode().Perm()

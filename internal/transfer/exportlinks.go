@@ -37,8 +37,9 @@ type linkedNames struct {
 
 // otherName is a name that is kept for later.
 type otherName struct {
-	node   Node
-	absent bool // a dry run did not make its directory
+	node     Node
+	siblings *siblings
+	absent   bool // a dry run did not make its directory
 }
 
 // laterLink returns the group of a file with several names, and reports whether
@@ -57,7 +58,7 @@ func (ex *exporter) laterLink(node *Node, in *openDir) (group *linkedNames, late
 	if len(group.others) == 0 {
 		ex.linkOrder = append(ex.linkOrder, group)
 	}
-	group.others = append(group.others, otherName{*node, in == nil})
+	group.others = append(group.others, otherName{*node, ex.siblingsOf(node), in == nil})
 	return group, true
 }
 
@@ -80,7 +81,11 @@ func (ex *exporter) makeLinks(ctx context.Context, to string) error {
 			other := &group.others[i]
 			f := exportFile{node: other.node, group: group}
 			if !other.absent && path != nil {
-				if f.dir, err = path.parent(f.node.Path); err != nil {
+				f.dir, err = path.parent(f.node.Path)
+				if err == nil {
+					err = other.siblings.checkRivals(f.dir, f.node.Name) // which were written meanwhile
+				}
+				if err != nil {
 					ex.lost(&f.node, err)
 					continue
 				}
@@ -147,7 +152,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
 			err = &blockedError{err}
 		}
-	case perm&^info.Mode()&^ownerAll != 0:
+	case perm&^info.Mode()&^ownerAll != 0 && !ex.replaceMetadata:
 		err = errors.New("that would give more people access to it")
 	default:
 		err = ex.mayReplace(info)

@@ -3,7 +3,6 @@ package transfer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"sync"
 	"time"
@@ -43,6 +42,8 @@ type ImportOptions struct {
 	ReadAll bool
 	// Preserve selects which additional file metadata is kept.
 	Preserve Preserve
+	// OptionalXattrs reports extended attributes that cannot be kept as skipped, not as failed.
+	OptionalXattrs bool
 	// Message, when not empty, describes the import.
 	Message string
 	// Now is the clock used to decide whether a file has just changed.
@@ -50,7 +51,7 @@ type ImportOptions struct {
 }
 
 // Import copies the files and directories of a file system into a directory of
-// the tree. The report is valid with an error, too: what was committed stays.
+// the tree. The file system may be [Sources]. The report is valid with an error, too: what was committed stays.
 func Import(ctx context.Context, to Target, from fs.FS, into int64, options ImportOptions) (*Report, error) {
 	im := &importer{
 		collector: collector{options: options.Options}, o: options, to: localTarget{to}, from: from, into: into,
@@ -60,8 +61,9 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 	}
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
 	_, im.links = from.(fs.ReadLinkFS)
+	im.sources, _ = from.(*Sources)
 	im.local = localDirOf(from)
-	err := im.setParentMode(ctx, PrivateMode(from))
+	err := im.setParentMode(ctx, privateMode(from))
 	if err == nil {
 		err = im.openIndex()
 	}
@@ -78,15 +80,15 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 // and a batcher that commits the results.
 type importer struct {
 	collector
-	o      ImportOptions
-	to     Target
-	from   fs.FS
-	links  bool     // from can read symbolic links
-	local  localDir // behind from; nil when it has none
-	into   int64
-	device uint64     // of the top, with OneDevice
-	files  chan *Item // from the walk to the workers
-	stored chan *Item // to the batcher; a directory comes before what is in it
+	o       ImportOptions
+	to      Target
+	from    fs.FS
+	links   bool     // from can read symbolic links
+	local   localDir // behind from; nil when it has none
+	into    int64
+	sources *Sources   // from, if it is of that kind
+	files   chan *Item // from the walk to the workers
+	stored  chan *Item // to the batcher; a directory comes before what is in it
 
 	entries []listed // of the directory that the walk is at, to be used again
 	known   []bool   // likewise
@@ -94,7 +96,9 @@ type importer struct {
 	gone    []goneNode      // what the walk did not find, with Delete
 	blocked []*Item         // files whose name is taken by a nonempty directory
 	left    map[string]bool // where files moved away from
-	owners  owners
+	// postponed are levels with their new times.
+	postponed []*Item
+	owners    owners
 	// parentMode is the ParentMode of what lies in the top directory.
 	parentMode uint32
 
@@ -132,6 +136,9 @@ func (im *importer) run(caller context.Context) error {
 	if err == nil && im.o.Delete {
 		err = im.remove(caller)
 	}
+	if err == nil {
+		err = im.commitPostponed(caller)
+	}
 	if err == nil && im.o.Message != "" {
 		im.to.Ending(im.failures())
 		err = im.to.Say(caller, im.o.Message)
@@ -151,7 +158,7 @@ func (im *importer) fail(path string, err error) {
 // unreadable reports an error of the file system, and whether it counts as a failure: what was
 // removed since it was listed is only skipped.
 func (im *importer) unreadable(path string, err error) (failed bool) {
-	if errors.Is(err, fs.ErrNotExist) && path != "." {
+	if errors.Is(err, fs.ErrNotExist) && path != "." && im.sources.at(path) == nil {
 		im.skip(path, errVanished)
 		return false
 	}
@@ -171,135 +178,6 @@ func (im *importer) leftOut(path string) {
 	defer im.failing.Unlock()
 	im.incomplete[parentOf(path)] = true
 	im.incomplete[path] = true // it may be a directory
-}
-
-// pending is a directory that the walk has still to list.
-type pending struct {
-	path string
-	dir  *Directory
-	// entity is that of the tree's directory, when there is one. Fresh says that there
-	// was none before this import; neither is set if this is unknown.
-	entity int64
-	there  bool
-	fresh  bool
-	// hasIndexes says that it is IndexDir.
-	hasIndexes bool
-}
-
-// walk finds everything, without recursion and without following links. It
-// sends a directory to the batcher before its files to the workers.
-func (im *importer) walk(ctx context.Context) error {
-	top := pending{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, there: true, hasIndexes: im.isIndexDir(".")}
-	if im.o.OneDevice {
-		if info, err := fs.Stat(im.from, "."); err == nil {
-			im.device = statOf(info).device
-		}
-	}
-	stack := []pending{top}
-	if im.o.Only != nil {
-		var err error
-		if stack, err = im.only(ctx, top); err != nil {
-			return err
-		}
-	}
-	for len(stack) > 0 {
-		top := stack[len(stack)-1]
-		stack = stack[:len(stack)-1]
-		k, err := im.knowledge(ctx, &top)
-		if err != nil {
-			return err
-		}
-		cache := im.o.SkipCaches && im.isCache(top.path)
-		whole, err := im.list(ctx, top.path, func(e *listed) error {
-			if im.o.DeleteExcluded && im.o.Exclude.Match(join(top.path, e.name), e.stat.mode.IsDir()) {
-				return nil // as if it were not there
-			}
-			if top.hasIndexes && fileindex.IsName(e.name) {
-				return nil // likewise
-			}
-			if !e.special() && !absent(e.err) { // or the tree would keep what had the name before
-				k.see(e.name)
-			}
-			if cache && e.name != cacheTag {
-				k.keep(e.name)
-				return nil
-			}
-			below, err := im.found(ctx, &top, k, e)
-			if below != nil {
-				stack = append(stack, *below)
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		im.listed(&top, k, whole && !cache)
-	}
-	return nil
-}
-
-// found dispatches a directory entry. If it is a directory, found returns it to be
-// listed, too.
-func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *listed) (*pending, error) {
-	item := &Item{path: join(in.path, e.name), Name: e.name, Parent: in.dir, Replace: im.o.Delete, stat: e.stat}
-	if im.o.Exclude.Match(item.path, e.stat.mode.IsDir()) {
-		if k.inTree(e.name) { // of the other kind, it may not be excluded
-			im.leftOut(item.path)
-		}
-		return nil, nil
-	}
-	if bad := im.to.CheckName(item.Name); bad != nil {
-		im.fail(item.path, bad)
-		return nil, nil
-	}
-	if e.err != nil {
-		im.unreadable(item.path, e.err)
-		return nil, nil
-	}
-	mode := e.stat.mode
-	switch {
-	case mode.IsDir():
-		return im.foundDirectory(ctx, k, item)
-	case IsTemporary(item.Name):
-		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
-		return nil, nil
-	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links:
-		if k.unchanged(e) {
-			im.update(func(r *Report) { r.Bytes += e.stat.size; r.Files++; r.Unchanged++ })
-			return nil, nil
-		}
-		return nil, send(ctx, im.files, item)
-	}
-	im.skip(item.path, fmt.Errorf("is a %s, which is not imported", kindOf(mode)))
-	return nil, nil
-}
-
-// foundDirectory sends a directory to the batcher, unless it is known to be unchanged.
-func (im *importer) foundDirectory(ctx context.Context, k *knowledge, item *Item) (*pending, error) {
-	below := &pending{path: item.path, hasIndexes: im.isIndexDir(item.path)}
-	if below.hasIndexes {
-		item.stat.mtime = time.Time{} // every import changes it
-	}
-	var same bool
-	var err error
-	if below.entity, below.there, below.fresh, same, err = k.directory(ctx, item); err != nil {
-		return nil, err
-	}
-	if same {
-		below.dir = &Directory{Entity: below.entity}
-		im.update(func(r *Report) { r.Directories++ })
-	} else {
-		item.Made = new(Directory)
-		im.describeDirectory(item)
-		below.dir = item.Made
-		if err := send(ctx, im.stored, item); err != nil {
-			return nil, err
-		}
-	}
-	if im.o.OneDevice && item.stat.device != im.device {
-		return nil, nil // a mount point, left empty
-	}
-	return below, nil
 }
 
 func send(ctx context.Context, to chan<- *Item, item *Item) error {

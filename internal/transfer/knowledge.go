@@ -137,7 +137,7 @@ func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, th
 	case k.read:
 		child, ok := k.now[item.Name]
 		return child.Entity, ok && !child.File, !ok || child.File, false, nil
-	case k.place.there && (k.im.index.reader != nil || k.im.o.Delete):
+	case k.place.there && (k.im.index.reader != nil || k.im.o.Delete || item.given):
 		child, ok, err := k.im.to.Child(ctx, k.place.entity, item.Name)
 		return child.Entity, ok && !child.File, !ok || child.File, false, err
 	}

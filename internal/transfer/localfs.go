@@ -17,8 +17,11 @@ type localDir interface {
 	Readlink(name string) (string, error)
 }
 
-// localDirOf returns the directory behind os.DirFS or os.Root.FS, and nil for other file systems.
+// localDirOf returns the directory behind os.DirFS, os.Root.FS or Sources, and nil for other file systems.
 func localDirOf(from fs.FS) localDir {
+	if sources, ok := from.(*Sources); ok {
+		return sources
+	}
 	switch v := reflect.ValueOf(from); v.Type() {
 	case reflect.TypeOf(os.DirFS(".")):
 		if dir := v.String(); dir != "" { // which it refuses

@@ -21,13 +21,13 @@ func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
 	return kept.HasMode && info.Mode().Type() != fs.ModeSymlink && (info.Mode()^kept.FileMode())&compared != 0
 }
 
-// otherMetadata reports whether a local file's permissions or time are not the stored ones.
+// otherMetadata reports whether a local file's permissions, owner or time are not the stored ones.
 func (ex *exporter) otherMetadata(info fs.FileInfo, kept *attributes.File) bool {
-	differs := ex.otherMode(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Equal(info.ModTime())
+	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Equal(info.ModTime())
 	return differs && !ex.spared.has(info) && !ex.from.Owns(info)
 }
 
-// keepMetadata counts a file or directory that is left with other permissions or another time.
+// keepMetadata counts a file or directory that is left with other metadata.
 func (ex *exporter) keepMetadata() { ex.update(func(r *Report) { r.OtherMetadata++ }) }
 
 // existingMetadata gives a file or link that was there before the export its stored permissions

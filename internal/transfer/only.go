@@ -78,7 +78,7 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	if absent(e.err) {
 		return nil, o.missed(ctx, in, path)
 	}
-	if o.o.DeleteExcluded && o.o.Exclude.Match(path, e.stat.mode.IsDir()) {
+	if o.o.DeleteExcluded && o.excluded(path, e.stat.mode.IsDir()) {
 		return nil, o.missed(ctx, in, path)
 	}
 	if e.special() {
@@ -95,7 +95,7 @@ func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error
 		return d, nil
 	}
 	d, err := o.bring(ctx, path)
-	if d != nil && o.o.SkipCaches && o.isCache(path) {
+	if d != nil && !d.partial && o.o.SkipCaches && o.isCache(path) {
 		d = nil
 	}
 	o.directories[path] = d
@@ -103,13 +103,13 @@ func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error
 }
 
 // missed notes that the file system has nothing at a path. The removal spares what is excluded.
-func (o *onlyPaths) missed(ctx context.Context, in *pending, path string) error {
-	if !o.o.Delete || !in.there {
+func (im *importer) missed(ctx context.Context, in *pending, path string) error {
+	if !im.o.Delete || !in.there {
 		return nil
 	}
-	child, found, err := o.to.Child(ctx, in.entity, baseOf(path))
+	child, found, err := im.to.Child(ctx, in.entity, baseOf(path))
 	if found && err == nil {
-		o.vanished(in, child)
+		im.vanished(in, child)
 	}
 	return err
 }

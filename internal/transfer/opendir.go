@@ -49,6 +49,22 @@ func (d *openDir) there(name string) (fs.FileInfo, error) {
 	return info, err
 }
 
+// has reports whether the disk finds a name in the directory.
+func (d *openDir) has(name string) bool {
+	info, _ := d.there(name) // what cannot be looked at cannot be written or removed either
+	return info != nil
+}
+
+// names returns the names in the directory, as the disk spells them.
+func (d *openDir) names() ([]string, error) {
+	f, err := d.root.Open(".")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	return f.Readdirnames(-1)
+}
+
 // makeDirectory makes a child directory, and reports whether it was missing. Its
 // permissions are set once everything is in it.
 func (d *openDir) makeDirectory(name string, kept *attributes.File) (made bool, err error) {

@@ -15,9 +15,9 @@ import (
 // openToAll are the permissions with which a directory hides nothing.
 const openToAll = 0o055
 
-// PrivateMode returns the permissions of a directory as far as they hold without its access
+// privateMode returns the permissions of a directory as far as they hold without its access
 // list, or zero if it is open to all or has none.
-func PrivateMode(from fs.FS) fs.FileMode {
+func privateMode(from fs.FS) fs.FileMode {
 	dir, err := from.Open(".")
 	if err != nil {
 		return 0 // listing it reports the error

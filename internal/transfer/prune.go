@@ -65,11 +65,24 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 		p.failed(node.Path, err)
 		return nil
 	}
+	in, err := p.chain.parent(joinBelow(node.Path, ""))
+	if err != nil {
+		p.failed(node.Path, err)
+		return nil
+	}
+	in.retain() // the chain moves on
+	defer in.release()
+	spellings, err := otherSpellings(in, names, known)
+	if err != nil {
+		p.skip(node.Path, err)
+		return nil
+	}
 	for _, name := range names {
-		path := name
-		if node.Path != "" {
-			path = node.Path + "/" + name
+		if stored, found := spellings[name]; found {
+			p.respell(in, node.Path, name, stored)
+			name = stored
 		}
+		path := joinBelow(node.Path, name)
 		if known[name] && !p.deleteExcluded || IsTemporary(name) {
 			continue
 		}
@@ -77,10 +90,6 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 			continue
 		}
 		if known[name] { // but it may be excluded
-			in, err := p.chain.parent(path)
-			if err != nil {
-				continue // it was reported
-			}
 			info, err := in.root.Lstat(name)
 			if err != nil || !p.rules.Match(path, info.IsDir()) {
 				continue
@@ -93,13 +102,18 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 	return nil
 }
 
+// joinBelow returns the path of a name in a directory of the export; empty is its top.
+func joinBelow(directory, name string) string {
+	if directory == "" {
+		return name
+	}
+	return directory + "/" + name
+}
+
 // names returns the names in a directory; empty is the chain's top. With the names of one
 // that must not be pruned it returns errOtherFileSystem.
 func (p *pruner) names(path string) ([]string, error) {
-	if path != "" {
-		path += "/"
-	}
-	dir, err := p.chain.parent(path)
+	dir, err := p.chain.parent(joinBelow(path, ""))
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func (r *remover) tree(ctx context.Context, top goneNode) error {
 	for len(stack) > 0 {
 		at := len(stack) - 1
 		s := &stack[at]
-		if !r.o.DeleteExcluded && r.o.Exclude.Match(s.path, !s.File) {
+		if !r.o.DeleteExcluded && r.excluded(s.path, !s.File) {
 			s.entered, s.stays = true, true
 		}
 		if !s.File && !s.entered {
@@ -189,5 +189,5 @@ func (r *remover) report(gone []Gone) {
 // isGone reports whether a path that was imported before is no longer in the
 // file system, so that a file may have moved away from it.
 func (im *importer) isGone(path string) bool {
-	return im.missing(path) && !im.o.Exclude.MatchAny(path, false)
+	return im.missing(path) && !im.o.Exclude.MatchAny(path, false) && !im.sources.excludes(path, false, true)
 }

@@ -34,6 +34,12 @@ type Report struct {
 	Revision  int64 // the latest revision at the end, or the one that was read
 	// OtherMetadata counts what an export left with other permissions or times.
 	OtherMetadata int64
+	// Excluded counts what patterns and options left out. A directory counts once.
+	Excluded int64
+	// Omitted counts what an export wrote without its recorded metadata.
+	Omitted Omitted
+	// Ownerless counts the files that an export was to give their owners, and that have none recorded.
+	Ownerless int64
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
@@ -75,6 +81,7 @@ type collector struct {
 	mu      sync.Mutex
 	report  Report
 	skipped []Problem
+	changes bool  // there was one
 	lost    int64 // bytes transferred for files that ultimately failed
 }
 
@@ -115,10 +122,21 @@ func (c *collector) problem(p Problem) {
 func (c *collector) changed(change Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.changes = true
 	if c.options.Change != nil {
 		c.options.Change(change)
 	}
 }
+
+// changedAnything reports whether changed was called.
+func (c *collector) changedAnything() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.changes
+}
+
+// exclude counts something that is left out on purpose.
+func (c *collector) exclude() { c.update(func(r *Report) { r.Excluded++ }) }
 
 // done adds a file to the report by its outcome.
 func (c *collector) done(o Outcome) {

@@ -100,15 +100,23 @@ func setTime(root *os.Root, name string, when time.Time) error {
 
 // hasOwner reports whether a local file may keep its owner.
 func (ex *exporter) hasOwner(info fs.FileInfo, kept *attributes.File) bool {
-	return !ex.replace || kept.Owner == nil || ex.owns(info, kept.Owner)
+	return !ex.refreshes() || kept.Owner == nil || ex.owns(info, kept.Owner)
+}
+
+// refreshes reports whether what exists gets the owner and the extended attributes that are restored.
+func (ex *exporter) refreshes() bool { return ex.replace || ex.replaceMetadata }
+
+// keepsOtherOwner reports whether a local file is left with another owner than the one to restore.
+func (ex *exporter) keepsOtherOwner(info fs.FileInfo, kept *attributes.File) bool {
+	return !ex.refreshes() && kept.Owner != nil && !ex.owns(info, kept.Owner)
 }
 
 // refresh gives a file whose content is right the owner and the extended attributes that are
-// kept, when files may be replaced. Its permissions stay. It returns errOtherNames instead of
+// kept, if the export refreshes. Its permissions stay. It returns errOtherNames instead of
 // changing a file that has several names: the others may lie outside the export.
 func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (Outcome, error) {
 	owned := ex.hasOwner(info, kept)
-	if owned && (!ex.replace || kept.Xattrs == nil) {
+	if owned && (!ex.refreshes() || kept.Xattrs == nil) {
 		return Unchanged, nil
 	}
 	file, err := openRegular(root, name, info)

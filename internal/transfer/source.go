@@ -40,6 +40,8 @@ type Node struct {
 	Digest   digest.Digest // of a file
 	// Attributes is its stored metadata.
 	Attributes attributes.File
+
+	omitted Omitted // what the export does not restore of it
 }
 
 // EndError is an error that ends a transfer, because no other file could do

@@ -5,11 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 )
-
-// readTries is how many times a file is read if it keeps changing.
-const readTries = 3
 
 var (
 	errOwn      = errors.New("is the database; not stored")
@@ -71,8 +67,7 @@ func (im *importer) storeItem(ctx context.Context, item *Item) (err error) {
 	return err
 }
 
-// storeFile stores a file whose stats before and after reading agree. A file that keeps
-// changing is stored as last read, and reported.
+// storeFile stores a regular file.
 func (im *importer) storeFile(ctx context.Context, item *Item) (content Content, err error) {
 	f, before, err := im.openFile(item)
 	if err != nil {
@@ -94,50 +89,7 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 		im.update(func(r *Report) { r.Bytes += content.Size() })
 		return content, nil
 	}
-	var from io.Reader = f
-	var holes *holesReader
-	if file, ok := f.(*os.File); ok && item.stat.hasHoles() {
-		holes = &holesReader{file: file}
-		from = holes
-	}
-	for try := 1; ; try++ {
-		content, err := im.to.Store(ctx, io.TeeReader(&contextReader{ctx, from}, &im.collector))
-		if err != nil {
-			return nil, err
-		}
-		item.holes = holes != nil && holes.found
-		item.looked = im.o.Now()
-		after, err := f.Stat()
-		if err != nil {
-			content.Abandon()
-			return nil, &SourceError{err}
-		}
-		item.stat = statOf(after)
-		if same(before, after, content.Size()) {
-			return content, nil
-		}
-		again, seekable := f.(io.Seeker)
-		if try == readTries || !seekable {
-			item.stat.exact = false // or the next import would consider it complete
-			im.fail(item.path, ErrChanged)
-			return content, nil
-		}
-		content.Abandon()
-		if _, err := again.Seek(0, io.SeekStart); err != nil {
-			return nil, &SourceError{err}
-		}
-		if holes != nil {
-			holes.rewind()
-		}
-		before = after
-	}
-}
-
-// same reports whether a file did not change between two stats, and was read in full.
-// File systems that don't know a size say 0.
-func same(before, after fs.FileInfo, read int64) bool {
-	return before.Size() == after.Size() && (read == after.Size() || after.Size() == 0) &&
-		before.ModTime().Equal(after.ModTime()) && changeTime(before) == changeTime(after)
+	return im.readFile(ctx, item, f, before)
 }
 
 // contextReader ends a long read when its context ends.

@@ -54,17 +54,21 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 	}
 	root := f.dir.root
 	if info != nil {
+		same := false
 		if info.Mode().Type() == fs.ModeSymlink {
 			old, err := root.Readlink(node.Name)
 			if err != nil {
 				return Failed, err
 			}
-			if old == string(target.text) && ex.hasOwner(info, &node.Attributes) {
-				return ex.existingMetadata(root, node, Unchanged)
-			}
+			same = old == string(target.text)
 		}
-		if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
-			return Failed, err
+		if same && ex.hasOwner(info, &node.Attributes) {
+			return ex.existingMetadata(root, node, Unchanged)
+		}
+		if !same || ex.replace { // otherwise it is made again only for its owner
+			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+				return Failed, err
+			}
 		}
 		outcome = Updated
 	}
@@ -115,6 +119,7 @@ func (r *restorer) makeLink(root *os.Root, name, target string, kept *attributes
 			return err
 		}
 		_, lost := r.chown(func(uid, gid int) error { return root.Lchown(temporary, uid, gid) }, kept.Owner)
+		lost = errors.Join(lost, setLinkXattrs(root, temporary, kept.Xattrs))
 		if !kept.MTime.IsZero() {
 			err = setLinkTime(root, temporary, kept.MTime)
 		}

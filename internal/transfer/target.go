@@ -131,14 +131,16 @@ type Item struct {
 	Blocked          int64
 	Err              error
 
-	path     string // its path in the source
-	stat     stat
-	holes    bool      // the file had holes
-	late     bool      // it waited for another name of the file
-	looked   time.Time // when the stat was taken
-	inTheWay int64     // what blocked it
-	again    bool      // it was blocked before
-	aside    bool      // not a separate file, and not reported
+	path      string // its path in the source
+	stat      stat
+	holes     bool      // the file had holes
+	late      bool      // it waited for another name of the file
+	looked    time.Time // when the stat was taken
+	inTheWay  int64     // what blocked it
+	again     bool      // it was blocked before
+	given     bool      // it is a source's own directory, or a level above one
+	endsBatch bool      // it is committed without waiting for more
+	aside     bool      // not a separate file, and not reported
 }
 
 // Directory is a directory of the tree. Only Commit uses it: the walk does not

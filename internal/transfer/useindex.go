@@ -51,7 +51,7 @@ func (im *importer) findIndexDir() {
 
 // isIndexDir reports whether a directory of the file system is the one of the indexes.
 func (im *importer) isIndexDir(path string) bool {
-	if im.index.dir == nil || path != "." && baseOf(path) != im.index.dirName {
+	if im.index.dir == nil || path != "." && im.sources.at(path) == nil && baseOf(path) != im.index.dirName {
 		return false
 	}
 	info, err := im.lstat(path)
@@ -92,7 +92,7 @@ func (im *importer) binding(s State) fileindex.Binding {
 
 // rules says what was left out on purpose.
 func (im *importer) rules() string {
-	text := im.o.Exclude.String()
+	text := im.o.Exclude.String() + im.sources.selection()
 	if im.o.DeleteExcluded {
 		text += "\x00deleted"
 	}
@@ -119,6 +119,8 @@ func (im *importer) closeIndex(finished bool) error {
 	if im.index.writer == nil {
 		return nil
 	}
+	// A source that is absent tonight need not be read again when it is back.
+	im.index.writer.KeepOthers(im.sources.outside)
 	for path := range im.incomplete {
 		im.index.writer.SetComplete(path, false)
 	}

@@ -18,8 +18,27 @@ import (
 // says which of them cannot be kept; the others are returned with it. A file system
 // without any is not an error.
 func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, error) {
-	list, err := readAll(func(to []byte) (int, error) { return unix.Flistxattr(int(file.Fd()), to) })
-	if errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) {
+	list := func(to []byte) (int, error) { return unix.Flistxattr(int(file.Fd()), to) }
+	get := func(name string, to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), name, to) }
+	return collectXattrs(list, get, want)
+}
+
+// readLinkXattrs is readXattrs for a symbolic link in an open directory. Without /proc it finds none.
+func readLinkXattrs(dir *os.File, link string, want func(name string) bool) (map[string][]byte, error) {
+	path := pathIn(dir, link)
+	list := func(to []byte) (int, error) { return unix.Llistxattr(path, to) }
+	get := func(name string, to []byte) (int, error) { return unix.Lgetxattr(path, name, to) }
+	return collectXattrs(list, get, want)
+}
+
+// pathIn returns a path to a name in an open directory, for calls that take no descriptor.
+func pathIn(dir *os.File, name string) string {
+	return fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name)
+}
+
+func collectXattrs(listAll func([]byte) (int, error), get func(string, []byte) (int, error), want func(string) bool) (map[string][]byte, error) {
+	list, err := readAll(listAll)
+	if errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.ENOENT) {
 		return nil, nil
 	}
 	if err != nil {
@@ -34,7 +53,7 @@ func readXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 		if name == "" || !want(name) {
 			continue
 		}
-		value, err := readAll(func(to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), name, to) })
+		value, err := readAll(func(to []byte) (int, error) { return get(name, to) })
 		if errors.Is(err, unix.ENODATA) {
 			continue // gone meanwhile
 		}
@@ -80,13 +99,30 @@ func readAll(read func(to []byte) (int, error)) ([]byte, error) {
 // setXattrs gives an open file extended attributes, and leaves alone others that it
 // has. The error says which could not be set.
 func setXattrs(file *os.File, xattrs map[string][]byte) error {
+	return setEach(xattrs, func(name string, value []byte) error { return unix.Fsetxattr(int(file.Fd()), name, value, 0) })
+}
+
+// setLinkXattrs is setXattrs for a symbolic link.
+func setLinkXattrs(root *os.Root, link string, xattrs map[string][]byte) error {
+	if len(xattrs) == 0 {
+		return nil
+	}
+	dir, err := root.Open(".")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // nothing is written through it
+	return setEach(xattrs, func(name string, value []byte) error { return unix.Lsetxattr(pathIn(dir, link), name, value, 0) })
+}
+
+func setEach(xattrs map[string][]byte, set func(name string, value []byte) error) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(xattrs)) {
 		if strings.ContainsRune(name, 0) {
 			errs = append(errs, fmt.Errorf("its extended attribute %q: invalid name", name))
 			continue
 		}
-		if err := unix.Fsetxattr(int(file.Fd()), localname.Unescape(name), xattrs[name], 0); err != nil {
+		if err := set(localname.Unescape(name), xattrs[name]); err != nil {
 			errs = append(errs, fmt.Errorf("its extended attribute %q: %w", name, err))
 		}
 	}

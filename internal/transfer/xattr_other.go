@@ -20,3 +20,11 @@ func setXattrs(_ *os.File, xattrs map[string][]byte) error {
 	}
 	return errors.New("its extended attributes: not supported on this system")
 }
+
+// readLinkXattrs keeps none here.
+func readLinkXattrs(*os.File, string, func(string) bool) (map[string][]byte, error) { return nil, nil }
+
+// setLinkXattrs sets none here.
+func setLinkXattrs(_ *os.Root, _ string, xattrs map[string][]byte) error {
+	return setXattrs(nil, xattrs)
+}

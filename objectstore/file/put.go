@@ -149,6 +149,8 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 				return nil, err
 			}
 			changed = append(changed, made...)
+		case create && (errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported)):
+			return nil, fmt.Errorf("%w: create-only writes need hard links: %w", objectstore.ErrUnsupported, err)
 		case errors.Is(err, syscall.ENOTDIR):
 			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrExist), errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTEMPTY):

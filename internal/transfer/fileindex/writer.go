@@ -104,6 +104,21 @@ func (w *Writer) Keep(path string) {
 	}
 }
 
+// KeepOthers carries over the directories of the old index that the new one lacks, if keep
+// accepts their paths.
+func (w *Writer) KeepOthers(keep func(path string) bool) {
+	if w.old == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for path, from := range w.old.directories {
+		if w.directories[path] == nil && keep(path) {
+			w.directory(path).kept = from.blocks
+		}
+	}
+}
+
 // SetComplete says that the tree's directory holds the entries of the new index
 // and nothing else, or that this is not known.
 func (w *Writer) SetComplete(path string, complete bool) {

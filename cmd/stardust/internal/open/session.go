@@ -25,8 +25,8 @@ type Session struct {
 
 // Revision names a state of a database.
 type Revision interface {
-	// View calls notice if the state may not be the one that was meant.
-	View(db *stardust.DB, notice func(format string, args ...any)) (*stardust.Snapshot, error)
+	// View tells the terminal if the state may not be the one that was meant.
+	View(db *stardust.DB, t *ui.Terminal) (*stardust.Snapshot, error)
 }
 
 // Read opens a database for reading and calls fn with an unchanging view: the
@@ -49,7 +49,7 @@ func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Se
 func (o *Opener) pinnedView(ctx context.Context, db *stardust.DB, at Revision) (view *stardust.Snapshot, unpin func(), err error) {
 	for {
 		if at != nil {
-			view, err = at.View(db, o.Notice)
+			view, err = at.View(db, &o.Terminal)
 		} else {
 			view, err = db.Snapshot()
 		}

@@ -3,6 +3,7 @@ package open
 import (
 	"errors"
 	"net"
+	"os"
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -19,6 +20,9 @@ type storeError struct {
 }
 
 func (s *storeError) Error() string {
+	if _, link := errors.AsType[*os.LinkError](s.err); link && errors.Is(s.err, objectstore.ErrUnsupported) {
+		return s.subject + ": a bucket needs hard links, which this disk lacks; a database file works there, so name one such as DIR/backup.stardust"
+	}
 	call, err := innermostCall(s.err)
 	if !strings.HasSuffix(s.subject, call.Path) && !strings.HasSuffix(WithoutQuery(s.subject), call.Path) {
 		return s.subject + ": " + call.Path + ": " + storeReason(call.Op, err)

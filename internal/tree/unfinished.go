@@ -1,0 +1,120 @@
+package tree
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
+
+// UnfinishedRun is a run that has not brought its destination up to date.
+type UnfinishedRun struct {
+	Destination string
+	// LastFinished is the last readable revision that shows the end of an earlier run, or zero.
+	LastFinished int64
+}
+
+// UnfinishedRuns returns the directories whose last run had not finished at a revision, which is the
+// view's. A directory does not count once it is gone, or once a later run has covered it. A run
+// without a destination counts as one into the root, but only at its own revisions.
+func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err error) {
+	rows, err := currentRuns(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		if row.Finished {
+			continue
+		}
+		destination, named := row.destination()
+		counts := row.Revision == revision
+		if !counts && named && !covered(rows, destination, row.Revision) {
+			if counts, err = isDirectoryAt(v, destination); err != nil {
+				return nil, err
+			}
+		}
+		if !counts {
+			continue
+		}
+		last, err := lastFinished(v, row.NoteID)
+		if err != nil {
+			return nil, err
+		}
+		runs = append(runs, UnfinishedRun{destination, last})
+	}
+	slices.SortFunc(runs, func(a, b UnfinishedRun) int { return strings.Compare(a.Destination, b.Destination) })
+	return runs, nil
+}
+
+// currentRuns returns the marks that a view shows.
+func currentRuns(v *catalog.View) (rows []RunRow, err error) {
+	names, err := v.NoteNames(runPrefix)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		note, err := v.Note(name)
+		if err != nil {
+			return nil, err
+		}
+		if note.Value == nil {
+			continue
+		}
+		mark, err := ParseRunMark(note.Value)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, RunRow{catalog.NoteID{Name: name, Revision: note.Revision}, mark})
+	}
+	return rows, nil
+}
+
+// destination returns the one of a mark's destinations that a row stands for, or else the root.
+func (r *RunRow) destination() (path string, named bool) {
+	if i := slices.Index(r.Attributes(), r.Name); i >= 0 && i < len(r.Destinations) {
+		return r.Destinations[i], true
+	}
+	return "/", false
+}
+
+// covered reports whether a run into a directory above a path has finished after a revision.
+func covered(rows []RunRow, path string, after int64) bool {
+	return slices.ContainsFunc(rows, func(row RunRow) bool {
+		return row.Finished && row.Revision > after && slices.ContainsFunc(row.Destinations, func(above string) bool {
+			return strings.HasPrefix(path, strings.TrimSuffix(above, "/")+"/")
+		})
+	})
+}
+
+func isDirectoryAt(v *catalog.View, path string) (bool, error) {
+	names, err := SplitPath(path)
+	var at Place
+	if err == nil {
+		at, err = Find(v, path, names)
+	}
+	if Refused(err) {
+		return false, nil
+	}
+	return err == nil && at.Depth == len(names) && !at.Node.File, err
+}
+
+// lastFinished returns the last readable revision that shows a finished mark before a given one, or zero.
+func lastFinished(v *catalog.View, before catalog.NoteID) (last int64, err error) {
+	if before.Name == runPrefix {
+		return 0, nil
+	}
+	var bad error
+	err = v.AttributeRows(catalog.Root, before.Name, func(a *catalog.AttributeRow) bool {
+		var mark RunMark
+		mark, bad = ParseRunMark(a.Value)
+		if mark.Finished && a.Revision < before.Revision {
+			last = a.Revision
+		}
+		return bad == nil
+	})
+	if err := cmp.Or(err, bad); err != nil || last == 0 {
+		return 0, err
+	}
+	return v.KeptFrom(last) // a note stays only while a kept revision shows it
+}
