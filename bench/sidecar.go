@@ -18,12 +18,15 @@ const (
 // sidecarReads compares reads through the sidecar with those from its bucket, which is far away,
 // and with those through rclone's S3 server with its full cache. No client signs its requests.
 func sidecarReads(b *bench) error {
-	sizes := map[string]int64{"first": 1, "whole": b.size, "warm": min(b.size, readObject)}
+	sizes := map[string]int64{"first": 1, "whole": b.size, "warm": min(b.size, readObject), farSlow: min(b.size, 2<<20)}
 	for i := range coldRanges {
 		sizes[fmt.Sprint("range", i)] = b.size
 	}
 	for i := range footers {
 		sizes[fmt.Sprint("footer", i)] = max(b.size/16, footerSize)
+	}
+	for i := range peeks {
+		sizes[fmt.Sprint("peek", i)] = peekObject
 	}
 	bucket := newFarBucket(sizes)
 	url, stop, err := b.serve(serveHTTP(bucket))
@@ -40,7 +43,7 @@ func sidecarReads(b *bench) error {
 			_ = s.stop() // after a failure; the case's directory is removed anyway
 		}
 	}()
-	for _, rows := range []func(*farBucket, []*side) error{b.coldRange, b.coldFooters, b.coldWhole, b.warmRanges} {
+	for _, rows := range []func(*farBucket, []*side) error{b.coldRange, b.coldFooters, b.coldWhole, b.coldPeeks, b.coldCopy, b.coldCrowd, b.warmRanges} {
 		if err := rows(bucket, sides); err != nil {
 			return err
 		}
@@ -90,22 +93,20 @@ func (b *bench) coldRange(_ *farBucket, sides []*side) error {
 }
 
 func (b *bench) coldFooters(bucket *farBucket, sides []*side) error {
-	size, downloaded := bucket.sizes["footer0"], make([]float64, len(sides))
-	_, err := b.coldTurns(1, sides, func(i int, s *side) error {
-		before := bucket.settled()
+	size := bucket.sizes["footer0"]
+	downloaded, err := b.downloaded(bucket, sides, func(s *side) error {
 		for n := range footers {
 			if _, err := s.get(fmt.Sprint("footer", n), size-footerSize, footerSize); err != nil {
 				return err
 			}
 		}
-		downloaded[i] = float64(bucket.settled() - before)
 		return nil
 	})
 	if err == nil {
 		b.add(row{
 			what:  fmt.Sprintf("footers of %d cold objects of %s, bytes downloaded of bytes read", footers, bytesText(size)),
 			ratio: downloaded[1] / (footers * footerSize), bar: 4, atMost: true,
-			details: bySide("%.1f MB", len(sides), func(i int) float64 { return downloaded[i] / 1e6 }),
+			details: megabytesBySide(downloaded),
 		})
 	}
 	return err

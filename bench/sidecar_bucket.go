@@ -24,6 +24,9 @@ const (
 	farBurst = 5 * time.Millisecond
 	// farFolder has all objects. rclone serves each folder as a bucket.
 	farFolder = "data"
+	// A GET of the object farSlow is answered only after farSlowLatency.
+	farSlow        = "slow"
+	farSlowLatency = 2 * time.Second
 )
 
 // farBucket is a read-only S3 bucket at a distance. Its objects repeat one block of noise, so
@@ -33,6 +36,8 @@ type farBucket struct {
 	names []string         // sorted
 	block []byte
 	sent  atomic.Int64
+	// slowGets counts the GETs of farSlow.
+	slowGets atomic.Int64
 
 	mu   sync.Mutex
 	free time.Time // when what was sent is through
@@ -54,6 +59,12 @@ func (f *farBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		http.NotFound(w, r)
 		return
+	}
+	if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/"+farSlow) {
+		f.slowGets.Add(1)
+		if clock.Sleep(r.Context(), farSlowLatency) != nil {
+			return
+		}
 	}
 	w.Header().Set("ETag", `"0-1"`)
 	w.Header().Set("Content-Type", "application/octet-stream")

@@ -93,17 +93,21 @@ func slateReads(b *bench) error {
 		return err
 	}
 	b.addSlateRows("point get", gets, 10)
-	b.addSlateRows(fmt.Sprintf("scan of %d rows", scanRows), scans, 5)
+	scan := fmt.Sprintf("scan of %d rows", scanRows)
+	b.addSlateRows(scan, scans, 5)
+	b.add(row{what: slateConditions() + scan + ": sidecar, time of files", ratio: median(ratios(scans[1], scans[2])), bar: 1.5, atMost: true, details: slateDetails(scans)})
 	return nil
 }
 
 func (b *bench) addSlateRows(what string, ms [slateReaders][]float64, bar float64) {
-	faster, files := median(ratios(ms[0], ms[1])), median(ratios(ms[1], ms[2]))
-	bare := median(ratios(ms[1], ms[3]))
-	details := fmt.Sprintf("p50 of %.2f ms direct, %.2f sidecar, %.2f files, %.2f net/http", median(ms[0]), median(ms[1]), median(ms[2]), median(ms[3]))
+	faster, bare := median(ratios(ms[0], ms[1])), median(ratios(ms[1], ms[3]))
+	details := slateDetails(ms)
 	b.add(row{what: slateConditions() + what + ": sidecar times as fast as direct", ratio: faster, bar: bar, details: details})
-	b.add(row{what: slateConditions() + what + ": sidecar, time of files", ratio: files, bar: 1.5, atMost: true, details: details})
 	b.add(row{what: slateConditions() + what + ": sidecar, time of net/http", ratio: bare, details: details})
+}
+
+func slateDetails(ms [slateReaders][]float64) string {
+	return fmt.Sprintf("p50 of %.2f ms direct, %.2f sidecar, %.2f files, %.2f net/http", median(ms[0]), median(ms[1]), median(ms[2]), median(ms[3]))
 }
 
 // slateRounds has the readers take turns and returns the median

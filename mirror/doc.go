@@ -10,6 +10,7 @@
 //     call. [KeepAll], [Rules] and [LRU] are policies for general use.
 //   - A [Handle] is a policy's interface to the mirror: fetch, prefetch, evict.
 //   - A [Fetch] is a request to have objects local, with its place in line.
+//   - A draft is a copy in the making, which an object's misses and its download share.
 //   - [Open] opens a directory as a Mirror.
 //
 // All local I/O goes through the small file system interface of the

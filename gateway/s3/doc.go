@@ -6,6 +6,7 @@
 //   - A bucket is the name under which clients see one Store.
 //   - [Options] hold the keys, limits and hooks of a Handler.
 //   - An [Observation] says how one request went, for metrics and logs.
+//   - An [Upstream] is an S3 bucket behind a Store, which gets the requests that the Store cannot express.
 //   - A [Server] runs a Handler on a listener with sane time-outs.
 //
 // Requests are authenticated with AWS Signature Version 4: in the

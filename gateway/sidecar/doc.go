@@ -10,7 +10,8 @@
 //   - It is warm while everything that its policy keeps is local. It is ready once it
 //     has tried to download all of that: what is not local is read through.
 //
-// A call that the upstream would answer is answered through the sidecar too. A Go program that
+// A call that the upstream would answer is answered through the sidecar too. What it does not
+// mirror is forwarded to an upstream that is an S3 bucket. A Go program that
 // embeds SlateDB serves a Sidecar on a loopback listener, as the example does.
 //
 // The pages are /healthz, /readyz, /metrics, /status and /status.json. No bucket

@@ -146,7 +146,7 @@ func (e *editor) endEntry(name string) {
 // Servers differ in what they percent-encode, and leave some elements out.
 func (e *editor) cutPrefix(text string) (rest string, inside bool) {
 	if e.encoded {
-		if rest, inside = cutDecoded(text, e.Prefix, true); inside {
+		if rest, inside := cutDecoded(text, e.Prefix, true); inside {
 			return rest, true
 		}
 	}
@@ -169,7 +169,8 @@ func cutDecoded(text, prefix string, encoded bool) (rest string, found bool) {
 			length = min(3, len(text))
 			plain, _ = url.QueryUnescape(text[:length])
 		}
-		if prefix, found = strings.CutPrefix(prefix, plain); !found || plain == "" {
+		prefix, found = strings.CutPrefix(prefix, plain)
+		if !found || plain == "" {
 			return "", false
 		}
 		text = text[length:]
