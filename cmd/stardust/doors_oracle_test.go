@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"encoding/json"
 	"encoding/xml"
 	"fmt"
 	"maps"
@@ -253,7 +255,10 @@ func (m *model) versions(a account) (versions, markers []objectVersion) {
 	return listing.Version, listing.DeleteMarker
 }
 
-var anyContent = regexp.MustCompile(`<content \d+>`)
+var (
+	anyContent = regexp.MustCompile(`<content \d+>`)
+	anyDigest  = regexp.MustCompile(`[0-9a-f]{64}`)
+)
 
 // checkConfined has an account read all that it can of the past, and checks that its root has had it.
 func (m *model) checkConfined(a account) {
@@ -270,6 +275,36 @@ func (m *model) checkConfined(a account) {
 	}
 	revision := m.states[m.random.IntN(len(m.states))].revision
 	check(fmt.Sprint("an archive at ", revision), m.web(a, http.MethodGet, fmt.Sprint("/v1/files/?format=tar&at=", revision), ""))
+	m.checkListedPast(a)
+}
+
+// checkListedPast checks that the versions and deletions that the API lists to an account were in its root.
+func (m *model) checkListedPast(a account) {
+	known := make(map[string]bool)
+	for content, had := range m.everIn[a.name] {
+		known[fmt.Sprintf("%x", sha256.Sum256([]byte(content)))] = had
+	}
+	for _, path := range []string{"/a", "/b", "/d/a", "/d/b"} {
+		for _, digest := range anyDigest.FindAllString(m.web(a, http.MethodGet, "/v1/history"+path, "").body, -1) {
+			if had, isContent := known[digest]; isContent && !had {
+				m.failf("%s is told of a version of %s that was never in %s", a.name, path, a.root)
+			}
+		}
+	}
+	var list struct {
+		Deleted []struct {
+			From string
+			At   int64
+		}
+	}
+	if got := m.web(a, http.MethodGet, "/v1/deleted/", ""); got.ok() {
+		m.must(json.Unmarshal([]byte(got.body), &list))
+	}
+	for _, d := range list.Deleted {
+		if got := m.web(a, http.MethodGet, fmt.Sprint("/v1/files", d.From, "?at=", d.At), ""); !got.ok() {
+			m.failf("%s is told of the deletion %+v, but cannot read it: %s", a.name, d, got.body)
+		}
+	}
 }
 
 // checkErased compacts the file, and checks that it has no content that no state shows, and none of some names.

@@ -61,6 +61,9 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 		"a key sees what its directory held elsewhere": {
 			File: root + "gateway/dbstore/history.go", Right: "if !grant.From(ctx).Bounded() {", Wrong: "if true {",
 		},
+		"a version is listed wherever it was": {
+			File: root + "history/scope.go", Right: "	if !within {", Wrong: "	if !within && false {",
+		},
 		"settings travel with a copy": {
 			File: root + "internal/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
 		},
