@@ -126,6 +126,7 @@ func Decide(history History, request Request) (Decision, error) {
 			return Decision{}, err
 		}
 	}
+	d.keepMakers()
 	d.keepUnchanged()
 	d.decision.Series = d.describe(series)
 	return d.decision, nil
@@ -289,6 +290,16 @@ func (d *decider) drop(revision int64) error {
 		d.decision.Reasons[i] = nil
 	}
 	return nil
+}
+
+// keepMakers keeps the commit that made a state, if a later one that only set a tag stays. It costs
+// no content. Without it the tag would seem to have made the state, and would count as a run.
+func (d *decider) keepMakers() {
+	for i, commit := range slices.Backward(d.Commits) {
+		if i > 0 && commit.Same && commit.Run == nil && d.stays(i) {
+			d.keepUnlessKept(i-1, "unchanged")
+		}
+	}
 }
 
 // keepUnchanged keeps the commits that show the same tree as a kept one before them. They cost no

@@ -191,6 +191,16 @@ func TestARunCountsOnceAndOnlyWhenFinished(t *testing.T) {
 	h.check(t, by(retain.Policy{Last: 2}), 1, 4, 6)
 }
 
+func TestATagKeepsTheCommitThatMadeItsState(t *testing.T) {
+	var h history
+	finished := h.imports(3*day, "a", "/")
+	h.commit(2*day, &retain.Run{ID: "killed", Destinations: []string{"/"}})
+	killed := h.commit(2*day, &retain.Run{ID: "killed", Destinations: []string{"/"}})
+	tag := h.commit(day, nil)
+	h.Commits[tag-1].Same = true
+	h.check(t, by(retain.Policy{Last: 1}), finished, killed, tag)
+}
+
 func TestAPolicyForAPathOverridesTheGeneralOne(t *testing.T) {
 	var h history
 	for ago := 3 * day; ago > 0; ago -= day {
