@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"time"
 )
@@ -79,23 +80,31 @@ func (p *backupProgram) empty() error {
 func (p *backupProgram) runs(dir string, args []string) func() error {
 	return func() error {
 		cmd := p.stored.command(args)
-		var output bytes.Buffer
-		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &output, &output
-		if err := cmd.Start(); err != nil {
-			return err
-		}
-		done := make(chan error, 1)
-		go func() { done <- cmd.Wait() }()
-		for tick := time.Tick(20 * time.Millisecond); ; {
-			select {
-			case <-tick:
-				p.peak = max(p.peak, peakOf(cmd.Process.Pid))
-			case err := <-done:
-				if err != nil {
-					err = fmt.Errorf("%s: %w\n%s", cmd, err, &output)
-				}
-				return err
+		cmd.Dir = dir
+		peak, err := runWatched(cmd)
+		p.peak = max(p.peak, peak)
+		return err
+	}
+}
+
+// runWatched runs a command, and returns the most bytes that it was seen to have resident.
+func runWatched(cmd *exec.Cmd) (peak int64, err error) {
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	for tick := time.Tick(20 * time.Millisecond); ; {
+		select {
+		case <-tick:
+			peak = max(peak, peakOf(cmd.Process.Pid))
+		case err := <-done:
+			if err != nil {
+				err = fmt.Errorf("%s: %w\n%s", cmd, err, &output)
 			}
+			return peak, err
 		}
 	}
 }

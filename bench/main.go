@@ -86,6 +86,8 @@ func run() error {
 		all = soakCases()
 	case strings.HasPrefix(*only, "nights"):
 		all = nightsCases()
+	case strings.HasPrefix(*only, "scale"):
+		all = scaleCases()
 	}
 	chosen := slices.DeleteFunc(all, func(c benchCase) bool { return !strings.Contains(c.name, *only) })
 	if len(chosen) == 0 {

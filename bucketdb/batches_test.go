@@ -1,11 +1,15 @@
 package bucketdb
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/need"
@@ -56,4 +60,36 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustEqual(t, db, openDB(t, path))
+}
+
+// Rows are read ahead for a commit of thousands, in the hope that files name them in order.
+func TestACloneOfManyFilesInAnyOrder(t *testing.T) {
+	store, db, files := newStore(), newDB(t), fstest.MapFS{}
+	for i := range 2500 {
+		files[fmt.Sprint("in/", i)] = &fstest.MapFile{Data: fmt.Append(nil, i)}
+	}
+	if _, err := db.Tree().Import(t.Context(), files, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	var copies []stardust.NewNode
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(len(files))[:500] {
+		digest := stardust.Digest(sha256.Sum256(fmt.Append(nil, i)))
+		copies = append(copies, stardust.NewNode{Name: fmt.Sprint(i), Digest: &digest})
+	}
+	_, err := db.Tree().Create(copies...)
+	if err == nil {
+		_, err = Push(t.Context(), db, store, &PushOptions{batchChunks: 1000})
+	}
+	path := filepath.Join(need.FastDir(t), "clone")
+	if err == nil {
+		_, err = Clone(t.Context(), store, path, &PullOptions{groupBatches: 1})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustEqual(t, db, openDB(t, path))
+	put(t, db, copies[0].Name, []byte("new"))
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	mustEqual(t, db, mustClone(t, store))
 }

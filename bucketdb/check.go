@@ -51,7 +51,7 @@ type LostFile struct {
 
 // Check reads the log of the database in a store, finds every pack that it names, and
 // continues past any problems. The error says what ended the check itself. It needs
-// read and list permissions, and about 200 bytes of memory for each chunk.
+// read and list permissions, and about 250 bytes of memory for each chunk, beside 80 MB.
 // Data pushed meanwhile may be missed.
 //
 // The report is never nil.

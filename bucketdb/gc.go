@@ -104,8 +104,8 @@ type GCReport struct {
 // It then writes a spare snapshot, so that [Salvage] loses no name whichever one object is lost.
 //
 // It may run alongside pushes, pulls and other GCs, on any machine with any clock, and be
-// interrupted: the log says what is about to go before anything does. It needs about 200 bytes of
-// memory for each chunk and 150 MB to repack, and keeps the other rows in an encrypted temporary
+// interrupted: the log says what is about to go before anything does. It needs about 250 bytes of
+// memory for each chunk, beside 80 MB, and keeps the other rows in an encrypted temporary
 // file. It needs permission to read, list, create and delete, and to overwrite under log/. What a
 // retention rule or an archive class keeps from it stays, and is told to Problem.
 //

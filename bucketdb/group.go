@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
-// groupBytes is the approximate size limit of a group's chunks and rows.
-const groupBytes = 64 << 20
+// A group has about groupBytes of chunks at most, and its rows take about groupMemory.
+const groupBytes, groupMemory = 64 << 20, 24 << 20
 
 // group is batches on their way into a file. They are applied in one commit: pushes
 // are often small, and a durable commit for each would dominate the time.
@@ -71,11 +71,7 @@ func (p *puller) applyBatches(ctx context.Context, head *batchlog.Batch) error {
 
 // isFull reports whether it is time to apply a group. Chunks that stay in the bucket count as rows only.
 func (p *puller) isFull(g *group) bool {
-	bytes := g.bytes
-	if !p.partial {
-		bytes += g.content
-	}
-	return g.rows.Removal != nil || g.batches >= p.options.groupBatches || bytes >= groupBytes
+	return g.rows.Removal != nil || g.batches >= p.options.groupBatches || g.bytes >= groupMemory || !p.partial && g.content >= groupBytes
 }
 
 // gather adds the next batch to a group.

@@ -19,7 +19,7 @@ import (
 //  3. One commit removes the rest, and writes the state's other rows, a page at a time.
 
 // stepChunks bounds the chunks that go into a file in one commit, each with some memory until then.
-const stepChunks = 1 << 18
+const stepChunks = 1 << 16
 
 // errUndone is told when a file takes back what it alone had forgotten.
 var errUndone = errors.New("the file had forgotten revisions that the other side still has, and has them again; forget after a pull, and push then")

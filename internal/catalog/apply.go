@@ -114,12 +114,9 @@ func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 	case f.Attribute == AttributeName && f.Value.Kind == Text:
 		n.Name = string(f.Value.Bytes)
 	case f.Attribute == AttributeDigest && f.Value.Kind == DigestValue:
-		p, found := t.published[f.Value.Digest]
-		if !found {
-			var err error
-			if p, found, err = t.Payload(f.Value.Digest); err != nil {
-				return err
-			}
+		p, found, err := t.payloadToName(f.Value.Digest)
+		if err != nil {
+			return err
 		}
 		if !found {
 			return corrupt("entity %d: payload %v is not published", f.Entity, f.Value.Digest)

@@ -241,6 +241,7 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 		return err
 	}
 	t := &Tx{View: View{conn, Live}}
+	defer t.endBulk()
 	var err error
 	if c.oldest {
 		err = t.raise(removedVersion, schemaSince1+setRemovedVersion)

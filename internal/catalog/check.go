@@ -23,6 +23,13 @@ func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
 	return c.counts, err
 }
 
+// CheckHistory is the part of Check that transactions can fail although each was applied: whether
+// they make a tree, and versions that end after they begin.
+func (v *View) CheckHistory(ctx context.Context, problem func(error)) error {
+	c := checker{view: v, problem: problem}
+	return c.run(ctx, c.tree, c.versions, c.forgotten)
+}
+
 // CheckNoChunkIsMissing compares the table of chunks with what leads to it. A disk that lost
 // a write leaves an older page with a right checksum, and the records of the rows that it lacks
 // would pass for free space. The error wraps ErrCorrupt.

@@ -61,7 +61,7 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 			return err
 		}
 	}
-	return t.checkReferences(ctx)
+	return t.checkReferences(ctx, len(chunks) > 0)
 }
 
 // editLog changes the transactions, and makes the rows of the entities concerned again.
@@ -140,14 +140,19 @@ func (t *Tx) noteRemoval(r *Removal, e *journalEntry, c *changes) error {
 	return t.endForget(e, new(changes))
 }
 
-// checkReferences returns an error if a row refers to one that is missing.
-func (t *Tx) checkReferences(ctx context.Context) (first error) {
+// checkReferences returns an error if a row refers to one that is missing. The payloads are read
+// only if chunks were removed.
+func (t *Tx) checkReferences(ctx context.Context, chunksWent bool) (first error) {
 	missing, err := t.conn.number(`SELECT payload FROM (SELECT payload FROM node UNION ALL SELECT payload FROM version)
 		WHERE payload IS NOT NULL AND payload NOT IN (SELECT id FROM payload)`)
 	if err != nil || missing != 0 {
 		return cmp.Or(err, corrupt("payload row %d is removed, but a file has it", missing))
 	}
 	c := checker{view: &t.View, problem: func(problem error) { first = cmp.Or(first, problem) }}
-	err = c.run(ctx, c.payloads, c.tree, c.forgotten)
+	steps := []func() error{c.tree, c.forgotten}
+	if chunksWent {
+		steps = append(steps, c.payloads)
+	}
+	err = c.run(ctx, steps...)
 	return errors.Join(first, err)
 }

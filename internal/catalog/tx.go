@@ -21,8 +21,10 @@ type Tx struct {
 	added int64
 	// counted has the chunks that CountChunk added to that.
 	counted map[digest.Digest]bool
-	// published holds some of the payloads inserted by this Tx.
+	// published holds some of the payloads that this Tx has inserted, or read up to readAhead.
 	published map[digest.Digest]Payload
+	readAhead int64
+	replayed  int // rows; see ExpectRows
 	committed []func()
 }
 
@@ -108,10 +110,7 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 		return err
 	}
 	t.hasRow(kindPayload, p.ID)
-	if t.published == nil || len(t.published) == mostPublished {
-		t.published = make(map[digest.Digest]Payload)
-	}
-	t.published[p.Digest] = *p
+	t.remember(p)
 	return nil
 }
 

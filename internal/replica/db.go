@@ -254,13 +254,10 @@ func (d *DB) Buffer(ctx context.Context, size int64) (*payload.Buffer, error) {
 	return b, end(err)
 }
 
-// CheckTables verifies every row and the references between rows, and calls problem for
-// each problem.
+// CheckTables verifies what applying rows does not: that the transactions make a tree. It calls
+// problem for each problem.
 func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
-	return d.read(ctx, func(v *catalog.View) error {
-		_, err := v.Check(ctx, problem)
-		return err
-	})
+	return d.read(ctx, func(v *catalog.View) error { return v.CheckHistory(ctx, problem) })
 }
 
 func (d *DB) read(ctx context.Context, fn func(*catalog.View) error) error {

@@ -152,6 +152,14 @@ func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *P
 }
 
 func (t *Draft) replayPage(p *commit.Plan, rows *Rows) error {
+	const nodeBytes = 128 // in a record, about
+	count := len(rows.Chunks) + len(rows.Payloads)
+	for i := range rows.Records {
+		count += len(rows.Records[i].Bytes) / nodeBytes
+	}
+	if err := p.Tx().ExpectRows(count); err != nil {
+		return err
+	}
 	chunks := make([]catalog.Chunk, len(rows.Chunks))
 	for i, c := range rows.Chunks {
 		location, ok := t.records[c.Row]

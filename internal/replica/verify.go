@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -14,9 +16,10 @@ import (
 // verify compares the payloads of rows with the bytes of their chunks, which are
 // in the draft or in the database.
 func (t *Draft) verify(ctx context.Context, rows *Pages) error {
+	earlier := &chunkFinder{db: t.db}
 	return rows.Each(func(page *Rows) error {
 		for i := range page.Payloads {
-			if err := t.verifyPayload(ctx, &page.Payloads[i], rows); err != nil {
+			if err := t.verifyPayload(ctx, &page.Payloads[i], rows, earlier); err != nil {
 				return err
 			}
 		}
@@ -24,13 +27,13 @@ func (t *Draft) verify(ctx context.Context, rows *Pages) error {
 	})
 }
 
-func (t *Draft) verifyPayload(ctx context.Context, p *Payload, rows *Pages) error {
+func (t *Draft) verifyPayload(ctx context.Context, p *Payload, rows *Pages, earlier *chunkFinder) error {
 	sum := sha256.New()
 	for _, e := range p.Entries {
 		c, ok := rows.Chunk(e.Chunk)
 		if !ok {
 			var err error
-			if c, err = t.db.chunk(ctx, e.Chunk); err != nil {
+			if c, err = earlier.find(ctx, e.Chunk); err != nil {
 				return err
 			}
 		}
@@ -94,6 +97,27 @@ func (d *DB) readRecord(ctx context.Context, location heap.Location, name digest
 		return err
 	}
 	return end(d.parts.Heap.Read(location, name, data))
+}
+
+// chunkFinder finds the rows of a database's chunks. Payloads mostly list them in ascending order, so
+// it reads ahead, but never goes back.
+type chunkFinder struct {
+	db      *DB
+	ahead   []Chunk
+	lookups int
+}
+
+func (f *chunkFinder) find(ctx context.Context, row int64) (c Chunk, err error) {
+	const before, after = 128, 512
+	if f.lookups++; f.lookups > before && (len(f.ahead) == 0 || row > f.ahead[len(f.ahead)-1].Row) {
+		if f.ahead, err = f.db.Chunks(ctx, max(0, row-before), row+after, before+after); err != nil {
+			return c, err
+		}
+	}
+	if i, found := slices.BinarySearchFunc(f.ahead, row, func(c Chunk, row int64) int { return cmp.Compare(c.Row, row) }); found {
+		return f.ahead[i], nil
+	}
+	return f.db.chunk(ctx, row)
 }
 
 func (d *DB) chunk(ctx context.Context, row int64) (c Chunk, err error) {

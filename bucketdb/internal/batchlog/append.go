@@ -72,5 +72,5 @@ func refused(err error) bool {
 func (l *Log) readBack(ctx context.Context, n int64) ([]byte, error) {
 	timer := silence.WithLimit(context.WithoutCancel(ctx), 30*time.Second)
 	defer timer.Stop()
-	return l.read(timer, Path(n))
+	return l.read(timer, Path(n), nil)
 }

@@ -52,8 +52,10 @@ func (b *Batch) Summary() *batch.Tombstone {
 
 // Get reads a batch or its tombstone. A missing one is objectstore.ErrNotFound; one that is not
 // batch n of this database is damage.Err.
-func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) {
-	data, err := l.read(ctx, Path(n))
+func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) { return l.get(ctx, n, nil) }
+
+func (l *Log) get(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
+	data, err := l.read(ctx, Path(n), near)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +64,11 @@ func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) {
 
 // MustGet is Get for a batch that must exist. A missing one is damage.Err.
 func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
-	got, err := l.Get(ctx, n)
+	return l.mustGet(ctx, n, nil)
+}
+
+func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
+	got, err := l.get(ctx, n, near)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		err = damage.Errorf("%q in %s is missing: somebody deleted it", Path(n), l.store)
 	}
@@ -85,11 +91,21 @@ func (l *Log) decode(n int64, data []byte) (*Batch, error) {
 	return NewBatch(got, data), nil
 }
 
-// read returns a log object, whose size must be valid for a batch.
-func (l *Log) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
+// read returns a log object, whose size must be valid for a batch. A large one waits until near
+// is closed, unless that is nil.
+func (l *Log) read(ctx context.Context, path objectstore.Path, near <-chan struct{}) ([]byte, error) {
 	result, err := l.store.Get(ctx, path, nil)
 	if err != nil {
 		return nil, err
+	}
+	if result.Meta.Size > largeBatch && mustWait(near) {
+		_ = result.Body.Close() // a store would not keep the answer waiting for long
+		select {
+		case <-near:
+			return l.read(ctx, path, nil)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	defer result.Body.Close()
 	if result.Meta.Size > batch.MaxSize {
@@ -100,4 +116,13 @@ func (l *Log) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
 		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: l.store.String(), Path: string(path), Err: err}
 	}
 	return data, nil
+}
+
+func mustWait(near <-chan struct{}) bool {
+	select {
+	case <-near:
+		return false
+	default:
+		return near != nil
+	}
 }

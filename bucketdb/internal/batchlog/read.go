@@ -6,6 +6,10 @@ import (
 	"sync"
 )
 
+// A batch of more than largeBatch bytes is read only once it is among the next nearBatches, which
+// bounds the memory. Its size is not known before, so that may take a second request.
+const largeBatch, nearBatches = 1 << 20, 2
+
 // ReadAhead is how many batches are read at a time: they are small, and each request
 // has latency. A bundle counts as bundleWeight.
 const (
@@ -62,6 +66,7 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 	type reading struct {
 		segment
 		done chan result
+		near chan struct{} // is closed then
 	}
 	return func(yield func(*Batch, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -73,12 +78,15 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 		next := first
 		for len(pending) > 0 || next <= last {
 			for next <= last {
-				r := reading{nextSegment(next, last, spans), make(chan result, 1)}
+				r := reading{nextSegment(next, last, spans), make(chan result, 1), make(chan struct{})}
 				if len(pending) > 0 && weight+r.weight() > ReadAhead {
 					break
 				}
+				if len(pending) < nearBatches {
+					close(r.near)
+				}
 				work.Go(func() {
-					batches, err := l.readSegment(ctx, &r.segment)
+					batches, err := l.readSegment(ctx, &r.segment, r.near)
 					r.done <- result{batches, err}
 				})
 				pending = append(pending, r)
@@ -87,7 +95,9 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 			}
 			r := <-pending[0].done
 			weight -= pending[0].weight()
-			pending = pending[1:]
+			if pending = pending[1:]; len(pending) >= nearBatches {
+				close(pending[nearBatches-1].near)
+			}
 			if r.err != nil {
 				yield(nil, r.err)
 				return
@@ -103,9 +113,9 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 
 // readSegment reads one batch, or those of a bundle. A missing or damaged
 // bundle is reported as a problem, and the log is read instead.
-func (l *Log) readSegment(ctx context.Context, s *segment) ([]*Batch, error) {
+func (l *Log) readSegment(ctx context.Context, s *segment, near <-chan struct{}) ([]*Batch, error) {
 	if s.bundle == nil {
-		got, err := l.MustGet(ctx, s.First)
+		got, err := l.mustGet(ctx, s.First, near)
 		if err == nil && got.Expired != nil {
 			err = &ExpiredError{s.First}
 		}
