@@ -488,3 +488,24 @@ func TestAnImportBringsBackAFileThatWasRemovedAndForgotten(t *testing.T) {
 		t.Errorf("%+v", report)
 	}
 }
+
+func TestAnIndexOutlivesTheRevisionThatItWasMadeAt(t *testing.T) {
+	x := newIndexed(t)
+	db := x.open(t, later)
+	writeFiles(t, x.dir, map[string]string{"a": "a"})
+	x.run(t, db, stardust.ImportOptions{})
+	for _, text := range []string{"first", "second", "third"} { // another writer's
+		if _, err := db.Tree().Put("other", strings.NewReader(text), nil); err != nil {
+			t.Fatal(err)
+		}
+		if text == "second" {
+			x.run(t, db, stardust.ImportOptions{})
+		}
+	}
+	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if _, read := x.run(t, db, stardust.ImportOptions{}); len(read) != 0 {
+		t.Errorf("read %v", read)
+	}
+}

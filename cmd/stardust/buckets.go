@@ -1,11 +1,14 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
 // addBandwidthFlags adds the limits that hold for every store that a command opens.
@@ -15,9 +18,27 @@ func addBandwidthFlags(e *env, flags *pflag.FlagSet) {
 	flags.Var(byteRate{(*byteSize)(&e.Bandwidth.Down)}, "limit-download", "receive at most this many bytes a second from a bucket")
 }
 
-// readsBuckets reports whether a command takes a bucket's URL in place of FILE. Those that are
-// about the file itself, such as check, would describe the cache.
-func readsBuckets(cmd *cobra.Command) bool {
-	names := strings.Fields("ls tree cat stat find du log diff tag get export tar")
-	return cmd.Parent() == cmd.Root() && slices.Contains(names, cmd.Name())
+// takesBuckets reports whether a command opens the database at a URL that is given in place of FILE.
+// The others are about a file itself, or work on the bucket's objects.
+func takesBuckets(cmd *cobra.Command) bool {
+	others := strings.Fields("backup salvage heal compression check compact push pull clone fsck gc")
+	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
+}
+
+// bucketAt returns the bucket that check or compact was given, and whether it is one. A directory
+// counts even without its first object, which may be what is damaged.
+func bucketAt(text string) (at open.Place, found bool, err error) {
+	if info, err := os.Stat(text); !open.IsBucket(text) && (err != nil || !info.IsDir()) {
+		return open.Place{}, false, nil
+	}
+	at, err = open.FindPlace(text)
+	return at, true, err
+}
+
+// checkNotDirectory refuses a directory in place of FILE, which is what swapped arguments look like.
+func checkNotDirectory(e *env, file string) error {
+	if info, err := os.Stat(file); err == nil && info.IsDir() && !e.UsesBucket(file) {
+		return open.Failure(file, errIsDirectory)
+	}
+	return nil
 }

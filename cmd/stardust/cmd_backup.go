@@ -1,7 +1,11 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,13 +20,18 @@ func newBackupCommand(e *env) *cobra.Command {
 		Short: "Copy the database to a new file while it is in use",
 		Long: `Copy the database, as of the start of the backup, to the new file COPY, even while
 another process writes to it. Every chunk is verified. COPY must not exist, and
-appears only when complete.`,
+appears only when complete. To back up a directory, use stardust import.`,
 		Example: `  stardust backup photos.stardust /mnt/backup/photos-2026-12.stardust`,
-		Args:    arguments(2, 2),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := arguments(2, 2)(cmd, args); err != nil {
+				return ui.Usagef("%w; %s", err, backupOfDirectory(args))
+			}
+			return nil
+		},
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], nil, func(s *open.Session) error {
+			err := e.Read(ctx, args[0], nil, func(s *open.Session) error {
 				if !s.DB.Encrypted() {
 					e.WarnOfPlainCopy(args[1])
 				}
@@ -45,8 +54,34 @@ appears only when complete.`,
 				e.Printf("Backed up %s of content to %s (%s).\n", ui.Size(last.Bytes), e.Name(args[1]), ui.Size(info.Size()))
 				return nil
 			})
+			if err != nil && ctx.Err() == nil && slices.ContainsFunc(args, isLocalDirectory) {
+				return fmt.Errorf("%s; %s", ui.Explain(err), backupOfDirectory(args))
+			}
+			return err
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	return cmd
+}
+
+func isLocalDirectory(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir() && !open.IsBucket(path)
+}
+
+// backupOfDirectory is for those who take backup for what other programs call so.
+func backupOfDirectory(args []string) string {
+	file, dirs := "FILE", []string(nil)
+	for _, arg := range args {
+		if isLocalDirectory(arg) {
+			dirs = append(dirs, ui.ShellWord(arg))
+		} else {
+			file = ui.ShellWord(open.Redacted(arg))
+		}
+	}
+	sources := cmp.Or(strings.Join(dirs, " "), "DIR")
+	if len(dirs) > 1 {
+		sources += " --into /"
+	}
+	return "to back up a directory, run stardust import " + file + " " + sources + " --delete"
 }

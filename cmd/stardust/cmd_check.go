@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
@@ -25,43 +28,107 @@ type checkOutcome struct {
 	Problems     []string `json:"problems,omitempty"`
 }
 
+// checking holds the flags of check.
+type checking struct{ json, repair, read bool }
+
 func newCheckCommand(e *env) *cobra.Command {
-	var asJSON, mend bool
+	var c checking
 	cmd := &cobra.Command{
-		Use:   "check FILE",
-		Short: "Verify the whole database",
+		Use:   "check FILE [COPY]",
+		Short: "Verify a database in a file or a bucket, or repair it",
 		Long: `Verify the tables, the tree and the history, and check every chunk against its
 digest. The check is read-only and can run while others write. Any damage is listed,
-and the exit code is then 1.
+with the command to run next, and the exit code is then 1.
 
-With --repair, a clone of a bucket first refetches its damaged chunks. If damage
-remains, a salvaged copy replaces the database, and the original is kept as
-FILE.damaged.`,
+--repair first takes damaged content from COPY, which is another database, a bucket, or
+a directory with the original files. Without COPY a clone takes it from its bucket. If
+damage remains, a salvaged copy replaces the database, and the original is kept as
+FILE.damaged.
+
+For a bucket's URL, check is fsck: it verifies the log and that every pack exists, and
+with --read every chunk. --repair mends the bucket from COPY, a file that was pushed
+there or cloned from it, or else from this machine's cache, which has all names and
+the latest content.`,
 		Example: `  stardust check photos.stardust
-  stardust check --repair photos.stardust`,
-		Args:    arguments(1, 1),
+  stardust check --repair photos.stardust ~/Pictures
+  stardust check s3://backups/home --read`,
+		Args:    arguments(1, 2),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if mend && asJSON {
+			if len(args) > 1 && !c.repair {
+				return ui.Usagef("too many arguments; COPY is for --repair")
+			}
+			at, isBucket, err := bucketAt(args[0])
+			switch {
+			case err != nil:
+				return err
+			case isBucket:
+				return c.bucket(cmd.Context(), e, at, argument(args, 1))
+			case c.repair && c.json:
 				return ui.Usage(errors.New("--repair and --json: choose one of them"))
 			}
-			damaged := false
-			e.AcceptMissingContent = true
-			err := e.Read(cmd.Context(), args[0], nil, func(s *open.Session) (err error) {
-				damaged, err = runCheck(cmd.Context(), e, s, asJSON)
-				return err
-			})
-			if mend && (damaged || errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)) {
-				e.Notice("%s", diagnosis(err))
-				return repair(cmd.Context(), e, args[0])
-			}
-			return err
+			return c.file(cmd.Context(), e, args[0], argument(args, 1))
 		},
-		ValidArgsFunction: complete(e, completeFile),
+		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
-	jsonFlag(cmd, &asJSON)
-	cmd.Flags().BoolVar(&mend, "repair", false, "replace a damaged database with a salvaged copy")
+	jsonFlag(cmd, &c.json)
+	cmd.Flags().BoolVar(&c.repair, "repair", false, "mend the damage from COPY, and save the rest of a file")
+	cmd.Flags().BoolVar(&c.read, "read", false, "for a bucket: read and verify all content, as is always done for a file")
 	return cmd
+}
+
+func (c *checking) bucket(ctx context.Context, e *env, at open.Place, other string) error {
+	f := fsck{read: c.read, json: c.json}
+	if c.repair {
+		f.repair = cmp.Or(other, open.CachedFile(at.Text))
+		f.nothingToMend = f.repair == ""
+	}
+	return f.check(ctx, e, at)
+}
+
+func (c *checking) file(ctx context.Context, e *env, file, other string) error {
+	e.AcceptMissingContent = true
+	damaged := false
+	next := "stardust check --repair " + ui.ShellWord(file)
+	err := e.Read(ctx, file, nil, func(s *open.Session) error {
+		report, err := runCheck(ctx, e, s, c.json)
+		if damaged = report.Damaged > 0; damaged {
+			next = nextAfterCheck(ctx, s.DB, file, report)
+		}
+		return err
+	})
+	unreadable := errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)
+	switch {
+	case hasCode(err, stardust.CodeLogMissing):
+		return fmt.Errorf("%s; unless you can put that log back, run stardust salvage %s rescued.stardust", diagnosis(err), ui.ShellWord(file))
+	case !damaged && !unreadable || ctx.Err() != nil:
+		return err
+	case !c.repair && hasCode(err, stardust.CodeNotDatabase):
+		return fmt.Errorf("%s; if it was one, run %s", ui.Explain(err), next)
+	case !c.repair:
+		return fmt.Errorf("%s; run %s", diagnosis(err), next)
+	}
+	e.Notice("%s", diagnosis(err))
+	return repair(ctx, e, file, other)
+}
+
+// nextAfterCheck returns the command to run for a damaged file.
+func nextAfterCheck(ctx context.Context, db *stardust.DB, file string, report *stardust.CheckReport) string {
+	mend := "stardust check --repair " + ui.ShellWord(file)
+	origin, _ := bucketdb.Origin(ctx, db) // what cannot be read is no advice
+	pushed, _ := bucketdb.Pushes(db)
+	switch {
+	case len(report.DamagedPayloads) == 0 && report.Missing > 0 && origin != "":
+		return "stardust clone --lazy " + ui.ShellWord(open.Redacted(origin)) + " new.stardust"
+	case len(report.DamagedPayloads) == 0 || open.IsBucket(origin):
+		return mend
+	}
+	for _, place := range append(pushed, origin) {
+		if open.IsBucket(place) || place != "" && open.Exists(place) {
+			return mend + " " + ui.ShellWord(open.Redacted(place))
+		}
+	}
+	return mend + ", followed by a backup or a directory with the original files if there is one"
 }
 
 // diagnosis says what is wrong with a database, without the advice that a repair makes needless.
@@ -73,8 +140,8 @@ func diagnosis(err error) string {
 	return text
 }
 
-// runCheck reports what is damaged, and whether anything is.
-func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (damaged bool, err error) {
+// runCheck prints what is damaged, and returns an error if anything is. The report is never nil.
+func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (*stardust.CheckReport, error) {
 	b := e.NewBar("check", 0)
 	report, err := s.DB.Check(ctx, &stardust.CheckOptions{
 		Progress: b.Check,
@@ -82,7 +149,7 @@ func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (damage
 	})
 	b.Done(report.Bytes)
 	if err != nil {
-		return false, ui.Stopped(ctx, err, "the check did not finish; what it found damaged so far is listed above")
+		return report, ui.Stopped(ctx, err, "the check did not finish; what it found damaged so far is listed above")
 	}
 	if asJSON {
 		outcome := checkOutcome{
@@ -97,10 +164,9 @@ func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (damage
 		e.Println(checked(report))
 	}
 	if err == nil && report.Damaged > 0 {
-		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged") +
-			"; heal --from BACKUP|DIR restores damaged content; salvage or check --repair saves everything else")
+		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged"))
 	}
-	return report.Damaged > 0, err
+	return report, err
 }
 
 // checked says what a check without problems saw.
@@ -111,7 +177,7 @@ func checked(r *stardust.CheckReport) string {
 		ui.Plural(r.Versions, "earlier version", "earlier versions") + ", " +
 		ui.Plural(r.Transactions, "transaction", "transactions") + "."
 	if r.Missing > 0 {
-		text += " " + ui.Plural(r.Missing, "chunk is", "chunks are") + " in the bucket only; fsck verifies that."
+		text += " " + ui.Plural(r.Missing, "chunk is", "chunks are") + " in the bucket only; a check of its URL verifies that."
 	}
 	return text
 }

@@ -12,10 +12,10 @@ import (
 )
 
 func newCompactCommand(e *env) *cobra.Command {
-	var asJSON bool
+	var g collecting
 	cmd := &cobra.Command{
 		Use:   "compact FILE",
-		Short: "Return free space to the file system",
+		Short: "Give back the space of what was forgotten, in a file or a bucket",
 		Long: `Return the database's free space, such as that left by forget, to the file system.
 Others can keep reading. Free space at the end is truncated, and the rest becomes
 holes, which reduce disk usage but not file length (du shows this, ls does not).
@@ -23,19 +23,38 @@ Copies made with cp or rsync --sparse keep the holes. On file systems without ho
 only the end is freed. A backup contains no free space.
 
 It is safe to interrupt compact and run it again. It exits with 1 if a reader keeps
-it from erasing something that was forgotten.`,
+it from erasing something that was forgotten.
+
+For a bucket's URL, compact is gc: it deletes the packs that nothing needs, and is
+safe beside other machines. A forget can be undone there for a day (--keep), so its
+space comes back with the first compact after that.`,
 		Example: `  stardust forget photos.stardust --keep-within 90d
-  stardust compact photos.stardust`,
+  stardust compact photos.stardust
+  stardust compact s3://backups/home`,
 		Args:    arguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			return e.Write(ctx, args[0], false, func(s *open.Session) error { return runCompact(ctx, s, e, asJSON) })
+			return compact(cmd.Context(), e, args[0], &g)
 		},
 		ValidArgsFunction: complete(e, completeFile),
 	}
-	jsonFlag(cmd, &asJSON)
+	g.addFlags(cmd, "for a bucket: ")
 	return cmd
+}
+
+// compact gives back the free space of a file or a bucket.
+func compact(ctx context.Context, e *env, file string, g *collecting) error {
+	at, isBucket, err := bucketAt(file)
+	if err != nil {
+		return err
+	}
+	if isBucket {
+		return g.run(ctx, e, at)
+	}
+	if usual := usualCollecting(); g.dryRun || g.keep != usual.keep || g.repack != usual.repack {
+		return ui.Usagef("--dry-run, --keep and --repack are for a bucket; %s is a file", ui.Quote(file))
+	}
+	return e.Write(ctx, file, false, func(s *open.Session) error { return runCompact(ctx, s, e, g.json) })
 }
 
 func runCompact(ctx context.Context, s *open.Session, e *env, asJSON bool) error {

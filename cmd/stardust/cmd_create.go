@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io/fs"
 	"os"
 
@@ -17,18 +18,22 @@ func newCreateCommand(e *env) *cobra.Command {
 		Use:   "create FILE",
 		Short: "Create an empty database",
 		Long: `Create an empty database. import, put and mkdir also create one, with default
-settings.
+settings. FILE may be a bucket's URL; there only create makes a database.
 
 With --encrypt, the whole database is encrypted. It opens with a passphrase, which
 you enter twice, or with the identity of an age recipient. It cannot be opened
 without a key.`,
 		Example: `  stardust create photos.stardust --compression none
-  stardust create diary.stardust --encrypt`,
+  stardust create diary.stardust --encrypt
+  stardust create s3://backups/home --encrypt`,
 		Args:    arguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCompression(compression); err != nil {
 				return err
+			}
+			if e.UsesBucket(args[0]) {
+				return createBucket(cmd.Context(), e, args[0], compression)
 			}
 			if _, err := os.Lstat(args[0]); err == nil {
 				return ui.About(ui.Quote(args[0]), fs.ErrExist)
@@ -42,4 +47,15 @@ without a key.`,
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd
+}
+
+func createBucket(ctx context.Context, e *env, url, compression string) error {
+	if compression != string(stardust.CompressionZstd) {
+		return ui.Usagef("--compression is for a file; a bucket compresses whatever shrinks")
+	}
+	if err := e.CreateBucket(ctx, url); err != nil {
+		return err
+	}
+	e.Notice("created the database %s", open.Redacted(url))
+	return nil
 }

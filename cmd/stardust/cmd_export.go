@@ -23,7 +23,7 @@ func newExportCommand(e *env) *cobra.Command {
 	var allowEmpty bool
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
-		Short: "Copy files and directories out of the database into a local directory",
+		Short: "Restore: copy files and directories out of the database to the local disk",
 		Long: `Copy the file PATH, or the contents of the directory PATH (the root by default),
 into the local directory DIR, which is created if missing.
 

@@ -26,9 +26,11 @@ type forget struct {
 	paths       []string
 	revision    revision
 	save, clear bool
+	compact     bool
 	oneRevision bool // --revision is given, if only as latest
 	given       bool // a flag says what to forget, if only with a zero
 	json        bool
+	inBucket    bool // FILE is a URL
 	sizes
 }
 
@@ -62,12 +64,13 @@ drops one revision. Both leave everything else, unless rules are given too.
 Content that no file ever referenced is kept unless --unnamed is given. Don't use it
 if a program looks up content by digest alone.
 
-The bytes stay in the file until compact erases them and returns the space. The next
-push passes the forget on, and gc then frees the space in the bucket. --dry-run lists
-what would be kept and forgotten.`,
+The bytes stay until compact, or --compact, erases them and returns the space. In a
+bucket that takes a day, in which the forget can be undone. A file passes a forget on
+with its next push. --dry-run lists what would be kept and forgotten.`,
 		Example: `  stardust forget photos.stardust --keep-last 3 --keep-daily 7 --keep-weekly 8 --dry-run
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
   stardust forget homes.stardust --in /laptop2 --keep-daily 30 --save
+  stardust forget s3://backups/home --in /laptop2 --keep-daily 7 --compact
   stardust forget photos.stardust --path /secrets.env`,
 		Args:    arguments(1, 1),
 		GroupID: groupPast,
@@ -76,11 +79,17 @@ what would be kept and forgotten.`,
 			if err := f.parse(cmd.Flags()); err != nil {
 				return err
 			}
+			f.inBucket = e.UsesBucket(args[0])
 			run := func(s *open.Session) error { return f.run(ctx, e, s) }
 			if f.DryRun {
 				return e.Read(ctx, args[0], nil, run)
 			}
-			return e.Write(ctx, args[0], false, run)
+			if err := e.Write(ctx, args[0], false, run); err != nil || !f.compact {
+				return err
+			}
+			g := usualCollecting()
+			g.json = f.json
+			return compact(ctx, e, args[0], &g)
 		},
 		ValidArgsFunction: complete(e, completeFile),
 	}
@@ -99,6 +108,7 @@ what would be kept and forgotten.`,
 	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
+	flags.BoolVar(&f.compact, "compact", false, "then give the space back, as stardust compact does")
 	flags.BoolVar(&f.clear, "clear", false, "remove all stored policies, or that of --in, and forget nothing")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
@@ -219,6 +229,9 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 		if keep, err := bucketdb.Kept(ctx, s.DB); err == nil && keep != bucketdb.KeepAll {
 			e.Notice("the file keeps its origin, which has a part of its content; stardust pull --keep all fetches that")
 		}
+	}
+	if f.inBucket { // these count what the cache has
+		report.ChunkBytes, report.LeftBytes = 0, 0
 	}
 	f.notice(e, report)
 	if f.json {

@@ -45,6 +45,8 @@ type lostVersion struct {
 type fsck struct {
 	read, json bool
 	repair     string
+	// nothingToMend says that a repair was asked for, and no file was at hand.
+	nothingToMend bool
 }
 
 func newFsckCommand(e *env) *cobra.Command {
@@ -71,10 +73,7 @@ content is sent again, and a snapshot of the file replaces a damaged log.`,
 			if from.File != "" {
 				return ui.Usagef("%s is not a bucket; stardust check verifies a database file", ui.Quote(from.Text))
 			}
-			if f.repair == "" {
-				return f.run(cmd.Context(), e, from, nil)
-			}
-			return e.ReadBeside(cmd.Context(), f.repair, func(db *stardust.DB) error { return f.run(cmd.Context(), e, from, db) })
+			return f.check(cmd.Context(), e, from)
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}
@@ -82,6 +81,27 @@ content is sent again, and a snapshot of the file replaces a damaged log.`,
 	cmd.Flags().StringVar(&f.repair, "repair", "", "mend the bucket from this database `file`")
 	jsonFlag(cmd, &f.json)
 	return cmd
+}
+
+// check checks a bucket, and repairs it if the flags name a file.
+func (f *fsck) check(ctx context.Context, e *env, at open.Place) error {
+	if f.repair == "" {
+		return f.run(ctx, e, at, nil)
+	}
+	return e.ReadBeside(ctx, f.repair, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
+}
+
+// next returns the command to run for the damage that is left.
+func (f *fsck) next(at open.Place) string {
+	url := ui.ShellWord(open.Redacted(at.Text))
+	if f.repair == "" && !f.nothingToMend {
+		read := ""
+		if f.read {
+			read = " --read"
+		}
+		return "; run stardust check --repair" + read + " " + url + ", followed by a database file with the content if there is one"
+	}
+	return " still; unless another file has the content, take what is left: run stardust clone --salvage " + url + " rescued.stardust"
 }
 
 // run checks, and repairs from db unless that is nil.
@@ -100,7 +120,7 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) 
 		if err != nil {
 			return ui.Stopped(ctx, err, "the check did not finish")
 		}
-		return f.report(e, done)
+		return f.report(e, done, f.next(at))
 	})
 }
 
@@ -116,7 +136,7 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	}
 }
 
-func (f *fsck) report(e *env, done *bucketdb.RepairReport) (err error) {
+func (f *fsck) report(e *env, done *bucketdb.RepairReport, advice string) (err error) {
 	r := done.Left
 	if f.json {
 		outcome := fsckOutcome{
@@ -140,10 +160,6 @@ func (f *fsck) report(e *env, done *bucketdb.RepairReport) (err error) {
 	}
 	if err != nil || r.Damaged == 0 {
 		return err
-	}
-	advice := "; --repair mends the bucket from a file that has everything, and stardust clone --salvage takes what is left"
-	if f.repair != "" {
-		advice = " still; try a file that has more, or stardust clone --salvage"
 	}
 	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + advice)
 }

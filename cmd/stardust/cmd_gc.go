@@ -32,10 +32,41 @@ type collected struct {
 	Locked    int64 `json:"locked,omitempty"`
 }
 
+// collecting holds the flags of gc, which compact has too.
+type collecting struct {
+	dryRun, json bool
+	keep         time.Duration
+	repack       string
+}
+
+// usualCollecting is gc without flags.
+func usualCollecting() collecting { return collecting{keep: 24 * time.Hour, repack: "thin"} }
+
+// addFlags adds the flags, whose help begins with scope.
+func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
+	usual := usualCollecting()
+	cmd.Flags().BoolVarP(&g.dryRun, "dry-run", "n", false, scope+"only report what would be deleted")
+	cmd.Flags().DurationVar(&g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
+	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their waste: thin, all or none")
+	jsonFlag(cmd, &g.json)
+}
+
+// run collects the garbage of a bucket.
+func (g *collecting) run(ctx context.Context, e *env, at open.Place) error {
+	if g.keep < 0 {
+		return ui.Usagef("--keep %v: it cannot be negative", g.keep)
+	}
+	packs, ok := map[string]bucketdb.Repack{"thin": bucketdb.RepackThin, "all": bucketdb.RepackAll, "none": bucketdb.RepackNone}[g.repack]
+	if !ok {
+		return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(g.repack))
+	}
+	return at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
+		return runGC(ctx, e, store, g.keep, packs, g.dryRun, g.json)
+	})
+}
+
 func newGCCommand(e *env) *cobra.Command {
-	var dryRun, asJSON bool
-	var keep time.Duration
-	var repack string
+	var g collecting
 	cmd := &cobra.Command{
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
@@ -66,25 +97,13 @@ retention rule keeps stays until a later gc.`,
 				return err
 			}
 			if from.File != "" {
-				return ui.Usagef("%s is not a bucket", ui.Quote(from.Text))
+				return ui.Usagef("%s is not a bucket; stardust compact frees the space of a file", ui.Quote(from.Text))
 			}
-			if keep < 0 {
-				return ui.Usagef("--keep %v: it cannot be negative", keep)
-			}
-			packs, ok := map[string]bucketdb.Repack{"thin": bucketdb.RepackThin, "all": bucketdb.RepackAll, "none": bucketdb.RepackNone}[repack]
-			if !ok {
-				return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(repack))
-			}
-			return from.InBucket(cmd.Context(), &e.Opener, nil, func(store objectstore.Store) error {
-				return runGC(cmd.Context(), e, store, keep, packs, dryRun, asJSON)
-			})
+			return g.run(cmd.Context(), e, from)
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}
-	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "only report what would be deleted")
-	cmd.Flags().DurationVar(&keep, "keep", 24*time.Hour, "spare what was forgotten or written less than this long ago")
-	cmd.Flags().StringVar(&repack, "repack", "thin", "which `packs` to rewrite without their waste: thin, all or none")
-	jsonFlag(cmd, &asJSON)
+	g.addFlags(cmd, "")
 	return cmd
 }
 
@@ -158,7 +177,7 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		text += "\n" + tense("Freed ", "Would free ") + ui.Size(freed(r)) + " in all, after writing " + ui.Size(r.Written) + "."
 	}
 	if r.Spared > 0 {
-		text += "\n" + ui.Plural(r.Spared, "forget is", "forgets are") + " newer than --keep, and can still be undone; a later gc frees the space."
+		text += "\n" + ui.Plural(r.Spared, "forget is", "forgets are") + " newer than --keep, and can still be undone; a later run frees the space."
 	}
 	return text
 }

@@ -72,10 +72,15 @@ func heal(ctx context.Context, e *env, db *stardust.DB, from string, options sta
 	e.Printf("Healed %s of %s.\n", ui.Plural(report.Damaged-int64(len(report.NotFound)), "payload", "payloads"),
 		ui.Plural(report.Damaged, "damaged one", "damaged ones"))
 	if len(report.NotFound) > 0 {
-		return errors.New("some damaged content was not found in " + from)
+		return &unhealedError{"some damaged content was not found in " + from}
 	}
 	if report.After.Damaged > 0 {
-		return errors.New(ui.Plural(report.After.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage")
+		return &unhealedError{ui.Plural(report.After.Damaged, "thing is still damaged", "things are still damaged") + "; see check, and save the rest with salvage"}
 	}
 	return nil
 }
+
+// unhealedError says that a heal did all that it could, and damage remains.
+type unhealedError struct{ text string }
+
+func (u *unhealedError) Error() string { return u.text }

@@ -42,7 +42,7 @@ func newImportCommand(e *env) *cobra.Command {
 	var under, when string
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
-		Short: "Copy a local directory's files and directories into the database",
+		Short: "Back up: copy local files and directories into the database",
 		Long: `Copy the contents of the local directory DIR into the database directory PATH (the
 root by default). FILE and PATH are created if missing. DIR may also be a single
 file. With --into PATH, every argument after FILE is such a source, and each is
@@ -138,13 +138,13 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 	if err := im.check(); err != nil {
 		return err
 	}
-	if info, err := os.Stat(file); err == nil && info.IsDir() {
-		return open.Failure(file, errIsDirectory)
+	if err := checkNotDirectory(e, file); err != nil {
+		return err
 	}
 	if err := list.checkAny(); err != nil {
 		return err
 	}
-	if err := im.patterns.apply(&e.Terminal, list); err != nil {
+	if err := im.patterns.apply(&e.Terminal, list, ownCache(e, file)); err != nil {
 		return err
 	}
 	var report *stardust.TransferReport
@@ -156,6 +156,11 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 		})
 	} else {
 		err = e.Write(ctx, file, true, func(s *open.Session) (err error) {
+			if e.UsesBucket(file) {
+				if err := im.checkOthers(ctx, s, list); err != nil {
+					return err
+				}
+			}
 			report, err = im.store(ctx, e, s, list)
 			return err
 		})
@@ -168,6 +173,16 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 		return ui.Partial(err)
 	}
 	return err
+}
+
+// ownCache returns the directory of replicas if an import works on one of them, which changes with
+// every import and is never stored. Otherwise it returns nothing.
+func ownCache(e *env, file string) string {
+	dir, err := open.ReplicasDir()
+	if err != nil || !e.UsesBucket(file) {
+		return ""
+	}
+	return resolved(dir)
 }
 
 // indexDir is where imports remember what they saw, or empty if there is no

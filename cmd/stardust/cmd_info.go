@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +27,10 @@ func newInfoCommand(e *env) *cobra.Command {
 				info, err := s.DB.Info()
 				if err != nil {
 					return err
+				}
+				if e.UsesBucket(args[0]) { // the rest is about the replica in the cache
+					info.Path, info.Identity, info.Format, info.FileSize = open.Redacted(args[0]), "", 0, 0
+					info.Compression, info.StoredBytes, info.MissingChunks, info.MissingBytes = "", 0, 0, 0
 				}
 				kept := readRetention(cmd.Context(), e, s.DB)
 				if asJSON {
@@ -84,6 +89,7 @@ func (r *retentionInfo) print(e *env) {
 }
 
 func printInfo(e *env, info *stardust.Info, size *sizes) {
+	ofFiles := []string{"format", "identity", "file size", "stored", "compression"} // a bucket has no Format
 	for _, line := range []struct{ label, value string }{
 		{"path", e.Name(info.Path)},
 		{"format", fmt.Sprint(info.Format)},
@@ -98,6 +104,9 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		{"compression", string(info.Compression)},
 		{"encrypted", yesOrNo(info.Encrypted)},
 	} {
+		if info.Format == 0 && slices.Contains(ofFiles, line.label) {
+			continue
+		}
 		e.Println(fmt.Sprintf("%-14s %s", line.label, line.value))
 	}
 	if info.MissingChunks > 0 {

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,10 +13,13 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
+// restoreToDisk is for those who take restore for what other backup programs call so.
+const restoreToDisk = "to write files to a local directory, run stardust export FILE [PATH] DIR"
+
 func newRestoreCommand(e *env) *cobra.Command {
 	var at revision
 	var to string
-	var deleted bool
+	var deleted, previous bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE PATH --at REVISION",
 		Short: "Restore an old version of a file or directory within the database",
@@ -25,38 +30,57 @@ Changed files get a new version with their old content, and removed files and
 directories are recreated. Entries added since then are kept. No content is read or
 stored, so restoring is fast and needs no space for content.
 
---deleted takes the place of --at for a PATH that was deleted. A directory then comes
-back with the files that were deleted just before it.`,
-		Example: `  stardust restore notes.stardust todo.txt --at 12
+--previous takes the place of --at for the version before the latest change: a file's
+last other content, or a directory as it was before the last run that changed it.
+--deleted does so for a PATH that was deleted. A directory then comes back with the
+files that were deleted just before it.`,
+		Example: `  stardust restore notes.stardust todo.txt --previous
+  stardust restore notes.stardust todo.txt --at 12
   stardust restore notes.stardust essays --at 40 --to old-essays
   stardust restore notes.stardust essays --deleted`,
-		Args:    arguments(2, 2),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := arguments(2, 2)(cmd, args); err != nil {
+				return ui.Usagef("%w; %s", err, restoreToDisk)
+			}
+			return nil
+		},
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
+			named := cmd.Flags().Changed("at")
 			switch {
-			case deleted && (at.set || to != ""):
+			case previous && (named || deleted):
+				return ui.Usagef("--previous takes neither --at nor --deleted")
+			case deleted && (named || to != ""):
 				return ui.Usagef("--deleted takes neither --at nor --to")
 			case deleted:
 				err := e.Write(ctx, args[0], false, func(s *open.Session) error {
 					return restoreDeleted(ctx, s, e, cleanPath(args[1]))
 				})
 				return ui.Stopped(ctx, err, "what was restored so far is kept; find --deleted lists the rest")
-			case !at.set:
-				return ui.Usagef("restore needs --at REVISION, the revision to go back to, or --deleted")
+			case !named && !previous:
+				return ui.Usagef("restore needs --at REVISION, --previous or --deleted, and works within the database; %s", restoreToDisk)
 			case to == "":
 				to = args[1]
 			}
 			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
-				return runRestore(ctx, s, e, cleanPath(args[1]), &at, cleanPath(to))
+				path := cleanPath(args[1])
+				revision, err := restoredRevision(ctx, s, path, &at, previous)
+				if err != nil {
+					return err
+				}
+				at.copying(path).warnUnfinished(s.DB, revision, &e.Terminal)
+				return runRestore(ctx, s, e, path, revision, cleanPath(to))
 			})
 			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
+	cmd.Flags().BoolVar(&previous, "previous", false, "restore the version before the latest change")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "bring back a deleted PATH, with what was deleted from it just before")
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usagef("%w; %s", err, restoreToDisk) })
 	return cmd
 }
 
@@ -72,12 +96,15 @@ func restoreDeleted(ctx context.Context, s *open.Session, e *env, path string) e
 	return nil
 }
 
-func runRestore(ctx context.Context, s *open.Session, e *env, path string, at *revision, to string) error {
-	revision, err := at.of(s.DB)
-	if err != nil {
-		return err
+// restoredRevision returns the revision that the flags name for a path.
+func restoredRevision(ctx context.Context, s *open.Session, path string, at *revision, previous bool) (int64, error) {
+	if previous {
+		return history.Previous(ctx, s.DB, path)
 	}
-	at.copying(path).warnUnfinished(s.DB, revision, &e.Terminal)
+	return history.Resolve(s.DB, cmp.Or(at.text, history.Latest), time.Now())
+}
+
+func runRestore(ctx context.Context, s *open.Session, e *env, path string, revision int64, to string) error {
 	report, err := history.Restore(ctx, s.DB, revision, path, to)
 	for _, conflict := range report.Conflicts {
 		e.Notice("failed: %s", ui.Explain(conflict))

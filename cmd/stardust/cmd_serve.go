@@ -226,7 +226,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 			return nil, end, err
 		}
 		open = append(open, db)
-		if isMissing(missing) && e.Upstream == "" {
+		if isMissing(missing) && e.Upstream == "" && db.File == file {
 			e.Notice("created the database %s", file)
 		}
 		name := ""
@@ -249,7 +249,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 			KeepUploads: f.keepUploads, Behind: db.Behind, Closing: closing, Logger: e.ServiceLogger(), Now: e.Now,
 		}
 		if !f.readOnly {
-			site.Uploads, site.Locks = file+uploadsSuffix, file+locksSuffix
+			site.Uploads, site.Locks = db.File+uploadsSuffix, db.File+locksSuffix
 			if db.Encrypted() {
 				site.Locks = "" // the file would tell names
 				e.Notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)

@@ -106,8 +106,8 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if w.quietTime < 0 || w.quietTime > watchMost {
 		return ui.Usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
 	}
-	if info, err := os.Stat(w.file); err == nil && info.IsDir() {
-		return open.Failure(w.file, errIsDirectory)
+	if err := checkNotDirectory(e, w.file); err != nil {
+		return err
 	}
 	root, err := openLocalDirectory(w.from)
 	if err != nil {
@@ -119,7 +119,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return err
 	}
 	w.list = oneSource(w.from, w.into)
-	if err := w.patterns.apply(&e.Terminal, w.list); err != nil {
+	if err := w.patterns.apply(&e.Terminal, w.list, ownCache(e, w.file)); err != nil {
 		return err
 	}
 	dismissing, dismiss := context.WithCancel(ctx)
@@ -175,8 +175,8 @@ func resolved(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}
-	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
-		return filepath.Join(dir, filepath.Base(path))
+	if dir := filepath.Dir(path); dir != path {
+		return filepath.Join(resolved(dir), filepath.Base(path))
 	}
 	return path
 }
@@ -204,13 +204,13 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 	if err != nil {
 		return nil, err
 	}
-	if w.last != nil {
+	if w.last != nil && !e.UsesBucket(w.file) {
 		if _, err := os.Stat(w.file); isMissing(err) {
 			return nil, ui.About(ui.Quote(w.file), errors.New("the database was moved or removed; what changed since the last batch is not stored"))
 		}
 	}
 	err = w.session.run(ctx, w.last == nil, func(s *open.Session) error {
-		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx)} // it may be open since an earlier batch
+		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File} // it may be open since an earlier batch
 		b.All = b.All || hasLinked(root, b.Paths)
 		again, err = w.store(ctx, e, s, b)
 		if err == nil {
@@ -228,6 +228,11 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 
 // store imports a batch as one run, and returns the paths of the files that kept changing.
 func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.Batch) (again []string, err error) {
+	if w.last == nil && e.UsesBucket(w.file) {
+		if err := w.checkOthers(ctx, s, w.list); err != nil {
+			return nil, err
+		}
+	}
 	if w.last == nil {
 		if err := w.checkSources(s, w.list); err != nil {
 			return nil, err
@@ -240,7 +245,7 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 	if err != nil {
 		return nil, err
 	}
-	another, err := w.replaced(before.Revision())
+	another, err := w.replaced(s.File, before.Revision())
 	if err != nil {
 		return nil, err
 	}
@@ -279,8 +284,8 @@ func (w *watching) inTree(paths []string) []string {
 
 // replaced reports whether another database (such as a backup) has replaced the one the
 // last batch used: it may lack anything, so that everything must be looked at.
-func (w *watching) replaced(revision int64) (bool, error) {
-	now, err := os.Stat(w.file)
+func (w *watching) replaced(file string, revision int64) (bool, error) {
+	now, err := os.Stat(file)
 	if err != nil {
 		return false, err
 	}

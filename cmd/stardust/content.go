@@ -23,7 +23,7 @@ func makeDirectories(s *open.Session, p string) (int64, error) {
 // inRun calls fn with a session whose commits are one run.
 func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
 	return s.DB.Run(ctx, options, func(ctx context.Context) error {
-		return fn(ctx, &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx)})
+		return fn(ctx, &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File})
 	})
 }
 

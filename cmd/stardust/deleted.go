@@ -47,7 +47,7 @@ func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*op
 		return nil, err
 	}
 	e.Notice("%s was removed or moved by revision %d; this is its last version", ui.Quote(absolute(cleanPath(path))), removed.until)
-	return &open.Session{DB: s.DB, Tree: view.Tree().WithContext(ctx)}, nil
+	return &open.Session{DB: s.DB, Tree: view.Tree().WithContext(ctx), File: s.File}, nil
 }
 
 // findDeleted prints the paths that the history has and the tree does not, by their last versions.

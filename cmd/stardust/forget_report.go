@@ -102,6 +102,10 @@ func (f *forget) printTotals(e *env, report *stardust.PurgeReport) {
 	}
 	e.Printf("%s %s of %d: %s and %s.\n", verb, ui.Plural(report.Forgotten, "revision", "revisions"), report.Forgotten+report.Kept,
 		ui.Plural(report.Versions, "earlier version", "earlier versions"), ui.Plural(report.Payloads, "payload", "payloads"))
+	if f.inBucket {
+		e.Printf("Those have %s; compact frees the %s that nothing else shares.\n", f.phrase(report.PayloadBytes), ui.Plural(report.Chunks, "chunk", "chunks"))
+		return
+	}
 	e.Printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
 		f.phrase(report.LeftBytes), stay)
 }

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/localname"
 )
 
 // store imports the sources as one run, and says what that did.
@@ -91,6 +95,41 @@ func (im *importing) checkSources(s *open.Session, list *sourceList) error {
 		source.err = m.check(s, source.local, "an unmounted disk")
 	}
 	return list.checkAny()
+}
+
+// checkOthers refuses to remove the directory that another machine imports into. In a shared bucket
+// that is what a host name looks like that came out empty.
+func (im *importing) checkOthers(ctx context.Context, s *open.Session, list *sourceList) error {
+	if !im.delete && !im.excluded {
+		return nil
+	}
+	all, err := s.DB.Series(ctx, nil)
+	if err != nil {
+		return err
+	}
+	ownHost, _ := os.Hostname() // a run then records none
+	for _, series := range all {
+		path := cleanPath(series.Destination)
+		if series.File || series.Host == cmp.Or(im.host, ownHost) || !list.lacks(path) {
+			continue
+		}
+		if _, err := s.Tree.Resolve(path); err == nil {
+			return fmt.Errorf("--delete would remove %s, which the host %s imports into; name a PATH of this machine's own, or remove that first with stardust rm -r",
+				ui.Quote(series.Destination), ui.Quote(series.Host))
+		}
+	}
+	return nil
+}
+
+// lacks reports whether a path of the tree lies in a source's place, and the source has nothing there.
+func (l *sourceList) lacks(path string) bool {
+	return slices.ContainsFunc(l.sources, func(source *importSource) bool {
+		if source.err != nil || len(path) <= len(source.place) || !overlap(source.place, path) {
+			return false
+		}
+		_, err := os.Lstat(filepath.Join(source.local, localname.Unescape(path[len(source.place):])))
+		return isMissing(err)
+	})
 }
 
 // checkWay returns an error if a path, or one above it, is a file's.

@@ -12,10 +12,11 @@ import (
 	"github.com/stardustdb/stardust/internal/localname"
 )
 
-// apply gives each source of an import its patterns.
-func (p *patterns) apply(t *ui.Terminal, list *sourceList) error {
+// apply gives each source of an import its patterns. The local directory never, unless it is empty,
+// is left out whatever they say.
+func (p *patterns) apply(t *ui.Terminal, list *sourceList, never string) error {
 	if list.shared {
-		return p.applyShared(t, list)
+		return p.applyShared(t, list, never)
 	}
 	source := list.sources[0]
 	if source.isFile {
@@ -25,8 +26,20 @@ func (p *patterns) apply(t *ui.Terminal, list *sourceList) error {
 	if err != nil {
 		return err
 	}
-	source.exclude, err = newRules(lines)
+	source.exclude, err = newRules(append(lines, source.patternFor(never)...))
 	return err
+}
+
+// patternFor returns the pattern for a local directory without links in its path, if the source has it.
+func (s *importSource) patternFor(dir string) []string {
+	if dir == "" {
+		return nil
+	}
+	below, err := filepath.Rel(resolved(s.local), dir)
+	if err != nil || below == "." || !filepath.IsLocal(below) {
+		return nil
+	}
+	return []string{"/" + ignore.Literal(filepath.ToSlash(below))}
 }
 
 func newRules(lines []string) (*ignore.Rules, error) {
@@ -49,8 +62,8 @@ type sharedPattern struct {
 
 // applyShared is apply for sources that share a tree. A full path means that path alone; every
 // other pattern holds in each source.
-func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
-	if err := p.checkTyped(); err != nil || len(p.list) == 0 {
+func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never string) error {
+	if err := p.checkTyped(); err != nil || len(p.list) == 0 && never == "" {
 		return err
 	}
 	top := newTop()
@@ -61,7 +74,7 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	known := make(map[string]*ignore.Rules) // most sources have the same
 	for _, source := range list.sources {
 		top.Dir, top.Path = source.local, localname.Unescape(source.place)
-		lines := source.match(t, &top, all)
+		lines := append(source.match(t, &top, all), source.patternFor(never)...)
 		key := strings.Join(lines, "\x00")
 		if known[key] == nil {
 			rules, err := newRules(lines)

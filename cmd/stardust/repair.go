@@ -16,13 +16,13 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// repair puts what is left of a damaged database in its place, and keeps the
-// damaged one beside it.
-func repair(ctx context.Context, e *env, file string) error {
-	if whole, err := refetch(ctx, e, file); err != nil {
+// repair mends a damaged database from a copy, which may be empty. If damage remains, it puts what
+// is left in the database's place, and keeps the damaged one beside it.
+func repair(ctx context.Context, e *env, file, other string) error {
+	if whole, err := mendContent(ctx, e, file, other); err != nil {
 		return err
 	} else if whole {
-		e.Printf("%s is repaired from its bucket; nothing was lost.\n", e.Name(file))
+		e.Printf("%s is repaired from %s; nothing was lost.\n", e.Name(file), ui.Printable(cmp.Or(open.Redacted(other), "its bucket")))
 		return nil
 	}
 	keys, err := e.Encryption(ctx)
@@ -47,14 +47,33 @@ func repair(ctx context.Context, e *env, file string) error {
 	return lost
 }
 
-// refetch reads the damaged content of a clone with its bucket, which replaces the damaged
+// mendContent takes damaged content from a copy, or else from the file's bucket, and reports whether
+// the file is whole then.
+func mendContent(ctx context.Context, e *env, file, other string) (whole bool, err error) {
+	if other == "" || open.IsBucket(other) {
+		return refetch(ctx, e, file, other)
+	}
+	if _, err := os.Stat(other); err != nil {
+		return false, err
+	}
+	if e.Read(ctx, file, nil, func(*open.Session) error { return nil }) != nil {
+		return false, ctx.Err() // what cannot be opened is left to salvage
+	}
+	err = runHeal(ctx, e, file, other)
+	if _, left := errors.AsType[*unhealedError](err); left || errors.Is(err, stardust.StatusEvaluationFailed) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// refetch reads the damaged content of a file with a bucket, by default its own, which replaces the damaged
 // chunks, and reports whether the file is whole then. Any other file is only read.
-func refetch(ctx context.Context, e *env, file string) (whole bool, err error) {
+func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err error) {
 	var url string
 	var report *stardust.CheckReport
 	check := func(s *open.Session) (err error) {
 		origin, err := bucketdb.Origin(ctx, s.DB)
-		if url = cmp.Or(e.Upstream, origin); err == nil && url != "" {
+		if url = cmp.Or(bucket, e.Upstream, origin); err == nil && url != "" {
 			report, err = s.DB.Check(ctx, nil)
 		}
 		return err

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 // The groups of commands in the help.
 const (
+	groupDaily    = "daily"
 	groupTransfer = "transfer"
 	groupLook     = "look"
 	groupChange   = "change"
@@ -33,8 +35,12 @@ func newRootCommand(e *env) *cobra.Command {
 		Long: `Stardust keeps files in a single-file database: content is stored once however often
 it occurs, every change is a commit, and every earlier version stays readable.
 
+    stardust import home.stardust ~ --delete                  # back up
+    stardust forget home.stardust --keep-daily 7 --compact    # expire old backups
+    stardust export home.stardust restored                    # restore
+
 Most commands take the database FILE first and then paths in it, such as /a/b or
-a/b. Those that only read files and history also take a bucket's URL as FILE.
+a/b. FILE may also be a bucket's URL, such as s3://backups/home.
 - stands for standard input or output. Exit codes: 0 done, 1 something failed,
 2 invalid usage, 130 interrupted.`,
 		Args:              arguments(0, -1),
@@ -46,7 +52,12 @@ a/b. Those that only read files and history also take a bucket's URL as FILE.
 	root.SetOut(e.Out)
 	root.SetErr(e.Err)
 	root.SetIn(e.In)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usage(err) })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+			return runGroup(cmd, args) // the flag is of a command that does not exist
+		}
+		return ui.Usage(err)
+	})
 	flags := root.PersistentFlags()
 	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
@@ -56,6 +67,7 @@ a/b. Those that only read files and history also take a bucket's URL as FILE.
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
 	flags.BoolVarP(&e.Verbose, "verbose", "v", false, "log database activity to standard error")
 	root.AddGroup(
+		&cobra.Group{ID: groupDaily, Title: "Daily use:"},
 		&cobra.Group{ID: groupTransfer, Title: "Move files in and out:"},
 		&cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupChange, Title: "Change:"},
@@ -64,12 +76,21 @@ a/b. Those that only read files and history also take a bucket's URL as FILE.
 		&cobra.Group{ID: groupBuckets, Title: "Buckets:"},
 	)
 	for _, newCommand := range append(commands(), manCommands()...) {
-		root.AddCommand(newCommand(e))
+		cmd := newCommand(e)
+		if slices.Contains(dailyCommands(), cmd.Name()) {
+			cmd.GroupID = groupDaily
+		}
+		root.AddCommand(cmd)
 	}
 	addNoCreate(e, root)
 	useReaders(root)
 	checkBeforeRunning(e, root)
 	return root
+}
+
+// dailyCommands are those that the help leads with.
+func dailyCommands() []string {
+	return strings.Fields("create import export get ls find log diff forget compact check mount")
 }
 
 // commands are the constructors of all commands and groups of commands.
@@ -97,11 +118,11 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
-	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
-		return ui.Usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
-	}
 	if instead := otherName(cmd, args[0]); instead != "" {
 		return ui.Usagef("%s; did you mean %s?", text, instead)
+	}
+	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
+		return ui.Usagef("%s; the command comes first, such as stardust ls %s", text, args[0])
 	}
 	cmd.SuggestionsMinimumDistance = min(2, len(args[0])/2) // or every short command would resemble a short word
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
@@ -114,7 +135,12 @@ func runGroup(cmd *cobra.Command, args []string) error {
 func otherName(group *cobra.Command, name string) string {
 	return map[string]string{
 		"stardust init": "create", "stardust snapshots": "log or tag", "stardust history": "log", "stardust list": "ls or log",
-		"stardust prune": "forget, and then compact", "stardust extract": "export or get", "stardust verify": "check or fsck",
+		"stardust extract": "export or get", "stardust verify": "check",
+		"stardust snapshot":   "import FILE DIR --delete",
+		"stardust status":     "info FILE, or diff FILE DIR for what an import would change",
+		"stardust undo":       "restore FILE PATH --previous",
+		"stardust repair":     "check --repair FILE",
+		"stardust prune":      "forget FILE --keep-daily 7 --compact, or only compact FILE",
 		"stardust key passwd": "add, and then remove", "stardust key change-passphrase": "add, and then remove",
 	}[group.CommandPath()+" "+name]
 }
@@ -127,7 +153,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 				return err
 			}
 			sayReadings(e, cmd)
-			e.ReadsBuckets = readsBuckets(cmd)
+			e.TakesBuckets = takesBuckets(cmd)
 			return checkNewPaths(cmd, args)
 		}
 		checkBeforeRunning(e, cmd)

@@ -94,8 +94,12 @@ func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
 			return err
 		}
 		if revision >= 0 {
+			gaps, err := v.Gaps()
+			if err != nil {
+				return err
+			}
 			touched, err := v.TouchedAfter(revision)
-			s.Exact = !touched
+			s.Exact, s.Forgotten = !touched, gaps.Has(revision)
 			return err
 		}
 		all, err := v.TransactionsAfter(t.began)

@@ -73,6 +73,11 @@ func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error)
 	return patterns, doubt
 }
 
+// Literal returns a path with its wildcards escaped.
+func Literal(path string) string {
+	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
+}
+
 // anchored returns the pattern for a path below the top.
 func anchored(below string, negated, directory bool) string {
 	pattern := "/" + below

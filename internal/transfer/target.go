@@ -61,6 +61,8 @@ type State struct {
 	Identity string // of the database
 	Last     int64  // the last revision
 	Record   string // digest of that transaction's record; empty when there is none
+	// Forgotten says that a forget has dropped the revision, perhaps with its record.
+	Forgotten bool
 	// Exact says, of the present state, that all revisions since the import
 	// began are its own; of an earlier one, that the tree is as it was then.
 	Exact bool

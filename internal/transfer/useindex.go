@@ -68,7 +68,10 @@ func (im *importer) fittingIndex() *fileindex.Reader {
 	b := r.Binding()
 	then, err := im.to.State(b.Revision)
 	want := im.binding(then)
-	if err == nil && b.Identity == want.Identity && b.Revision <= im.index.before.Last && b.Record == then.Record &&
+	// In a shared database the revision may be another writer's, who has forgotten it since. The index
+	// is then not exact, so each of its entries is compared with the tree's node.
+	sameHistory := b.Record == then.Record || then.Record == "" && then.Forgotten
+	if err == nil && b.Identity == want.Identity && b.Revision <= im.index.before.Last && sameHistory &&
 		b.Source == want.Source && b.Into == want.Into && b.Keeps == want.Keeps {
 		im.index.exact = b.Exact && then.Exact && b.Rules == want.Rules
 		return r

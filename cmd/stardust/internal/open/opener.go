@@ -27,8 +27,8 @@ type Opener struct {
 	NoCreate bool // a missing database is an error
 	// Bandwidth limits each store that is opened.
 	Bandwidth objectstore.Bandwidth
-	// ReadsBuckets lets Read take a bucket's URL in place of a file.
-	ReadsBuckets bool
+	// TakesBuckets lets Read and Write take a bucket's URL in place of a file.
+	TakesBuckets bool
 }
 
 // New returns an opener that asks and tells at a terminal, with the passphrase of the

@@ -21,6 +21,7 @@ var ErrNotDirectory = errors.New("is a file, not a directory")
 type Session struct {
 	DB   *stardust.DB
 	Tree stardust.Tree
+	File string // as in [Database]
 }
 
 // Revision names a state of a database.
@@ -42,7 +43,7 @@ func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Se
 		return err
 	}
 	defer unpin()
-	return fn(&Session{db.DB, view.Tree().WithContext(ctx)})
+	return fn(&Session{db.DB, view.Tree().WithContext(ctx), db.File})
 }
 
 // pinnedView returns the state that a command reads, which no process forgets until unpin is called.
@@ -67,7 +68,7 @@ func (o *Opener) pinnedView(ctx context.Context, db *stardust.DB, at Revision) (
 // ReadOrNothing is read of the latest state, or of an empty database when there is
 // none.
 func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Session) error) error {
-	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) && file != "" {
+	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) || o.UsesBucket(file) {
 		return o.Read(ctx, file, nil, fn)
 	}
 	dir, err := os.MkdirTemp("", "stardust-")
@@ -105,10 +106,14 @@ func (o *Opener) write(ctx context.Context, file string, create, guest bool, fn 
 			err = closeFailure(file, closed)
 		}
 	}()
-	if errors.Is(missing, fs.ErrNotExist) && o.Upstream == "" {
+	if errors.Is(missing, fs.ErrNotExist) && o.Upstream == "" && db.File == file {
 		o.Notice("created the database %s", file)
 	}
-	return OnFullDisk(file, fn(&Session{db.DB, db.Tree().WithContext(ctx)}))
+	err = fn(&Session{db.DB, db.Tree().WithContext(ctx), db.File})
+	if db.File != file && isFull(err) {
+		return fullCache(err)
+	}
+	return OnFullDisk(file, err)
 }
 
 // Options returns those of a database as the flags say, without keys.
@@ -131,7 +136,7 @@ func Failure(file string, err error) error {
 	var e *stardust.Error
 	info, failed := os.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) && failed != nil {
-		if strings.Contains(file, "://") { // its directory would be no URL, and keep its credentials
+		if strings.Contains(file, "://") || IsBucket(file) { // its directory would be no URL, and keep its credentials
 			return fmt.Errorf("%s: is a URL, and this command takes a database file; stardust clone makes one", Redacted(file))
 		}
 		dir := filepath.Dir(file)

@@ -25,6 +25,8 @@ const upstreamRetries objectstore.Retries = 3
 // Database is an open database, with what connects it to a bucket.
 type Database struct {
 	*stardust.DB
+	// File is its local path. For a bucket that is the replica in the cache.
+	File string
 	ends []func() error // the last one first
 	// refreshed says that it is open for reading, and may pull new commits from
 	// --upstream.
@@ -60,15 +62,15 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 	if err != nil {
 		return nil, Failure(file, err)
 	}
-	return &Database{DB: db, ends: []func() error{db.Close}}, nil
+	return &Database{DB: db, File: file, ends: []func() error{db.Close}}, nil
 }
 
 // openToRead opens a database for reading. With --upstream it pulls new commits, if the
 // bucket answers. A file that has only a part of its content reads the rest from
 // --upstream, or from its origin.
 func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
-	if o.ReadsBuckets && o.Upstream == "" && isBucket(file) {
-		return o.openBucket(ctx, file)
+	if o.UsesBucket(file) {
+		return o.openBucket(ctx, file, options)
 	}
 	if err := o.GiveKeys(ctx, options); err != nil {
 		return nil, err
@@ -224,6 +226,9 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 	if !options.ReadOnly {
 		return o.openToWrite(ctx, file, options)
 	}
+	if o.UsesBucket(file) {
+		o.Notice("it does not follow later writes to the bucket; a replica from stardust clone --lazy does, with --upstream")
+	}
 	db, err := o.openToRead(ctx, file, options)
 	if err == nil && db.refreshed {
 		o.track(ctx, db)
@@ -234,6 +239,9 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 // openToWrite opens a database for writing. With --upstream the bucket has each commit
 // before the command goes on.
 func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if o.UsesBucket(file) {
+		return o.openBucket(ctx, file, options)
+	}
 	if err := o.GiveKeys(ctx, options); err != nil {
 		return nil, err
 	}
@@ -271,7 +279,7 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 		return nil, errors.Join(err, end())
 	}
 	o.RecordPush(db.DB, Place{Text: o.Upstream})
-	return &Database{DB: db.DB, ends: []func() error{end, db.Close}}, nil
+	return &Database{DB: db.DB, File: file, ends: []func() error{end, db.Close}}, nil
 }
 
 func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, url string, options *stardust.Options) (*bucketdb.DB, error) {
