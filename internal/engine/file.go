@@ -4,12 +4,21 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"iter"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// A process appends its first smallJob bytes at the end of the file without looking for free
+// space, unless the file has so few chunks that looking costs next to nothing.
+const (
+	smallJob  = 4 << 20
+	fewChunks = 2048
 )
 
 // File is the one file of a database: the container, and the heap of chunks in it.
@@ -44,14 +53,23 @@ func (f *File) Size() (int64, error) {
 // adopt tells the heap which records are live, so that it may use the rest, and
 // refuses a file that is shorter than its records reach.
 //
-// After a clean close the superblock says how long the file must be, and the
-// rows are read only before something is appended, since that takes time in
-// proportion to the chunks.
+// After a clean close the superblock says how long the file must be, and the rows are read only
+// when that is worth it, since it takes time in proportion to the chunks.
 func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	if f.Container.Settled() {
-		if !readOnly {
-			f.Heap.SetLiveLater(func() error { return c.Read(context.Background(), catalog.Live, f.setLive) })
+		if readOnly {
+			return nil
 		}
+		rows, err := v.LastChunkRow()
+		if err != nil {
+			return err
+		}
+		patience := int64(0)
+		if rows > fewChunks {
+			patience = smallJob
+		}
+		read := func(fn func(*catalog.View) error) error { return c.Read(context.Background(), catalog.Live, fn) }
+		f.Heap.SetLiveLater(liveRecords(read), patience)
 		return nil
 	}
 	end, err := f.lastRecord(v)
@@ -61,23 +79,26 @@ func (f *File) adopt(v *catalog.View, c *catalog.Catalog, readOnly bool) error {
 	if err := f.Container.CheckEnd(end); err != nil || readOnly {
 		return err
 	}
-	return f.setLive(v)
+	return f.Heap.SetLive(liveRecords(func(fn func(*catalog.View) error) error { return fn(v) }))
 }
 
-func (f *File) setLive(v *catalog.View) error {
-	if err := v.CheckNoChunkIsMissing(); err != nil {
-		return err
-	}
-	return f.Heap.SetLive(func(yield func(heap.Location, error) bool) {
+// liveRecords yields the locations that the rows of chunks name.
+func liveRecords(read tree.Reader) iter.Seq2[heap.Location, error] {
+	return func(yield func(heap.Location, error) bool) {
 		more := true
-		err := v.Chunks(0, func(c *catalog.Chunk) bool {
-			more = !c.Local() || yield(payload.Place(c), nil)
-			return more
+		err := read(func(v *catalog.View) error {
+			if err := v.CheckNoChunkIsMissing(); err != nil {
+				return err
+			}
+			return v.Chunks(0, func(c *catalog.Chunk) bool {
+				more = !c.Local() || yield(payload.Place(c), nil)
+				return more
+			})
 		})
 		if err != nil && more {
 			yield(heap.Location{}, err)
 		}
-	})
+	}
 }
 
 // lastRecord returns where the last record that a row names ends.

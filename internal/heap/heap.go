@@ -3,6 +3,7 @@ package heap
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -83,9 +84,12 @@ type Heap struct {
 
 	syncs syncGroup
 
-	learning sync.Mutex   // held while live is called
-	ignorant atomic.Bool  // live was not called yet
-	live     func() error // calls SetLive
+	// See SetLiveLater.
+	live     iter.Seq2[Location, error]
+	learning sync.Mutex   // held while live is listed
+	ignorant atomic.Bool  // live was not listed yet
+	unknown  int64        // while ignorant, nothing before this offset counts as free
+	patience atomic.Int64 // how many more bytes may be appended while ignorant
 }
 
 // record holds the information needed to rewrite a record.
@@ -132,14 +136,26 @@ func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, pa
 	return loc, true, err
 }
 
-// write writes a record.
+// write writes a record, and first learns the free space if that is due.
 func (h *Heap) write(head *header, body []byte) (Location, error) {
-	loc := Location{Size: head.size, Stored: head.stored()}
-	var failed uint64
-	err := h.Learn()
-	if err != nil {
+	if h.ignorant.Load() && h.patience.Add(-head.stored()) >= 0 {
+		loc, err := h.place(head, body)
+		if err == nil {
+			return loc, nil
+		}
+		// The disk may be full while the file has room. The failed range would be taken again first.
+		_ = h.Shrink()
+	}
+	if err := h.Learn(); err != nil {
 		return Location{}, fmt.Errorf("append a chunk of %d bytes: %w", head.size, err)
 	}
+	return h.place(head, body)
+}
+
+// place writes a record into known free space, or at the file's end.
+func (h *Heap) place(head *header, body []byte) (loc Location, err error) {
+	loc = Location{Size: head.size, Stored: head.stored()}
+	var failed uint64
 	if loc.Offset, failed, err = h.reserve(h.span(loc)); err != nil {
 		return Location{}, err
 	}
@@ -203,6 +219,9 @@ func (h *Heap) release(loc Location) {
 	delete(h.fresh, loc.Offset)
 	delete(h.syncing, loc.Offset)
 	delete(h.suspect, loc.Offset)
+	if h.ignorant.Load() && loc.Offset < h.unknown {
+		return // Learn will find it
+	}
 	h.free.add(loc.Offset, h.span(loc))
 }
 

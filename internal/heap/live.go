@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -19,18 +20,9 @@ type span struct{ begin, end int64 }
 // The error is that of live, wraps ErrCorrupt when records overlap each other or other parts
 // of the file, or is the file's own when it ends before they do. Nothing is changed then.
 func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
-	used, err := h.usedSpans(live)
+	gaps, end, err := h.gapsBefore(math.MaxInt64, live)
 	if err != nil {
 		return err
-	}
-	gaps := newFree()
-	end := int64(0)
-	for _, s := range used {
-		if s.begin < end {
-			return fmt.Errorf("%w: two ranges of the file, the later one at offset %d, overlap", ErrCorrupt, s.begin)
-		}
-		gaps.add(end, s.begin-end)
-		end = s.end
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -40,16 +32,17 @@ func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 	h.free = gaps
 	clear(h.fresh) // appended but unreferenced records are gone
 	clear(h.suspect)
-	clear(h.leaving)
 	return nil
 }
 
-// SetLiveLater is for a file at rest, with nothing after its last record: live,
-// which calls SetLive, is called before the first Append, so that programs that
-// only read or rename do not pay for it. While it fails, nothing can be
-// appended.
-func (h *Heap) SetLiveLater(live func() error) {
+// SetLiveLater is SetLive for a file at rest, with nothing after its last record. Listing the
+// records takes time in proportion to their number, so the first patience bytes are appended
+// at the file's end without it. The Append that exceeds them goes through live, and so does one
+// that fails at the end. While live fails, nothing more can be appended.
+func (h *Heap) SetLiveLater(live iter.Seq2[Location, error], patience int64) {
 	h.live = live
+	h.unknown = h.file.Tail()
+	h.patience.Store(patience)
 	h.ignorant.Store(true)
 }
 
@@ -63,11 +56,41 @@ func (h *Heap) Learn() error {
 	if !h.ignorant.Load() {
 		return nil
 	}
-	if err := h.live(); err != nil {
+	gaps, end, err := h.gapsBefore(h.unknown, h.live)
+	if err != nil {
 		return err
 	}
+	gaps.add(end, h.unknown-end)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for off, size := range h.free.size { // of records that were appended and freed meanwhile
+		gaps.add(off, size)
+	}
+	h.free = gaps
+	clear(h.leaving)
 	h.ignorant.Store(false)
 	return nil
+}
+
+// gapsBefore returns the unused ranges between those in use that begin before an offset,
+// and where the last of these ends.
+func (h *Heap) gapsBefore(limit int64, live iter.Seq2[Location, error]) (gaps *free, end int64, err error) {
+	used, err := h.usedSpans(live)
+	if err != nil {
+		return nil, 0, err
+	}
+	gaps = newFree()
+	for _, s := range used {
+		if s.begin >= limit {
+			break
+		}
+		if s.begin < end {
+			return nil, 0, fmt.Errorf("%w: two ranges of the file, the later one at offset %d, overlap", ErrCorrupt, s.begin)
+		}
+		gaps.add(end, s.begin-end)
+		end = s.end
+	}
+	return gaps, end, nil
 }
 
 // Leave is called before a commit that takes records out of the catalog. If the heap learns the
