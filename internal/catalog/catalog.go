@@ -44,6 +44,7 @@ type Catalog struct {
 	readers chan *conn // nil stands for a connection not made yet
 	writer  chan *conn
 	packer  *packer
+	digests digestFilter
 	oldest  bool // the tables were of version 1 when they were opened
 }
 
@@ -203,24 +204,27 @@ func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) e
 // [*ForgottenError], and fn is not called, when the view would be of a revision
 // that was forgotten.
 func (c *Catalog) Read(ctx context.Context, at int64, fn func(*View) error) error {
-	return c.readOne(ctx, at, func(v *View) error {
-		if err := v.conn.exec(`BEGIN`); err != nil {
-			return err
-		}
-		err := v.readable()
-		if err == nil {
-			err = fn(v)
-		}
-		if v.conn.sq.GetAutocommit() {
-			return err // SQLite ended it, as it may after an error of the disk
-		}
-		// Nothing was written, so a failing end loses nothing, but the connection
-		// must not go back with its transaction open.
-		if end := v.conn.exec(`COMMIT`); end != nil {
-			err = errors.Join(err, end, translate(v.conn.sq.Exec(`ROLLBACK`)))
-		}
+	return c.readOne(ctx, at, func(v *View) error { return v.inSnapshot(fn) })
+}
+
+// inSnapshot calls fn within a read transaction.
+func (v *View) inSnapshot(fn func(*View) error) error {
+	if err := v.conn.exec(`BEGIN`); err != nil {
 		return err
-	})
+	}
+	err := v.readable()
+	if err == nil {
+		err = fn(v)
+	}
+	if v.conn.sq.GetAutocommit() {
+		return err // SQLite ended it, as it may after an error of the disk
+	}
+	// Nothing was written, so a failing end loses nothing, but the connection
+	// must not go back with its transaction open.
+	if end := v.conn.exec(`COMMIT`); end != nil {
+		err = errors.Join(err, end, translate(v.conn.sq.Exec(`ROLLBACK`)))
+	}
+	return err
 }
 
 // Write calls fn with a Tx and commits what it wrote, durably, when it returns
@@ -240,7 +244,8 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err := conn.exec(`BEGIN IMMEDIATE`); err != nil {
 		return err
 	}
-	t := &Tx{View: View{conn, Live}}
+	c.digests.refill(conn)
+	t := &Tx{View: View{conn, Live}, digests: &c.digests}
 	defer t.endBulk()
 	var err error
 	if c.oldest {

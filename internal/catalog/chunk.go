@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"errors"
+
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/digest"
@@ -74,6 +76,43 @@ func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 	return nil
 }
 
+// OnlyChunks returns, for each of some rows of payloads, the chunk that is all of it. It is the zero
+// Chunk for a payload of none or several, and where a row is damaged: reading the payload tells.
+// One join serves many payloads.
+func (v *View) OnlyChunks(payloads []int64) ([]Chunk, error) {
+	const (
+		eight = `?, ?, ?, ?, ?, ?, ?, ?`
+		width = 32
+		query = `SELECT c.id, p.digest, c.offset, c.size, c.crc, p.id FROM payload p JOIN chunk c ON c.id = p.chunk
+			WHERE iif(length(c.digest) = 32, c.digest = p.digest, c.id + CAST(c.digest AS INTEGER) = p.id)
+			AND p.id IN (` + eight + `, ` + eight + `, ` + eight + `, ` + eight + `)`
+	)
+	chunks := make([]Chunk, len(payloads))
+	args := make([]any, width)
+	for from := 0; from < len(payloads); from += width {
+		some := payloads[from:min(from+width, len(payloads))]
+		clear(args)
+		for i, row := range some {
+			args[i] = row
+		}
+		err := v.conn.query(query, func(s *sqlite3.Stmt) (bool, error) {
+			var c Chunk
+			whole := scanChunk(s, &c) == nil
+			found := s.ColumnInt64(5)
+			for i, row := range some {
+				if whole && row == found {
+					chunks[from+i] = c
+				}
+			}
+			return true, nil
+		}, args...)
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			return nil, err
+		}
+	}
+	return chunks, nil
+}
+
 // ChunkTotals are sums over all stored chunks.
 type ChunkTotals struct {
 	Chunks int64
@@ -109,6 +148,9 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		return err
 	}
 	t.hasRow(kindChunk, c.ID)
+	if len(digestColumn) == len(c.Digest) { // otherwise its payload has the digest
+		t.digests.add(c.Digest)
+	}
 	t.added += c.Kept()
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())

@@ -24,15 +24,16 @@ type Tx struct {
 	// published holds some of the payloads that this Tx has inserted, or read up to readAhead.
 	published map[digest.Digest]Payload
 	readAhead int64
-	replayed  int // rows; see ExpectRows
+	expected  int // rows; see ExpectRows
 	committed []func()
+	digests   *digestFilter // nil in a Tx that only plans
 }
 
 // OnCommit has fn called once the Tx is durable, and never if it is not.
 func (t *Tx) OnCommit(fn func()) { t.committed = append(t.committed, fn) }
 
-// mostPublished bounds what a Tx keeps in published: a few commits of an import.
-const mostPublished = 8192
+// mostPublished bounds what a Tx keeps in published: the largest commit of an import.
+const mostPublished = 16384
 
 // version returns the tables' version.
 func (t *Tx) version() (version int64, err error) {
@@ -110,8 +111,9 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 		return err
 	}
 	t.hasRow(kindPayload, p.ID)
+	t.digests.add(p.Digest)
 	t.remember(p)
-	return nil
+	return t.ExpectRows(rowsOfFile)
 }
 
 func (t *Tx) putSegment(payload int64, s *Segment) error {

@@ -24,6 +24,9 @@ const (
 // lookUp finds a chunk's row and compares the stored bytes, which costs less than
 // a hash. It tells rely of a record before that can be reused.
 func (s *Store) lookUp(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out stored, err error) {
+	if s.catalog.Lacks(d) {
+		return stored{}, nil
+	}
 	found := false
 	s.relied.finding.RLock()
 	err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {

@@ -6,35 +6,64 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
-// Limits on one commit of an import: items, and bytes of content that become durable
-// with it.
+// Limits on one commit of an import.
+//
+// Each new file changes a random page of the index of digests, and a commit writes every changed page.
+// So that the writes for each file stay the same, a commit's items grow with the database: from
+// batchItems, by one for every batchPart entities, up to what memory allows.
 const (
-	batchItems = 1024
+	batchItems     = 1024
+	batchPart      = 8
+	mostBatchItems = 16 * batchItems
+	// batchBytes bounds the content that becomes durable with a commit.
 	batchBytes = 256 << 20
+	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.
+	batchMetadata = 4 << 20
 )
+
+// nextCommit has the items that wait for one.
+type nextCommit struct {
+	items             []*Item
+	content, metadata int64 // in bytes
+}
+
+func (p *nextCommit) add(item *Item) {
+	p.items = append(p.items, item)
+	p.metadata += int64(len(item.Name) + len(item.Attributes))
+	if item.Content != nil {
+		p.content += item.Content.Size()
+	}
+}
+
+// isFull reports whether items should be committed without waiting for more.
+func (im *importer) isFull(p *nextCommit) bool {
+	switch {
+	case p.content >= batchBytes:
+		return true
+	case len(p.items) < batchItems:
+		return false
+	}
+	return p.metadata >= batchMetadata || int64(len(p.items)) >= min(im.lastEntity/batchPart, mostBatchItems)
+}
 
 // batch commits the items from the walk and the workers, many at a time. When the
 // caller cancels, items already received are still committed, so that the next import
 // has less to do.
 func (im *importer) batch(ctx, caller context.Context) error {
-	var items []*Item
-	var size int64
+	var next nextCommit
 	for {
 		item, ok := <-im.stored
 		if ok {
-			items = append(items, item)
-			if item.Content != nil {
-				size += item.Content.Size()
-			}
+			next.add(item)
 		}
 		if !ok && caller.Err() != nil {
 			ctx = context.WithoutCancel(caller)
 		}
-		if !ok || item.endsBatch || len(items) >= batchItems || size >= batchBytes {
-			if err := im.commitLast(ctx, items, !ok && caller.Err() == nil); err != nil {
+		if !ok || item.endsBatch || im.isFull(&next) {
+			if err := im.commitLast(ctx, next.items, !ok && caller.Err() == nil); err != nil {
 				return err
 			}
-			items, size = items[:0], 0
+			next = nextCommit{}
 		}
 		if !ok {
 			return caller.Err()
@@ -91,6 +120,7 @@ func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error
 	}
 	entries := make(map[string][]fileindex.Entry)
 	for _, item := range items {
+		im.lastEntity = max(im.lastEntity, item.Revision)
 		if item.inTheWay = item.Blocked; item.Blocked != 0 && !item.again {
 			item.again = true
 			im.blocked = append(im.blocked, item)

@@ -99,6 +99,8 @@ type importer struct {
 	// postponed are levels with their new times.
 	postponed []*Item
 	owners    owners
+	// lastEntity is the last revision that a commit told of. Entities draw from the same ids.
+	lastEntity int64
 	// parentMode is the ParentMode of what lies in the top directory.
 	parentMode uint32
 

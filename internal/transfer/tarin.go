@@ -63,10 +63,9 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 type tarImport struct {
 	importer
 	directories map[string]*Directory
-	items       []*Item
+	next        nextCommit
 	named       map[string]bool // paths of items
 	targets     map[string]bool // files that are marked as linked
-	size        int64
 }
 
 func (t *tarImport) run(ctx context.Context, r *archive, joined bool) error {
@@ -97,7 +96,7 @@ func (t *tarImport) run(ctx context.Context, r *archive, joined bool) error {
 		if err := t.entry(ctx, header, r); err != nil {
 			return err
 		}
-		if len(t.items) >= batchItems || t.size >= batchBytes {
+		if t.isFull(&t.next) {
 			if err := t.flush(ctx); err != nil {
 				return err
 			}
@@ -107,8 +106,8 @@ func (t *tarImport) run(ctx context.Context, r *archive, joined bool) error {
 
 // flush commits the pending items.
 func (t *tarImport) flush(ctx context.Context) error {
-	err := t.commit(ctx, t.items, nil)
-	t.items, t.size = nil, 0
+	err := t.commit(ctx, t.next.items, nil)
+	t.next = nextCommit{}
 	clear(t.named)
 	return err
 }
@@ -194,10 +193,7 @@ func (t *tarImport) add(ctx context.Context, item *Item) error {
 	}
 	item.Parent, item.again = parent, true // nothing makes way for it later
 	t.named[item.path] = true
-	t.items = append(t.items, item)
-	if item.Content != nil {
-		t.size += item.Content.Size()
-	}
+	t.next.add(item)
 	return nil
 }
 
