@@ -18,8 +18,22 @@ type Counts struct {
 // calls problem for everything that is wrong and goes on if it can; the error
 // says what ended the check itself, such as the end of ctx.
 func (v *View) Check(ctx context.Context, problem func(error)) (Counts, error) {
+	if err := v.CheckPages(ctx, problem); err != nil {
+		return Counts{}, err
+	}
+	return v.CheckRows(ctx, problem)
+}
+
+// CheckPages is the half of Check that SQLite does: its trees of pages, and each index against its table.
+func (v *View) CheckPages(ctx context.Context, problem func(error)) error {
 	c := checker{view: v, problem: problem}
-	err := c.run(ctx, c.integrity, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
+	return c.run(ctx, c.integrity)
+}
+
+// CheckRows is the other half of Check.
+func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, error) {
+	c := checker{view: v, problem: problem}
+	err := c.run(ctx, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
 	return c.counts, err
 }
 
@@ -132,7 +146,18 @@ func (c *checker) payloads() error {
 		if err != nil {
 			return err
 		}
+		rows := make([]int64, len(all))
 		for i := range all {
+			rows[i] = all[i].ID
+		}
+		only, err := c.view.OnlyChunks(rows)
+		if err != nil {
+			return err
+		}
+		for i := range all {
+			if all[i].Chunks == 1 && only[i].ID != 0 && only[i].Size == all[i].Size {
+				continue
+			}
 			if err := c.payload(&all[i]); err != nil {
 				if !errors.Is(err, ErrCorrupt) {
 					return err

@@ -30,13 +30,16 @@ type CheckReport struct {
 	DamagedPayloads []catalog.Payload
 }
 
-// Check verifies the tables and every chunk. Damage goes to options.Problem; the error
+// Check verifies the tables and every chunk, at the same time and on one snapshot. Damage goes to options.Problem; the error
 // says what ended the check early, and the report is valid then, too.
 func (e *Engine) Check(ctx context.Context, options CheckOptions) (CheckReport, error) {
 	c := checking{engine: e, options: options}
 	err := c.run(ctx)
 	return c.report, err
 }
+
+// rowsAhead is how many rows wait for the workers, so that small chunks do not each wake one.
+const rowsAhead = 256
 
 // checking is one check under way.
 type checking struct {
@@ -58,19 +61,36 @@ func (c *checking) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	err := c.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		counts, err := v.Check(ctx, c.problem)
-		c.report.Payloads, c.report.Nodes = counts.Payloads, counts.Nodes
-		c.report.Versions, c.report.Transactions = counts.Versions, counts.Transactions
-		if err != nil {
-			return err
-		}
-		return c.chunks(ctx, v)
-	})
+	// Damage ends only the job that meets it. Any other error ends all three.
+	inner, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	job := func(check func(context.Context, *catalog.View) error) func(*catalog.View) {
+		return func(v *catalog.View) { c.ended(check(inner, v), end) }
+	}
+	c.ended(c.engine.Catalog.ReadTogether(ctx, job(c.pages), job(c.rows), job(c.chunks)), end)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return context.Cause(inner)
+}
+
+// ended reports a job's error as a problem if it is damage, and otherwise ends the check with it.
+func (c *checking) ended(err error, end context.CancelCauseFunc) {
 	if payload.IsDamage(err) {
 		c.problem(err)
-		return nil
+	} else if err != nil {
+		end(err)
 	}
+}
+
+func (c *checking) pages(ctx context.Context, v *catalog.View) error {
+	return v.CheckPages(ctx, c.problem)
+}
+
+func (c *checking) rows(ctx context.Context, v *catalog.View) error {
+	counts, err := v.CheckRows(ctx, c.problem)
+	c.report.Payloads, c.report.Nodes = counts.Payloads, counts.Nodes
+	c.report.Versions, c.report.Transactions = counts.Versions, counts.Transactions
 	return err
 }
 
@@ -82,7 +102,7 @@ func (c *checking) chunks(ctx context.Context, v *catalog.View) error {
 	}
 	c.report.Missing = totals.Missing
 	c.report.TotalChunks, c.report.TotalBytes = totals.Chunks-totals.Missing, totals.Bytes-totals.MissingBytes
-	work := make(chan catalog.Chunk)
+	work := make(chan catalog.Chunk, rowsAhead)
 	group, inner := errgroup.WithContext(ctx) // which ends with the group
 	for range runtime.GOMAXPROCS(0) {
 		group.Go(func() error { return c.verify(inner, work) })
