@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // ExportOptions are the options of [Tree.Export]. A nil pointer means the zero
@@ -62,7 +63,7 @@ type ExportOptions struct {
 // Export copies a file or directory of the tree, with everything beneath it, to a
 // directory of the operating system, which is made when it is missing. A directory's
 // children land in it; a file lands in it under its own name. It writes files in
-// parallel, each under a temporary name first, so that a file is there whole or not at
+// parallel, each without a name or under a temporary one first, so that a file is there whole or not at
 // all; temporary files of an export that was killed are removed. If run again, it
 // resumes where it stopped: files that have the content already are left alone; files
 // with other content are reported, or overwritten if ExportOptions.Replace is set, and
@@ -137,39 +138,48 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 // exportSource is what an export reads: the tree at one revision.
 type exportSource struct{ tree Tree }
 
-// describedAtOnce is how many nodes of an export get their attributes from one read
-// transaction, which costs more than its query.
+// describedAtOnce is how many nodes of an export get their attributes and their chunks from one read
+// transaction, which costs more than its queries.
 const describedAtOnce = 64
 
 func (s exportSource) Walk(entity int64) iter.Seq2[transfer.Node, error] {
 	return func(yield func(transfer.Node, error) bool) {
-		var nodes []transfer.Node
-		for entry, err := range s.tree.Walk(entity) {
-			r := &entry.Record
-			node := transfer.Node{
-				Path: entry.Path, Entity: r.Entity, Revision: r.Revision, Name: r.Name,
-				File: r.Kind == KindFile, Size: r.Size, Digest: r.Digest,
-			}
-			if err != nil || len(nodes) == describedAtOnce {
-				if !s.describe(nodes, yield) {
+		var steps []tree.Step
+		for step, err := range s.tree.walk(entity) {
+			if err != nil || len(steps) == describedAtOnce {
+				if !s.describe(steps, yield) {
 					return
 				}
-				nodes = nodes[:0]
+				steps = steps[:0]
 			}
 			if err == nil {
-				nodes = append(nodes, node)
-			} else if !yield(node, lostIfDamaged(err)) {
+				steps = append(steps, step)
+			} else if !yield(transfer.Node{Path: step.Path}, lostIfDamaged(withOp(opWalk, err))) {
 				return
 			}
 		}
-		s.describe(nodes, yield)
+		s.describe(steps, yield)
 	}
 }
 
-// describe yields nodes with their attributes, and reports whether more are wanted.
-func (s exportSource) describe(nodes []transfer.Node, yield func(transfer.Node, error) bool) bool {
-	failed := s.tree.read(func(view *catalog.View) (err error) {
+// describe yields nodes with their attributes, and reports whether more are wanted. The hint of a
+// file of one chunk is that chunk's row.
+func (s exportSource) describe(steps []tree.Step, yield func(transfer.Node, error) bool) bool {
+	nodes, payloads := make([]transfer.Node, len(steps)), make([]int64, len(steps))
+	for i, step := range steps {
+		n := step.Node
+		nodes[i] = transfer.Node{
+			Path: step.Path, Entity: n.Entity, Revision: n.Revision, Name: n.Name,
+			File: n.File, Size: n.Size, Digest: n.Digest,
+		}
+		payloads[i] = n.Payload
+	}
+	failed := s.tree.read(func(view *catalog.View) error {
+		chunks, err := view.OnlyChunks(payloads)
 		for i := 0; err == nil && i < len(nodes); i++ {
+			if chunks[i].ID != 0 && chunks[i].Digest == nodes[i].Digest {
+				nodes[i].Hint = &chunks[i]
+			}
 			if nodes[i].Entity != catalog.Root {
 				nodes[i].Attributes, err = keptFile(view, nodes[i].Entity)
 			}
@@ -218,6 +228,11 @@ func (s exportSource) Committed(n *transfer.Node) (time.Time, error) {
 func (s exportSource) Owns(info fs.FileInfo) bool { return s.tree.db.Owns(info) }
 
 func (s exportSource) WriteContent(n *transfer.Node, to io.Writer) error {
+	if c, ok := n.Hint.(*catalog.Chunk); ok && s.tree.context().Err() == nil {
+		if written, err := s.tree.db.engine.Payloads.WriteSmall(c, to); written {
+			return err
+		}
+	}
 	stream, err := s.tree.Open(n.Digest)
 	if err == nil {
 		_, err = stream.WriteTo(to)

@@ -13,22 +13,27 @@ import (
 // It returns StatusInvalidArgument when the entity is not a user entity, such as
 // the root's, and StatusNotFound when no node has it.
 func (v Tree) Get(entity int64) (Record, error) {
+	n, err := v.node(entity)
+	if err != nil {
+		return Record{}, err
+	}
+	return newRecord(&n), nil
+}
+
+// node is Get for a node.
+func (v Tree) node(entity int64) (catalog.Node, error) {
 	if err := v.enabled(); err != nil {
-		return Record{}, withOp(opGet, err)
+		return catalog.Node{}, withOp(opGet, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
-		return Record{}, withOp(opGet, err)
+		return catalog.Node{}, withOp(opGet, err)
 	}
-	var r Record
-	err := v.readOne(func(view *catalog.View) error {
-		n, err := tree.Node(view, entity)
-		r = newRecord(&n)
+	var n catalog.Node
+	err := v.readOne(func(view *catalog.View) (err error) {
+		n, err = tree.Node(view, entity)
 		return err
 	})
-	if err != nil {
-		return Record{}, withOp(opGet, err)
-	}
-	return r, nil
+	return n, withOp(opGet, err)
 }
 
 // Lookup returns the record of a directory's child by name.
@@ -223,8 +228,16 @@ func checkParent(member string, entity int64) error {
 // StatusInvalidArgument when a part that is not the last is a file, or is not a
 // name.
 func (v Tree) Resolve(path string) (Record, error) {
-	r := Record{Kind: KindDirectory}
-	err := v.read(func(view *catalog.View) error {
+	n, err := v.find(path)
+	if err != nil {
+		return Record{}, err
+	}
+	return newRecord(&n), nil
+}
+
+// find is Resolve for a node. The root is the zero node.
+func (v Tree) find(path string) (n catalog.Node, err error) {
+	err = v.read(func(view *catalog.View) error {
 		names, err := tree.SplitPath(path)
 		if err != nil {
 			return err
@@ -236,15 +249,10 @@ func (v Tree) Resolve(path string) (Record, error) {
 		if at.Depth < len(names) {
 			return tree.Absent(path, names, at.Depth)
 		}
-		if at.Depth > 0 {
-			r = newRecord(&at.Node)
-		}
+		n = at.Node
 		return nil
 	})
-	if err != nil {
-		return Record{}, withOp(opLookup, err)
-	}
-	return r, nil
+	return n, withOp(opLookup, err)
 }
 
 // Entry is one step of a walk.
@@ -270,17 +278,7 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 			return
 		}
 		defer v.db.engine.Pin(pinned.at)()
-		start := Record{Kind: KindDirectory}
-		if entity != catalog.Root {
-			if start, err = pinned.Get(entity); err != nil {
-				yield(Entry{}, withOp(opWalk, err))
-				return
-			}
-		}
-		if !yield(Entry{"", start}, nil) || start.Kind == KindFile {
-			return
-		}
-		for step, err := range tree.Reader(pinned.read).Walk(start.Entity) {
+		for step, err := range pinned.walk(entity) {
 			entry := Entry{Path: step.Path}
 			if err == nil {
 				entry.Record = newRecord(step.Node)
@@ -288,6 +286,23 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 			if !yield(entry, withOp(opWalk, err)) {
 				return
 			}
+		}
+	}
+}
+
+// walk is Walk for nodes, in a tree whose revision the caller has pinned.
+func (v Tree) walk(entity int64) iter.Seq2[tree.Step, error] {
+	return func(yield func(tree.Step, error) bool) {
+		var start catalog.Node
+		if entity != catalog.Root {
+			var err error
+			if start, err = v.node(entity); err != nil {
+				yield(tree.Step{}, err)
+				return
+			}
+		}
+		if yield(tree.Step{Node: &start}, nil) && !start.File {
+			tree.Reader(v.read).Walk(start.Entity)(yield)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package payload
 
 import (
 	"context"
+	"io"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
@@ -81,6 +82,24 @@ func (s *Store) Verify(ctx context.Context, c *catalog.Chunk, data []byte) error
 		return nil
 	}
 	return err
+}
+
+// WriteSmall writes the verified bytes of a chunk of one block, given its row as it was some time ago,
+// without a look-up, a goroutine or the cache. If the chunk is larger or not where the row says, it
+// writes nothing and reports false; a Reader then finds it, or tells what is wrong.
+func (s *Store) WriteSmall(c *catalog.Chunk, to io.Writer) (bool, error) {
+	if !c.Local() || c.Size > blockSize {
+		return false, nil
+	}
+	scratch := s.scratch.Get().(*[blockSize]byte)
+	defer s.scratch.Put(scratch)
+	data := scratch[:c.Size]
+	if intact := s.heap.Read(Place(c), c.Digest, data) == nil; !intact {
+		return false, nil
+	}
+	s.used(c.ID)
+	_, err := to.Write(data)
+	return true, err
 }
 
 // CopyStored is ReadStored, and appends the chunk, as it is stored, to another heap.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/attributes"
@@ -17,6 +18,11 @@ import (
 type openDir struct {
 	root *os.Root
 	refs atomic.Int64
+
+	opening        sync.Once
+	file           *os.File // see asFile
+	fileErr        error
+	refusesUnnamed atomic.Bool // see saveSmall
 }
 
 func newOpenDir(root *os.Root) *openDir {
@@ -31,9 +37,19 @@ func (d *openDir) release() {
 	if d == nil {
 		return
 	}
-	if d.refs.Add(-1) == 0 {
-		_ = d.root.Close() // nothing was written through it
+	if d.refs.Add(-1) != 0 {
+		return
 	}
+	_ = d.root.Close() // nothing was written through it
+	if d.file != nil {
+		_ = d.file.Close()
+	}
+}
+
+// asFile returns the directory for system calls that os.Root does not offer. It stays the directory's to close.
+func (d *openDir) asFile() (*os.File, error) {
+	d.opening.Do(func() { d.file, d.fileErr = d.root.Open(".") })
+	return d.file, d.fileErr
 }
 
 // there returns the existing entry with that name in the directory, or nil. The

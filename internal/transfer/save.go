@@ -23,12 +23,9 @@ func Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, wr
 
 // save is Save; sparse makes holes wherever there are only zeros.
 func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, sparse bool, write func(io.Writer) error) (err error) {
-	mode := fs.FileMode(0o666)
-	switch {
-	case old != nil:
+	mode := newMode(kept)
+	if old != nil {
 		mode = 0o600 // until it has the old one's owner and access list
-	case kept.HasMode:
-		mode = kept.FileMode().Perm()
 	}
 	file, temporary, err := createTemporary(root, withoutACL(mode, kept))
 	if err != nil {
@@ -74,6 +71,14 @@ func (r *restorer) save(root *os.Root, name string, old fs.FileInfo, kept *attri
 		err = root.Rename(temporary, name)
 	}
 	return err
+}
+
+// newMode returns the permissions of a file that replaces none.
+func newMode(kept *attributes.File) fs.FileMode {
+	if kept.HasMode {
+		return kept.FileMode().Perm()
+	}
+	return 0o666
 }
 
 // createTemporary makes a file of a new name in a directory and locks it.

@@ -40,6 +40,8 @@ type Node struct {
 	Digest   digest.Digest // of a file
 	// Attributes is its stored metadata.
 	Attributes attributes.File
+	// Hint is the Source's own: what its walk learned that WriteContent would have to look up.
+	Hint any
 
 	omitted Omitted // what the export does not restore of it
 }

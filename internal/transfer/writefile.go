@@ -57,6 +57,14 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 		ex.update(func(r *Report) { r.Bytes += node.Size })
 		return outcome, nil
 	}
+	if info == nil {
+		switch err := ex.saveSmall(f); {
+		case err == nil:
+			return Created, nil
+		case full(err):
+			return Failed, err
+		}
+	}
 	if info != nil && !info.Mode().IsRegular() {
 		info = nil // a link has no permissions to take over
 	}
@@ -72,6 +80,50 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (Outcome, erro
 		return ex.existingMetadata(root, node, outcome)
 	}
 	return outcome, err
+}
+
+// smallFile is the size up to which the system calls around a file cost more than its bytes.
+const smallFile = 64 << 10
+
+// saveSmall writes a new small file without a name, and then links it into its directory. That takes
+// half of save's system calls. After an error nothing is left of it: save then tries, and knows how
+// to tell what is wrong.
+func (ex *exporter) saveSmall(f *exportFile) error {
+	node, kept := &f.node, &f.node.Attributes
+	if node.Size > smallFile || ex.sparse || kept.Sparse || f.dir.refusesUnnamed.Load() {
+		return errors.ErrUnsupported
+	}
+	if err := ex.saveUnnamed(f.dir, node); err != nil {
+		f.dir.refusesUnnamed.Store(true) // the next file would probably fare no better
+		return err
+	}
+	ex.update(func(r *Report) { r.Bytes += node.Size })
+	return nil
+}
+
+func (ex *exporter) saveUnnamed(in *openDir, node *Node) error {
+	dir, err := in.asFile()
+	if err != nil {
+		return err
+	}
+	kept := &node.Attributes
+	mode := newMode(kept)
+	file, err := createUnnamed(dir, withoutACL(mode, kept)|0o200)
+	if err != nil {
+		return err
+	}
+	err = ex.from.WriteContent(node, file)
+	if err == nil {
+		err = ex.restore(file, kept.HasMode, mode, kept)
+	}
+	if err == nil {
+		err = nameUnnamed(file, dir, node.Name, kept.MTime)
+	}
+	closed := file.Close()
+	if err == nil && closed != nil {
+		return errors.Join(closed, in.root.Remove(node.Name))
+	}
+	return err
 }
 
 // sameContent reports whether a file has the node's content already.
