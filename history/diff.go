@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"iter"
 	"maps"
 	"reflect"
 	"slices"
@@ -31,83 +30,37 @@ func (d *Difference) Path() string { return cmp.Or(d.After, d.Before).Path }
 // Diff compares what is at and beneath a path in two trees of one database, such as two
 // snapshots', and returns the differences in the order of a walk. A node that moved and
 // changed has two. What is in a moved directory is not listed, nor a modification time alone.
-// Memory grows with the differences, not with the trees.
+// Memory and time grow with what changed, not with the trees; see [stardust.Tree.Compare].
 //
 // It returns StatusNotFound when neither tree has the path, and the errors of reading a tree.
 // It is safe for concurrent use.
 func Diff(before, after stardust.Tree, path string) ([]Difference, error) {
 	c := comparison{before: before, after: after}
-	old, errOld := walkPath(before, path)
-	now, errNew := walkPath(after, path)
-	for _, err := range []error{errOld, errNew} {
-		if err != nil && !isAbsent(err) {
+	for pair, err := range after.Compare(before, path) {
+		if err != nil {
 			return nil, err
 		}
-	}
-	if errOld != nil && errNew != nil {
-		return nil, errNew
-	}
-	if err := c.merge(old, now); err != nil {
-		return nil, err
+		at := cmp.Or(absolute(path+"/"+pair.Path), "/")
+		switch {
+		case pair.After == nil:
+			c.removed = append(c.removed, stardust.Entry{Path: at, Record: *pair.Before})
+		case pair.Before == nil:
+			c.added = append(c.added, stardust.Entry{Path: at, Record: *pair.After})
+		default:
+			err = c.compare(stardust.Entry{Path: at, Record: *pair.Before}, stardust.Entry{Path: at, Record: *pair.After})
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	return c.pairMoves()
 }
 
-// walkPath walks with absolute paths. After an error the walk is empty.
-func walkPath(tree stardust.Tree, path string) (iter.Seq2[stardust.Entry, error], error) {
-	top, err := tree.Resolve(path)
-	prefix := absolute(path)
-	return func(yield func(stardust.Entry, error) bool) {
-		if err != nil {
-			return
-		}
-		for entry, err := range tree.Walk(top.Entity) {
-			if entry.Path != "" {
-				entry.Path = "/" + entry.Path
-			}
-			if entry.Path = cmp.Or(prefix+entry.Path, "/"); !yield(entry, err) {
-				return
-			}
-		}
-	}, err
-}
-
-// comparison collects what differs between two walks.
+// comparison collects what differs between two trees.
 type comparison struct {
 	before, after  stardust.Tree
 	removed, added []stardust.Entry
 	changed        []Difference
-}
-
-// merge goes through two walks side by side.
-func (c *comparison) merge(before, after iter.Seq2[stardust.Entry, error]) error {
-	nextOld, stopOld := iter.Pull2(before)
-	defer stopOld()
-	nextNew, stopNew := iter.Pull2(after)
-	defer stopNew()
-	old, errOld, moreOld := nextOld()
-	now, errNew, moreNew := nextNew()
-	for moreOld || moreNew {
-		if err := cmp.Or(errOld, errNew); err != nil {
-			return err
-		}
-		order := treepath.Compare(old.Path, now.Path)
-		switch {
-		case !moreNew, moreOld && order < 0:
-			c.removed = append(c.removed, old)
-			old, errOld, moreOld = nextOld()
-		case !moreOld, order > 0:
-			c.added = append(c.added, now)
-			now, errNew, moreNew = nextNew()
-		default:
-			if err := c.compare(old, now); err != nil {
-				return err
-			}
-			old, errOld, moreOld = nextOld()
-			now, errNew, moreNew = nextNew()
-		}
-	}
-	return nil
 }
 
 // compare looks at two nodes of the same path, or at one that moved.

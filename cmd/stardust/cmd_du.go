@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
-	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newDuCommand(e *env) *cobra.Command {
@@ -31,11 +29,11 @@ the parts may add up to more than the total.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], at.looking(args[1:]...), func(s *open.Session) error {
-				u := usage{summary: summary}
-				if err := u.measure(ctx, s, cleanPath(argument(args, 1))); err != nil {
+				all, err := measure(s.Tree.WithContext(ctx), cleanPath(argument(args, 1)), summary)
+				if err != nil {
 					return err
 				}
-				return u.print(e, &size, asJSON)
+				return printSpace(e, all, &size, asJSON)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
@@ -47,96 +45,28 @@ the parts may add up to more than the total.`,
 	return cmd
 }
 
-// usage is the space that a directory takes, and each of those in it.
-type usage struct {
-	summary bool
-	parts   []*space
-	total   *space
-}
-
-// space is what one directory takes.
-type space struct {
-	Path    string `json:"path"`
-	Files   int64  `json:"files"`
-	Logical int64  `json:"logical"`
-	Unique  int64  `json:"unique"`
-	Stored  int64  `json:"stored"`
-
-	// payloads and chunks are those that were counted.
-	payloads map[stardust.Digest]struct{}
-	chunks   map[stardust.Digest]struct{}
-}
-
-func newSpace(path string) *space {
-	return &space{
-		Path: absolute(path), payloads: make(map[stardust.Digest]struct{}),
-		chunks: make(map[stardust.Digest]struct{}),
-	}
-}
-
-func (u *usage) measure(ctx context.Context, s *open.Session, path string) error {
-	top, err := s.Tree.Resolve(path)
+// measure returns the usage of the directories in a path, unless only a summary is wanted, and
+// then its own. The paths are absolute.
+func measure(tree stardust.Tree, path string, summary bool) ([]stardust.Usage, error) {
+	top, err := tree.Resolve(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	u.total = newSpace(path)
-	var part *space // the top-level directory that the walk is in
-	prefix := ""
-	for entry, err := range s.Tree.Walk(top.Entity) {
-		if err == nil {
-			err = ctx.Err()
-		}
-		if err != nil {
-			return err
-		}
-		if isDirectory(entry.Record) && entry.Record.Parent == top.Entity && entry.Path != "" && !u.summary {
-			part, prefix = newSpace(join(path, entry.Path)), entry.Path+"/"
-			u.parts = append(u.parts, part)
-			continue
-		}
-		if isDirectory(entry.Record) {
-			continue
-		}
-		into := []*space{u.total}
-		if part != nil && len(entry.Path) > len(prefix) && entry.Path[:len(prefix)] == prefix {
-			into = append(into, part)
-		}
-		for _, space := range into {
-			if err := space.add(s, &entry.Record); err != nil {
-				return ui.About(absolute(join(path, entry.Path)), err)
-			}
-		}
+	total, all, err := tree.Usage(top.Entity)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if summary {
+		all = nil
+	}
+	for i := range all {
+		all[i].Path = absolute(join(path, all[i].Path))
+	}
+	total.Path = absolute(path)
+	return append(all, total), nil
 }
 
-// add counts a file.
-func (s *space) add(from *open.Session, r *stardust.Record) error {
-	s.Files++
-	s.Logical += r.Size
-	if _, counted := s.payloads[r.Digest]; counted {
-		return nil
-	}
-	s.payloads[r.Digest] = struct{}{}
-	for chunk, err := range from.Tree.Chunks(r.Digest) {
-		if err != nil {
-			return err
-		}
-		s.addChunk(chunk)
-	}
-	return nil
-}
-
-func (s *space) addChunk(c stardust.Chunk) {
-	if _, counted := s.chunks[c.Digest]; !counted {
-		s.chunks[c.Digest] = struct{}{}
-		s.Unique += c.Size
-		s.Stored += c.Stored
-	}
-}
-
-func (u *usage) print(e *env, size *sizes, asJSON bool) error {
-	all := append(u.parts, u.total)
+func printSpace(e *env, all []stardust.Usage, size *sizes, asJSON bool) error {
 	if asJSON {
 		for _, s := range all {
 			if err := e.PrintJSON(s); err != nil {
