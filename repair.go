@@ -91,8 +91,7 @@ type SalvageOptions struct {
 	Logger *slog.Logger
 	// Encryption has the keys of an encrypted file. The new one gets the same.
 	Encryption *Encryption
-	// NewEncryption, if not nil, gives the new file keys of its own instead. It is how a
-	// file that has forgotten revisions, and so cannot be cloned, is encrypted.
+	// NewEncryption, if not nil, gives the new file keys of its own instead.
 	NewEncryption *Encryption
 }
 

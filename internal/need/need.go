@@ -63,6 +63,7 @@ const (
 	FUSE            Thing = "fuse"               // /dev/fuse and fusermount3, to mount a database
 	SQLite3         Thing = "sqlite3"            // Debian's sqlite3
 	Git             Thing = "git"                // git
+	Curl            Thing = "curl"               // curl
 	Rsync           Thing = "rsync"              // rsync
 	ACLTools        Thing = "acl"                // setfacl and setfattr
 	ExFAT           Thing = "exfat"              // exfat-fuse, and the right to mount an image
@@ -140,6 +141,7 @@ func entries() []entry {
 		{FUSE, "the mount", "apt-get install fuse3; load the module fuse, or give the container /dev/fuse", fuse},
 		{SQLite3, "SQLite on the mount", "apt-get install sqlite3", program("sqlite3")},
 		{Git, "git on the mount", "apt-get install git", program("git")},
+		{Curl, "two of the tutorials", "apt-get install curl", program("curl")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
 		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},

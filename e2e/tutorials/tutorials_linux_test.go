@@ -1,0 +1,133 @@
+package tutorials
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/peertest"
+)
+
+func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the program")
+	}
+	source, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := peertest.Program(t)
+	for page, things := range map[string][]need.Thing{
+		"README.md":                 nil,
+		"docs/tutorials/embed.md":   nil,
+		"docs/tutorials/backup.md":  {need.Curl},
+		"docs/tutorials/slatedb.md": {need.Curl, need.Node, need.SlateDB},
+	} {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			need.Ask(t, things...)
+			text, err := os.ReadFile(filepath.Join(source, page))
+			if err != nil {
+				t.Fatal(err)
+			}
+			follow(t, steps(forThisMachine(t, string(text), source)), newHome(t, program))
+		})
+	}
+}
+
+// forThisMachine gives a page free ports, and takes its two downloads from the source tree.
+func forThisMachine(t *testing.T, page, source string) string {
+	t.Helper()
+	free := make(map[string]string)
+	page = regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(page, func(address string) string {
+		if free[address] == "" {
+			free[address] = peertest.Address(t)
+		}
+		return free[address]
+	})
+	return strings.NewReplacer(
+		"$ go get github.com/stardustdb/stardust\n", fmt.Sprintf("$ go work init . '%s'\n", source),
+		"$ npm install @slatedb/uniffi@0.12.1\n", fmt.Sprintf("$ ln -s '%s/e2e/slatedb/node_modules'\n", source),
+	).Replace(page)
+}
+
+// newHome returns the home of a user who has run "go install".
+func newHome(t *testing.T, program string) string {
+	t.Helper()
+	home := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(home, "go/bin"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(program, filepath.Join(home, "go/bin/stardust")); err != nil {
+		t.Fatal(err)
+	}
+	return home
+}
+
+// environment is that of a new user, but for Go's caches and flags.
+func environment(t *testing.T, home string) []string {
+	t.Helper()
+	// In this zone it is noon, so the backups of a tutorial fall on one day.
+	zone := fmt.Sprintf("Etc/GMT%+d", time.Now().UTC().Hour()-12)
+	env := []string{
+		"HOME=" + home, "PATH=" + home + "/go/bin:" + os.Getenv("PATH"), "TMPDIR=" + os.TempDir(), "TZ=" + zone,
+		"GOPROXY=off", "AWS_EC2_METADATA_DISABLED=true",
+	}
+	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOFLAGS", "GOTOOLCHAIN", "CGO_ENABLED"} {
+		value, err := exec.CommandContext(t.Context(), "go", "env", name).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		env = append(env, name+"="+strings.TrimSpace(string(value)))
+	}
+	return env
+}
+
+// follow types the steps into one shell. Each must succeed, and print what its page shows.
+func follow(t *testing.T, steps []step, home string) {
+	t.Helper()
+	if len(steps) == 0 {
+		t.Fatal("the page has no commands")
+	}
+	outputs := t.TempDir()
+	var script strings.Builder
+	for i, s := range steps {
+		fmt.Fprintf(&script, "exec >'%s/%d' 2>&1\n%s[ $? = 0 ] || exit\n", outputs, i, s.command)
+	}
+	script.WriteString(": >'" + outputs + "/done'\n")
+
+	// A step that waits for a server would wait for ever if that had failed.
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	shell := exec.CommandContext(ctx, "bash", "-c", script.String())
+	shell.Dir = home
+	shell.Env = environment(t, home)
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := shell.Start(); err != nil {
+		t.Fatal(err)
+	}
+	_ = shell.Wait()                                      // the outputs tell how far it came
+	_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // its servers, if it has left any
+
+	_, unfinished := os.Stat(outputs + "/done")
+	for i, s := range steps {
+		printed, err := os.ReadFile(fmt.Sprint(outputs, "/", i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, noNext := os.Stat(fmt.Sprint(outputs, "/", i+1))
+		if noNext != nil && unfinished != nil {
+			t.Fatalf("line %d failed: %s%s", s.line, s.command, printed)
+		}
+		if !shows(s.output, string(printed)) {
+			t.Errorf("line %d: %sprinted:\n%sbut the page shows:\n%s", s.line, s.command, printed, s.output)
+		}
+	}
+}
