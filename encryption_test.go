@@ -17,8 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// testIdentity opens the encrypted files of tests.
-const testIdentity = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33"
+const testIdentity = need.Identity
 
 // EncryptionOfTests is how tests make their files: plain, or encrypted with
 // STARDUST_ENCRYPTED=1, which "make encrypted" sets.

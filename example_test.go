@@ -14,6 +14,11 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
+// withObjects returns options that turn on the objects plugin, which has the tree.
+func withObjects() *stardust.Options {
+	return &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+}
+
 // temporary returns the path of a new database for an example.
 func temporary() (path string, remove func()) {
 	dir, err := os.MkdirTemp("", "stardust-example-")

@@ -28,6 +28,9 @@ func NoRace(testing.TB) {}
 // Long marks a test that does much more under [LongVariable]. "make seeds" runs it so.
 func Long(testing.TB) {}
 
+// Identity is the age identity that opens the files of tests under [EncryptedVariable].
+const Identity = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33"
+
 // AlsoEncrypted marks a test that "make test" runs again under [EncryptedVariable].
 func AlsoEncrypted(testing.TB) {}
 

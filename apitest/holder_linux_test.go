@@ -1,0 +1,74 @@
+package apitest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+)
+
+func TestAHolderOnAFullVolumeCanMakeRoom(t *testing.T) {
+	need.Ask(t, need.Mount)
+	disk := t.TempDir()
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=12m"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(disk, 0) })
+	x := &expiring{T: t, db: openAt(t, filepath.Join(disk, "db"), withObjects())}
+	x.maintain()
+	x.eventually("the reserve", func() bool {
+		var volume syscall.Statfs_t
+		return syscall.Statfs(disk, &volume) == nil && int64(volume.Bavail)*int64(volume.Bsize) < 8<<20 //nolint:unconvert // its type depends on the platform
+	})
+	var stored []stardust.Record
+	fill := func() {
+		for _, size := range []int{256 << 10, 100, 0} {
+			for {
+				name := fmt.Sprint("file ", len(stored))
+				record, err := x.db.Tree().Put(name, bytes.NewReader(noise.Bytes(uint64(len(stored)), size)), nil)
+				if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeNoSpace {
+					break
+				}
+				x.must(err)
+				stored = append(stored, record)
+			}
+		}
+	}
+	fill()
+	for _, record := range stored[:8] {
+		x.must(x.db.Tree().Remove(record.Entity, 0))
+		fill() // others go on writing
+	}
+	_, err := x.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	x.must(err)
+	_, err = x.db.Compact(t.Context(), nil)
+	x.must(err)
+	x.put("there is room again", noise.Bytes(1<<32, 512<<10))
+}
+
+func TestSideFilesBelongToTheOwnerOfTheDatabase(t *testing.T) {
+	need.AlsoAsRoot(t)
+	const nobody = 65534
+	path := filepath.Join(t.TempDir(), "db")
+	if err := openAt(t, path, withObjects()).Close(); err != nil {
+		t.Fatal(err)
+	}
+	want := uint32(os.Getuid())
+	if os.Chown(path, nobody, nobody) == nil {
+		want = nobody
+	}
+	put(t, openAt(t, path, withObjects()), "file", []byte("text"))
+	for _, suffix := range []string{"-wal", "-shm"} {
+		var side syscall.Stat_t
+		if err := syscall.Stat(path+suffix, &side); err != nil || side.Uid != want {
+			t.Errorf("%s belongs to %d, want %d: %v", suffix, side.Uid, want, err)
+		}
+	}
+}
