@@ -1,3 +1,4 @@
+//nolint:staticcheck // these tests exist to call what is deprecated
 package apitest
 
 import (

@@ -338,7 +338,7 @@ func TestAKeptStateCanBeFoundByItsTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	found(stardust.ForgetOptions{KeepDaily: -1}, 0)
-	found(stardust.ForgetOptions{KeepWithin: day}, 2)
+	found(stardust.ForgetOptions{KeepWithin: day}, 1) // the third day has the tree of the second
 }
 
 // TestForgetRefusesWhatItCannotDo also checks that a refused call changes nothing.
