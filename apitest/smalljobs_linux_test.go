@@ -1,4 +1,4 @@
-package stardust_test
+package apitest
 
 import (
 	"fmt"
