@@ -41,10 +41,7 @@ func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) e
 		return err
 	}
 	tx.OnCommit(func() {
-		d, err := redraft()
-		if err != nil {
-			return // the write that names it is refused, and says why
-		}
+		d := redraft()
 		write := commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
 			if err := p.Tx().SetTemporary(d.Digest(), temporary); err != nil {
 				return err

@@ -13,13 +13,6 @@ import (
 	"github.com/stardustdb/stardust/internal/heap"
 )
 
-// draftBlock is how many different chunks of one upload share a reservation of
-// draftBlockBytes from the memory budget: this covers the draft's per-chunk state.
-const (
-	draftBlock      = 4096
-	draftBlockBytes = draftBlock * 192
-)
-
 // Published is a payload that a commit made readable.
 type Published struct {
 	Digest digest.Digest
@@ -31,6 +24,9 @@ type Published struct {
 // Draft is a payload whose chunks are stored but that is not published yet. Its
 // life: an upload begins it, its chunks are stored, a commit publishes it, and
 // Settle or Abandon ends it. Its methods belong to one goroutine at a time.
+//
+// Its list of chunks does not count toward the memory budget, which would otherwise limit the size
+// of a payload. docs/objects.md says what the list takes.
 type Draft struct {
 	store     *Store
 	published Published
@@ -42,12 +38,11 @@ type Draft struct {
 	held atomic.Int64          // bytes that count toward Spill.Held
 	pool atomic.Pointer[Draft] // that it last spilled into, or nil
 
-	mu       sync.Mutex
-	order    []uint32 // the payload's chunks as positions in chunks
-	chunks   []draftChunk
-	known    map[digest.Digest]uint32 // position in chunks
-	reserved int64
-	relies   []int64 // offsets of the stored records that it found
+	mu     sync.Mutex
+	order  []uint32 // the payload's chunks as positions in chunks
+	chunks []draftChunk
+	known  map[digest.Digest]uint32 // position in chunks
+	relies []int64                  // offsets of the stored records that it found
 }
 
 // draftChunk is a chunk of a draft. It is stored already, or has a new record in
@@ -107,9 +102,9 @@ func (d *Draft) reserve() int {
 
 // add makes sure that a chunk is in the file and puts it in its place.
 func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byte) error {
-	i, first, err := d.claim(seq, name)
-	if err != nil || !first {
-		return err
+	i, first := d.claim(seq, name)
+	if !first {
+		return nil
 	}
 	c, err := d.keep(ctx, name, data)
 	if err != nil {
@@ -123,13 +118,12 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 }
 
 // addStored appends a chunk that has a row and was just verified. Nothing else may be adding.
-func (d *Draft) addStored(row *catalog.Chunk) error {
+func (d *Draft) addStored(row *catalog.Chunk) {
 	seq := d.reserve()
-	i, first, err := d.claim(seq, row.Digest)
+	i, first := d.claim(seq, row.Digest)
 	if first {
 		d.chunks[i] = draftChunk{first: seq, digest: row.Digest, size: row.Size, stored: stored{*row, intact}}
 	}
-	return err
 }
 
 // keep gives a chunk a new record, unless the file has an intact one.
@@ -154,23 +148,17 @@ func (d *Draft) keepOwn(ctx context.Context, name digest.Digest, data []byte) (c
 
 // claim records a chunk at its position and reports whether this is its first
 // occurrence.
-func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool, err error) {
+func (d *Draft) claim(seq int, name digest.Digest) (i uint32, first bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, known := d.known[name]
 	if !known {
-		if len(d.chunks)%draftBlock == 0 && len(d.chunks) > 0 {
-			if !d.store.memory.reserve(draftBlockBytes) {
-				return 0, false, fail(ErrNoMemory, "the upload's list of chunks needs %d bytes more, for which the memory budget has no room; close streams or raise Options.MemoryBudget", draftBlockBytes)
-			}
-			d.reserved += draftBlockBytes
-		}
 		i = uint32(len(d.chunks))
 		d.chunks = append(d.chunks, draftChunk{first: seq})
 		d.known[name] = i
 	}
 	d.order[seq] = i
-	return i, d.chunks[i].first == seq, nil
+	return i, d.chunks[i].first == seq
 }
 
 // Publish writes the rows of the draft's chunks and payload. It may run more than
@@ -285,7 +273,7 @@ func (d *Draft) Abandon() {
 	_ = d.store.heap.Shrink() // on failure the space stays free within the file
 }
 
-// end gives back the draft's memory and some of its records, once.
+// end gives back some of the draft's records, once.
 func (d *Draft) end(records []heap.Location) {
 	if d.ended {
 		return
@@ -294,8 +282,6 @@ func (d *Draft) end(records []heap.Location) {
 	if p := d.store.spiller.Load(); p != nil {
 		p.leave(d)
 	}
-	d.store.memory.release(d.reserved)
-	d.reserved = 0
 	for _, offset := range d.relies {
 		d.store.relied.add(offset, -1)
 	}

@@ -2,11 +2,14 @@ package payload
 
 import (
 	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -115,5 +118,31 @@ func TestOfTwoDraftsOfOneChunkOneRecordStays(t *testing.T) {
 	}
 	if taken := p.taken() - empty; taken < one || taken > one+one/2 {
 		t.Errorf("%d bytes are taken, one record has %d", taken, one)
+	}
+}
+
+// TestTheBudgetDoesNotLimitAPayloadsSize publishes 4 TiB of different chunks within the default
+// budget, both divided by 128. The chunks get rows, but no bytes.
+func TestTheBudgetDoesNotLimitAPayloadsSize(t *testing.T) {
+	const scale, chunkSize = 128, 1 << 20
+	const size int64 = 4 << 40 / scale
+	p := newPlace(t, 256<<20/scale)
+	d := newDraft(p.Store)
+	d.published = Published{Digest: digest.Of(nil), Size: size}
+	for at := int64(0); at < size; at += chunkSize {
+		name := digest.Of(fmt.Append(nil, at))
+		i, _ := d.claim(d.reserve(), name)
+		d.chunks[i] = draftChunk{digest: name, size: chunkSize, location: heap.Location{Offset: at + 1, Size: chunkSize, Stored: chunkSize}}
+	}
+	if held := p.Held(); held != 0 {
+		t.Errorf("the list of chunks takes %d bytes of the budget", held)
+	}
+	if err := p.commit(d); err != nil {
+		t.Fatal(err)
+	}
+	d.Settle()
+	r := p.open(t, d.published)
+	if last, err := r.locate(t.Context(), size-1); err != nil || last.row != size/chunkSize {
+		t.Errorf("the last byte is in chunk %d: %v", last.row, err)
 	}
 }

@@ -67,7 +67,8 @@ func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 		if j.draft.store.holder != nil { // which knows only the chunks that it was sent
 			return j.draft.add(ctx, j.draft.reserve(), c.Digest, data)
 		}
-		return j.draft.addStored(c)
+		j.draft.addStored(c)
+		return nil
 	}
 	if missing := chunk.Min - len(j.short); len(data) >= missing {
 		j.short, data = append(j.short, data[:missing]...), data[missing:]

@@ -22,7 +22,7 @@ const leastIdle = 64 << 10
 type memory struct {
 	limit int64
 	fixed int64 // the part of the budget that is permanently in use, and not in limit
-	// reclaim gives back something that nobody needs, by release, put or evicted,
+	// reclaim gives back something that nobody needs, by put or evicted,
 	// and reports false when there is nothing left. It is called without mu.
 	reclaim func() bool
 
@@ -113,15 +113,6 @@ func (m *memory) reserve(n int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.fits(n)
-}
-
-// release gives back n bytes.
-func (m *memory) release(n int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.used -= n
-	m.balanced()
-	m.wake()
 }
 
 // balanced checks that nobody gave back more than was taken. m.mu is held.

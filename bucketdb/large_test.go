@@ -1,0 +1,58 @@
+package bucketdb
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/replica"
+)
+
+// The file is one chunk of the usual size, four million times. That chunk has the row that the last
+// of as many different ones would have, so its list is as long in the bucket as theirs.
+func TestAFileOf4TiBIsPushedClonedAndRead(t *testing.T) {
+	need.NoRace(t)
+	const size, chunkSize, count int64 = 4 << 40, 1 << 20, 4 << 20
+	data := noise.Bytes(1, int(chunkSize))
+	chunk := replica.Chunk{Row: count, Digest: digest.Of(data), Size: chunkSize}
+	entries := slices.Repeat([]catalog.ChunkRef{{Chunk: chunk.Row, Size: chunkSize}}, int(count))
+	name := digest.Of([]byte("hashing it would take an hour"))
+	rows := replica.Rows{Chunks: []replica.Chunk{chunk}, Payloads: []replica.Payload{{Row: 1, Digest: name, Size: size, Entries: entries}}}
+
+	db := newDB(t)
+	draft := db.Replica().NewDraft()
+	defer draft.Close()
+	draft.Leave(nil) // so that the payload is not hashed
+	if err := draft.Add(t.Context(), chunk, data); err != nil {
+		t.Fatal(err)
+	}
+	if err := draft.Apply(t.Context(), replica.Position{}, replica.Position{Chunk: chunk.Row, Payload: 1}, rows.Pages()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := db.Tree().Create(stardust.NewNode{Name: "large", Digest: &name}); err != nil {
+		t.Fatal(err)
+	}
+	store := newStore()
+	mustPush(t, db, store)
+
+	clone := lazyClone(t, store)
+	file, err := clone.Tree().Lookup(0, "large")
+	if err != nil || file.Size != size {
+		t.Fatalf("%+v, %v", file, err)
+	}
+	r, err := clone.Tree().Open(file.Digest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	end := make([]byte, 100)
+	_, err = r.ReadAt(end, size-100)
+	if err = errors.Join(err, r.Close()); err != nil || !bytes.HasSuffix(data, end) {
+		t.Errorf("its end is %x, %v", end, err)
+	}
+}
