@@ -141,8 +141,8 @@ func (f *encryptedFile) tables() *sqlite3.Conn {
 	return c
 }
 
-// record decrypts a record into the form it has in a plain file.
-func (f *encryptedFile) record(at, size, stored uint64) []byte {
+// unveil returns the n veiled bytes of a record.
+func (f *encryptedFile) unveil(at uint64, n int) []byte {
 	f.t.Helper()
 	raw := f.data[at:]
 	veil, err := aes.NewCipher(derive(f.t, f.key, f.identity, "stardust veil"))
@@ -151,9 +151,27 @@ func (f *encryptedFile) record(at, size, stored uint64) []byte {
 	}
 	first := make([]byte, 16)
 	veil.Encrypt(first, raw[:16])
-	for i := range 12 {
+	for i := range n {
 		first[i] ^= raw[20+i]
 	}
+	return first[:n]
+}
+
+// short decrypts the stored bytes of a short record.
+func (f *encryptedFile) short(at, size, stored uint64) []byte {
+	f.t.Helper()
+	first := f.unveil(at, 6)
+	if want := binary.LittleEndian.AppendUint32([]byte("SDs"), uint32(size+4096*stored))[:6]; !bytes.Equal(first, want) {
+		f.t.Errorf("short record at %d: % x is veiled, want % x", at, first, want)
+	}
+	context := append(binary.LittleEndian.AppendUint64(nil, at), first...)
+	return f.open("short record", "records", f.data[at:at+20], 0, f.data[at+26:at+42+stored], context)
+}
+
+// record decrypts a record into the form it has in a plain file.
+func (f *encryptedFile) record(at, size, stored uint64) []byte {
+	f.t.Helper()
+	raw, first := f.data[at:], f.unveil(at, 12)
 	blocks := (size + 65535) / 65536
 	h := 44 + 4*blocks
 	if stored != size {
@@ -189,6 +207,9 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 	db := openAt(t, path, options)
 	upload(t, db, noise.Bytes(5, 600<<10))
 	upload(t, db, bytes.Repeat([]byte("compressible "), 9000))
+	small := noise.Bytes(6, 4095)
+	upload(t, db, small)
+	upload(t, db, noise.Bytes(7, 4096))
 	create(t, db, `[{name d}]`)
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
@@ -198,7 +219,7 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.identity, f.trailer = f.data[32:48], f.u64(4084)
-	if version, reserved := f.u32(16), f.u32(56); version != 3 || reserved != 36 {
+	if version, reserved := f.u32(16), f.u32(56); version != 5 || reserved != 36 {
 		t.Errorf("version %d, %d reserved bytes", version, reserved)
 	}
 	f.unlock(identity)
@@ -210,10 +231,17 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 		f.sum('n', note+4, note+456)
 	}
 	plain := formatsFile{t: t}
-	packed := 0
+	packed, short := 0, 0
 	rows(t, f.tables(), `SELECT offset, size, `+digestOfChunk+` FROM chunk`, func(s *sqlite3.Stmt) {
 		offset, column, digest := uint64(s.ColumnInt64(0)), uint64(s.ColumnInt64(1)), s.ColumnBlob(2, nil)
 		size, stored := column&(1<<32-1), column>>32
+		if size < 4096 {
+			short++
+			if !bytes.Equal(f.short(offset, size, size), small) {
+				t.Error("the short record has other bytes")
+			}
+			return
+		}
 		if stored == 0 {
 			plain.data = f.record(offset, size, size)
 			plain.chunk(0, size, digest)
@@ -223,7 +251,7 @@ func TestTheEncryptedFormatIsAsDocumented(t *testing.T) {
 		plain.data = f.record(offset, size, stored)
 		plain.packed(0, size, stored, digest)
 	})
-	if packed == 0 {
-		t.Error("nothing is compressed")
+	if packed == 0 || short != 1 {
+		t.Errorf("%d records are compressed, and %d short", packed, short)
 	}
 }

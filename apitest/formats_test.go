@@ -314,7 +314,7 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 	}
 	c := f.tables()
 	rows(t, c, `PRAGMA user_version`, func(s *sqlite3.Stmt) {
-		if version := s.ColumnInt64(0); version != 6 {
+		if version := s.ColumnInt64(0); version != 7 {
 			t.Errorf("tables of version %d", version)
 		}
 	})

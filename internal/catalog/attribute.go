@@ -70,6 +70,9 @@ func (t *Tx) moveAttribute(entity int64, a, to *AttributeRow) error {
 // keptAttribute returns a row in the short forms that the tables' version has.
 func (t *Tx) keptAttribute(a AttributeRow) (AttributeRow, error) {
 	version, err := t.version()
+	if version >= ownerVersion {
+		a.Value = shortOwned(a.Value)
+	}
 	if version >= shortVersion {
 		a.Until, a.Value = shortUntil(a.Until), shortValue(a.Value)
 	}
@@ -144,9 +147,18 @@ func shortValue(value []byte) []byte {
 
 // appendLong appends the value that a column stands for.
 func appendLong(b, column []byte) []byte {
+	if long, ok := appendOwned(b, column); ok {
+		return long
+	}
 	if len(column) != modeAndTimeSize || column[0] != modeAndTime {
 		return append(b, column...)
 	}
+	return append(appendModeAndTime(b, column), '}')
+}
+
+// appendModeAndTime appends the beginning of the value that a short form stands for, up to the
+// end of the time.
+func appendModeAndTime(b, column []byte) []byte {
 	mode, nanoseconds := binary.LittleEndian.Uint16(column[1:]), int64(binary.LittleEndian.Uint64(column[3:]))
 	b = append(b, beforeMode...)
 	for shift := 9; shift >= 0; shift -= 3 {
@@ -154,7 +166,7 @@ func appendLong(b, column []byte) []byte {
 	}
 	b = append(b, beforeTime...)
 	b = time.Unix(0, nanoseconds).UTC().AppendFormat(b, time.RFC3339Nano)
-	return append(b, afterTime...)
+	return append(b, '"')
 }
 
 // AttributeRows calls fn with the past and present rows of an entity's attributes whose names

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
@@ -43,15 +45,73 @@ func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 	}
 }
 
+// The bytes on the right are stored in files and must never change.
+func TestOwnersAreStoredShort(t *testing.T) {
+	const basic, shortBasic = `{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z","owner":`, "a40115e13e8b5268ed18"
+	for owner, want := range map[string]string{
+		`{"uid":0,"gid":0,"user":"root","group":"root"}`:     "03" + shortBasic + "00726f6f74",
+		`{"uid":1000,"gid":1000}`:                            "03" + shortBasic + "e807",
+		`{"uid":501,"gid":20,"user":"al","group":"staff"}`:   "02" + shortBasic + "f5031402616c7374616666",
+		`{"uid":4294967295,"gid":7,"group":"lp"}`:            "02" + shortBasic + "ffffffff0f07006c70",
+		`{"uid":1,"gid":1,"user":"A\\b"}`:                    "02" + shortBasic + "010104415c5c62",
+		`{"uid":1,"gid":1,"user":"a\"b"}`:                    "",
+		`{"uid":1,"gid":1,"user":""}`:                        "",
+		`{"uid":01,"gid":1}`:                                 "",
+		`{"uid":4294967296,"gid":1}`:                         "",
+		`{"uid":1,"gid":1,"group":"g","user":"u"}`:           "",
+		`{"uid":1,"gid":1,"user":"u","group":"g"},"link":""`: "",
+	} {
+		value := []byte(basic + owner + "}")
+		short := shortOwned(value)
+		if want == "" {
+			want = fmt.Sprintf("%x", value)
+		}
+		if got := fmt.Sprintf("%x", short); got != want {
+			t.Errorf("%s is stored as %s, want %s", owner, got, want)
+		}
+		if got := appendLong(nil, short); !bytes.Equal(got, value) {
+			t.Errorf("%x is read as %s, want %s", short, got, value)
+		}
+	}
+}
+
+func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
+	c := openTest(t)
+	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setDenseVersion) })
+	file := attributes.File{HasMode: true, MTime: time.Unix(1, 0), Owner: &attributes.Owner{User: "root", Group: "root"}}
+	value, err := file.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, commonName, value))...)
+	if err := c.Shorten(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, commonName, value))...)
+	read(t, c, Live, func(v *View) error {
+		for entity, want := range map[int64]int{1: len(value), 3: 16} {
+			size, sizeErr := v.conn.number(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
+			got, err := v.Attribute(entity, commonName)
+			if !bytes.Equal(got, value) || size != int64(want) || err != nil || sizeErr != nil {
+				t.Errorf("entity %d has %s in %d bytes, want %d: %v, %v", entity, got, size, want, err, sizeErr)
+			}
+		}
+		return nil
+	})
+}
+
 // FuzzValuesAreReadAsTheyWere checks that every value round-trips through its short form.
 func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`))
 	f.Add([]byte(`{"mode":"0644","mtime":"0000-12-02T10:15:30.1Z"}`))
+	f.Add([]byte(`{"mode":"0644","mtime":"2026-12-02T10:15:30Z","owner":{"uid":501,"gid":20,"user":"al","group":"staff"}}`))
+	f.Add([]byte("\x020123456789\x01\x02\x7fa"))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if len(value) > 0 && value[0] == modeAndTime {
-			return // not JSON
+		if len(value) > 0 && value[0] >= modeAndTime && value[0] <= withOwnGroup {
+			appendLong(nil, value) // not JSON, but a damaged row may hold it
+			return
 		}
-		if got := appendLong(nil, shortValue(value)); !bytes.Equal(got, value) {
+		if got := appendLong(nil, shortValue(shortOwned(value))); !bytes.Equal(got, value) {
 			t.Errorf("%q became %q", value, got)
 		}
 	})

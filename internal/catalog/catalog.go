@@ -85,7 +85,7 @@ func (c *Catalog) prepare() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translate(t.conn.sq.Exec(schema + schemaSince1 + schemaSince3 + schemaSince5 + setDenseVersion))
+			err := translate(t.conn.sq.Exec(schema + schemaSince1 + schemaSince3 + schemaSince5 + setOwnerVersion))
 			if err == nil && c.options.Made != nil {
 				err = c.options.Made(t)
 			}

@@ -27,7 +27,10 @@ func (c *Catalog) Shorten(ctx context.Context) error {
 		if err := t.shorten(); err != nil {
 			return err
 		}
-		return t.raise(denseVersion, schemaSince5+setDenseVersion)
+		if err := t.raise(denseVersion, schemaSince5+setDenseVersion); err != nil {
+			return err
+		}
+		return t.raise(ownerVersion, setOwnerVersion)
 	})
 }
 

@@ -132,7 +132,7 @@ func tables(t *testing.T, c *Catalog) string {
 func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(denseVersion), int64(denseVersion)
+		made, forgets := int64(newestVersion), int64(newestVersion)
 		if seed%2 == 1 {
 			write(t, c, older)
 			made, forgets = removedVersion, compressedVersion

@@ -1,9 +1,9 @@
 package catalog
 
-// The tables' version is kept in SQLite's user_version. New tables have denseVersion.
+// The tables' version is kept in SQLite's user_version. New tables have ownerVersion.
 // Older ones are raised: to removedVersion by the next commit; to compressedVersion by
 // the first Forget, since earlier software would read a past that no longer exists, and
-// by the first compressed chunk, which it could not read; and to denseVersion by
+// by the first compressed chunk, which it could not read; and to ownerVersion by
 // Shorten. While a file may lack chunks, it has partialVersion in place of shortVersion.
 // No other version is ever lowered.
 const (
@@ -12,13 +12,15 @@ const (
 	shortVersion      = 4
 	partialVersion    = 5
 	denseVersion      = 6
-	newestVersion     = denseVersion
+	ownerVersion      = 7
+	newestVersion     = ownerVersion
 
 	setRemovedVersion    = `PRAGMA user_version = 2;`
 	setCompressedVersion = `PRAGMA user_version = 3;`
 	setShortVersion      = `PRAGMA user_version = 4;`
 	setPartialVersion    = `PRAGMA user_version = 5;`
 	setDenseVersion      = `PRAGMA user_version = 6;`
+	setOwnerVersion      = `PRAGMA user_version = 7;`
 )
 
 // schemaSince2 is what version 2 lacked: the revisions that were forgotten.

@@ -46,12 +46,12 @@ func create(path string, o *Options) (err error) {
 
 // writeEmpty writes a database without tables and makes it durable.
 func writeEmpty(d *disk, o *Options) error {
-	s := &superblock{version: FormatVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailer: headSize + minExtent}
+	s := &superblock{version: plainVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailer: headSize + minExtent}
 	s.extents = s.extents.with(Extent{headSize, minExtent})
 	_, _ = rand.Read(s.identity[:]) // it never fails
 	var keys *seal.Keys
 	if o.Seal != nil {
-		s.version, s.slots = EncryptedVersion, o.Seal.Slots
+		s.version, s.slots = encryptedVersion, o.Seal.Slots
 		keys = o.Seal.Key.Of(s.identity, o.Watch)
 	}
 	sums := newPageSums(s.identity, keys)

@@ -4,15 +4,18 @@ import "github.com/stardustdb/stardust/internal/seal"
 
 // The layout of a file. Everything is little endian.
 const (
-	// FormatVersion is the version of a new plain file. Its records are dense: they have no
-	// padding, and those of small chunks have short headers.
-	FormatVersion = 4
-	// EncryptedVersion is the version of an encrypted file.
-	EncryptedVersion = 3
+	// FormatVersion is the newest version.
+	FormatVersion = encryptedVersion
 
-	// Earlier plain files keep paddedVersion, or are raised to it by their next commit.
-	paddedVersion = 2
-	oldestVersion = 1
+	// The versions of new files. Their records are dense: they have no padding, and those of
+	// small chunks have short headers.
+	plainVersion     = 4
+	encryptedVersion = 5
+
+	// Earlier files keep these versions, or are raised to paddedVersion by their next commit.
+	paddedVersion          = 2
+	paddedEncryptedVersion = 3
+	oldestVersion          = 1
 
 	// PageSize is the size of SQLite's pages, of a superblock's slot and of the
 	// holder's note, in bytes. Extents are aligned to it.

@@ -6,11 +6,12 @@ import (
 	"slices"
 )
 
-// Dense reports whether the file's records are dense; see FormatVersion. That never changes.
+// Dense reports whether the file's records are dense: they have no padding, and those of small
+// chunks have short headers. That never changes.
 func (c *Container) Dense() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.super.version == FormatVersion
+	return c.super.dense()
 }
 
 // Take takes n bytes from the tail and returns where they begin, aligned for a record.

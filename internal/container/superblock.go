@@ -21,7 +21,12 @@ type superblock struct {
 }
 
 // encrypted reports whether the file is encrypted.
-func (s *superblock) encrypted() bool { return s.version == EncryptedVersion }
+func (s *superblock) encrypted() bool {
+	return s.version == encryptedVersion || s.version == paddedEncryptedVersion
+}
+
+// dense reports whether the file's records are dense.
+func (s *superblock) dense() bool { return s.version >= plainVersion }
 
 // reservedBytes returns how many bytes of each page SQLite leaves to us.
 func (s *superblock) reservedBytes() int {
@@ -50,7 +55,7 @@ func (s *superblock) growth(need int64) int64 {
 
 // recordUnit returns what records are aligned to.
 func (s *superblock) recordUnit() int64 {
-	if s.version == FormatVersion {
+	if s.dense() {
 		return 1
 	}
 	return RecordUnit

@@ -182,6 +182,8 @@ func (h *Heap) place(head *header, body []byte) (loc Location, err error) {
 // writeRecord writes a record at an offset: header, then body.
 func (h *Heap) writeRecord(off int64, head *header, body []byte) error {
 	switch {
+	case h.sealer != nil && h.isShort(head.size):
+		return h.file.WriteAt(off, h.sealer.sealShort(off, head, body))
 	case h.sealer != nil:
 		return h.sealer.write(h.file, off, head, body)
 	case h.isShort(head.size):

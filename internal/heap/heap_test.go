@@ -39,22 +39,43 @@ func fileOf(t testing.TB, o container.Options) *container.Container {
 // padded returns an empty file of version 2.
 func padded(t testing.TB, hook container.Hook) *container.Container {
 	t.Helper()
-	made := file(t, nil)
+	return asVersion(t, 2, file(t, nil), container.Options{Hook: hook})
+}
+
+// sealedFile returns an empty encrypted file.
+func sealedFile(t testing.TB, hook container.Hook) *container.Container {
+	t.Helper()
+	return fileOf(t, container.Options{Create: true, Hook: hook, Seal: encrypted(t)})
+}
+
+// paddedSealed returns an empty file of version 3.
+func paddedSealed(t testing.TB, hook container.Hook) *container.Container {
+	t.Helper()
+	return asVersion(t, 3, sealedFile(t, nil), container.Options{Hook: hook, Credentials: &seal.Credentials{Passphrase: func() (string, error) { return "x", nil }}})
+}
+
+// asVersion closes an empty file, and opens it again as one of an earlier version.
+func asVersion(t testing.TB, version byte, made *container.Container, o container.Options) *container.Container {
+	t.Helper()
+	keys := made.Keys()
 	closed := made.Close()
 	data, err := os.ReadFile(made.Path())
 	if err := errors.Join(closed, err); err != nil {
 		t.Fatal(err)
 	}
 	for slot := range slices.Chunk(data[:2*container.PageSize], container.PageSize) {
-		slot[16] = 2
+		slot[16] = version
+		if keys != nil {
+			copy(slot[4048:], keys.Sum('s', slot[:4048]))
+		}
 		binary.LittleEndian.PutUint32(slot[4092:], crc32.Checksum(slot[:4092], crc32.MakeTable(crc32.Castagnoli)))
 	}
 	if err := os.WriteFile(made.Path(), data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := container.Open(made.Path(), container.Options{Hook: hook})
+	c, err := container.Open(made.Path(), o)
 	if err != nil || c.Dense() {
-		t.Fatal("no file of version 2:", err)
+		t.Fatalf("no file of version %d: %v", version, err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -72,15 +93,12 @@ func encrypted(t testing.TB) *container.Sealing {
 	return &container.Sealing{Key: key, Slots: []seal.Slot{slot}}
 }
 
-// inAllForms runs a test in plain files, in those of version 2, and in encrypted ones.
+// inAllForms runs a test in plain files and in encrypted ones, dense and padded.
 func inAllForms(t *testing.T, test func(t *testing.T, file func(testing.TB, container.Hook) *container.Container)) {
 	t.Run("plain", func(t *testing.T) { test(t, file) })
 	t.Run("padded", func(t *testing.T) { test(t, padded) })
-	t.Run("encrypted", func(t *testing.T) {
-		test(t, func(t testing.TB, hook container.Hook) *container.Container {
-			return fileOf(t, container.Options{Create: true, Hook: hook, Seal: encrypted(t)})
-		})
-	})
+	t.Run("encrypted", func(t *testing.T) { test(t, sealedFile) })
+	t.Run("encrypted and padded", func(t *testing.T) { test(t, paddedSealed) })
 }
 
 func appendTo(t testing.TB, h *heap.Heap, data []byte) heap.Location {
@@ -97,7 +115,7 @@ func TestChunksOfAllSizesComeBack(t *testing.T) { inAllForms(t, chunksOfAllSizes
 func chunksOfAllSizesComeBack(t *testing.T, file func(testing.TB, container.Hook) *container.Container) {
 	c := file(t, nil)
 	h := heap.New(c)
-	for _, size := range []int{0, 1, 63, 64, 1024, 1025, heap.BlockSize - 1, heap.BlockSize, heap.BlockSize + 1, 3*heap.BlockSize + 5, 4 << 20} {
+	for _, size := range []int{0, 1, 63, 64, 1024, 1025, 4095, 4096, heap.BlockSize - 1, heap.BlockSize, heap.BlockSize + 1, 3*heap.BlockSize + 5, 4 << 20} {
 		data := noise.Bytes(uint64(size), size)
 		digest := sha256.Sum256(data)
 		loc := appendTo(t, h, data)

@@ -28,11 +28,11 @@ func (h *Heap) ReadUnhashed(loc Location, digest digest.Digest, data []byte) err
 		return err
 	}
 	data = slices.Clip(data)
-	if h.sealer != nil {
-		return h.readSealedChunk(loc, digest, data)
-	}
 	if h.isShort(loc.Size) {
 		return h.ReadAt(loc, digest, data, 0)
+	}
+	if h.sealer != nil {
+		return h.readSealedChunk(loc, digest, data)
 	}
 	if loc.packed() {
 		return h.readPacked(loc, digest, data)
@@ -61,9 +61,11 @@ func mismatch(digest digest.Digest) error {
 }
 
 // readHeader reads the header of the record at a location, and fills body, which may be
-// nil, with what follows it. In an encrypted file it leaves body alone.
+// nil, with what follows it. For a long encrypted record it leaves body alone.
 func (h *Heap) readHeader(loc Location, body []byte) (*header, error) {
 	switch {
+	case h.sealer != nil && h.isShort(loc.Size):
+		return h.readSealedShort(loc, body)
 	case h.sealer != nil:
 		return h.readSealedHeader(loc)
 	case h.isShort(loc.Size):
@@ -92,7 +94,7 @@ func (h *Heap) loadChunk(loc Location, digest digest.Digest, body []byte) (*head
 		return nil, err
 	}
 	head, err := h.readHeader(loc, body)
-	if err == nil && h.sealer != nil {
+	if err == nil && head.sealed != nil {
 		if err = h.loadSealedBody(head, loc, body); err != nil {
 			err = at(loc, err)
 		}
@@ -219,7 +221,7 @@ func (h *Heap) Equal(loc Location, data []byte) (bool, error) {
 }
 
 func (h *Heap) compare(loc Location, data []byte) error {
-	if h.sealer != nil {
+	if h.sealer != nil && !h.isShort(loc.Size) {
 		return h.compareSealed(loc, data)
 	}
 	if loc.packed() || h.isShort(loc.Size) {

@@ -49,7 +49,7 @@ type Location struct {
 	Stored int64
 }
 
-// End returns the offset after the record's last byte in a dense file; see [Heap.End].
+// End returns the offset after the record's last byte in a dense plain file; see [Heap.End].
 func (l Location) End() int64 {
 	if l.Size <= maxShort {
 		return l.Offset + shortHeader + l.Stored
@@ -79,10 +79,13 @@ func (l Location) check(buffer []byte, size int64) error {
 
 // End returns the offset after the last byte of the record at a location.
 func (h *Heap) End(loc Location) int64 {
-	if h.dense {
-		return loc.End()
+	switch {
+	case !h.isShort(loc.Size):
+		return loc.body() + loc.Stored + h.sealer.extra(loc.Size)
+	case h.sealer != nil:
+		return loc.Offset + sealedShortPrefix + loc.Stored + seal.TagSize
 	}
-	return loc.body() + loc.Stored + h.sealer.extra(loc.Size)
+	return loc.End()
 }
 
 // span returns how many bytes the record at a location occupies.
@@ -116,7 +119,7 @@ type header struct {
 	sums   []uint32 // of the blocks as stored
 	ends   []int64  // of the blocks in the record's body, nil unless compressed
 
-	sealed *seal.Seal // opens the blocks, when the header was read in an encrypted file
+	sealed *seal.Seal // opens the blocks, when a long encrypted record was read
 	chunk  []byte     // matches the digest; only when a short record was read
 }
 

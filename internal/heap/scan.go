@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // Found is a record that Scan found.
@@ -69,25 +70,26 @@ func (h *Heap) nextCandidate(window []byte, i int) int {
 	if !h.dense || i >= len(window) {
 		return int(h.aligned(int64(i)))
 	}
+	if h.sealer != nil { // any bytes may be a salt, but not the zeros of a hole
+		zeros := len(window[i:]) - len(bytes.TrimLeft(window[i:], "\x00"))
+		return i + max(0, zeros-seal.SaltSize)
+	}
 	skipped, _, _ := bytes.Cut(window[i:], []byte(anyMagic))
 	return i + len(skipped)
 }
 
 // scanAt returns the record that begins at off, or nil when none does.
 func (h *Heap) scanAt(off int64, p []byte) (*Found, error) {
-	if loc, ok := peekShort(off, p); ok && h.dense {
-		head, err := h.readShort(loc, nil)
+	if h.sealer != nil {
+		first := h.sealer.unveil(p)
+		p = first[:]
+	}
+	if loc, ok := h.peekShort(off, p); ok {
+		head, err := h.readHeader(loc, nil)
 		if err != nil {
 			return nil, notTheEnd(err) // nothing tells a damaged one from other bytes
 		}
 		return &Found{Location: loc, Digest: head.digest, Whole: true}, nil
-	}
-	if h.sealer != nil {
-		first, ok := h.sealer.unveil(p)
-		if !ok {
-			return nil, nil
-		}
-		p = first[:]
 	}
 	size, packed, ok := peek(p)
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/seal"
 )
 
-// In an encrypted file a record begins with a salt and the veiled fields that
+// In an encrypted file a long record begins with a salt and the veiled fields that
 // give its header's size. Then come the header and the blocks as they are stored
 // in a plain file, each encrypted by itself under the salt: the header with the
 // number 0, bound to the record's offset and to what is veiled, and the blocks
@@ -75,17 +75,14 @@ func (s *sealer) write(file File, off int64, head *header, body []byte) error {
 	return file.WriteAt(off, first, piece)
 }
 
-// unveil returns the first bytes of the header of the record that begins with p, and
-// reports whether a record can begin that way.
-func (s *sealer) unveil(p []byte) (head [headerFixed]byte, ok bool) {
-	if len(p) < sealedPrefix {
-		return head, false
+// unveil returns the magic and sizes of the record that begins with p, as a plain record of its
+// kind begins. Where none begins, they are random bytes.
+func (s *sealer) unveil(p []byte) (head [headerFixed]byte) {
+	if len(p) >= sealedPrefix {
+		copy(head[:], p[seal.SaltSize:sealedPrefix])
+		s.keys.Veil(p, head[:sealedTag])
 	}
-	var tag [sealedTag]byte
-	copy(tag[:], p[seal.SaltSize:sealedPrefix])
-	s.keys.Veil(p, tag[:])
-	copy(head[:], tag[:fieldDigest])
-	return head, [sealedTag - fieldDigest]byte(tag[fieldDigest:]) == [sealedTag - fieldDigest]byte{}
+	return head
 }
 
 // readSealed reads and decrypts the header of a record, of a given size.
