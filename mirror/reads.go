@@ -148,7 +148,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 		result, err := m.serve(ctx, path, options)
 		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {
 			// The caller may know a newer version than the copy.
-			if err := m.confirm(ctx, path); err != nil {
+			if _, err := m.confirm(ctx, path); err != nil {
 				return nil, err
 			}
 			result, err = m.serve(ctx, path, options)

@@ -86,11 +86,11 @@ func refutes(err error, options *objectstore.GetOptions, version objectstore.Obj
 }
 
 // confirm asks the remote for the version of an object, which drops what differs.
-func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) error {
+func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
 	call := watch(ctx, m.options.StallTimeout)
 	defer call.Stop()
-	_, err := m.witness.Get(call, path, &objectstore.GetOptions{Head: true})
-	return explainStall(call, err)
+	result, err := m.witness.Get(call, path, &objectstore.GetOptions{Head: true})
+	return result, explainStall(call, err)
 }
 
 // Compare tells the mirror what the remote has said of some objects in an answer that went past it,
@@ -117,7 +117,7 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 			asking.SetLimit(confirmations)
 		}
 		asking.Go(func() error {
-			if err := m.confirm(ctx, object.Path); !isGone(err) && ctx.Err() == nil {
+			if _, err := m.confirm(ctx, object.Path); !isGone(err) && ctx.Err() == nil {
 				m.drafts.retire(object.Path)
 				if e := m.local.Index.Get(object.Path); e != nil && differs(e.Meta(object.Path), object) {
 					m.dropOverwritten(object.Path, e)
@@ -143,6 +143,21 @@ func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
 	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
 		m.dropOverwritten(path, e)
 	}
+}
+
+// Revalidate asks the remote about an object that has a copy, and drops a copy that is stale. grown
+// reports that the object is longer than the copy was. A deleted object is no error. Without a
+// copy it makes no call. It may be called concurrently.
+func (m *Mirror) Revalidate(ctx context.Context, path objectstore.Path) (grown bool, err error) {
+	e := m.local.Index.Get(path)
+	if e == nil {
+		return false, nil
+	}
+	now, err := m.confirm(ctx, path)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil && now.Meta.Size > e.Size, err
 }
 
 func (m *Mirror) dropOverwritten(path objectstore.Path, e *local.Entry) {

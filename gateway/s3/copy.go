@@ -45,6 +45,23 @@ func parseCopySource(header string) (copySource, error) {
 	return copySource{bucket, key, version}, nil
 }
 
+// checkSource calls Options.CheckSource, and refuses to copy a range of an object that has grown.
+// A client that copies in parts takes the ranges from the size that it was told. Without a condition
+// it would not notice that the end is missing, and a move would then delete the only whole object.
+func (x *exchange) checkSource(source copySource) error {
+	if x.options.CheckSource == nil || source.bucket != x.options.Bucket || source.version != "" {
+		return nil
+	}
+	grown, err := x.options.CheckSource(x.r.Context(), objectstore.Path(source.key))
+	switch {
+	case x.header("X-Amz-Copy-Source-Range") == "", x.header("X-Amz-Copy-Source-If-Match") != "":
+		return nil // the copy does not depend on the size that was told
+	case grown:
+		return s3err.CopySourceGrown.New()
+	}
+	return err
+}
+
 // copies make objects and parts from other objects.
 type copies struct{ *exchange }
 
@@ -66,6 +83,9 @@ func (x copies) source() (*bucket, objectstore.Path, *objectstore.GetOptions, er
 	}
 	path, err := parseKey(source.key)
 	if err != nil {
+		return nil, "", nil, err
+	}
+	if err := x.checkSource(source); err != nil {
 		return nil, "", nil, err
 	}
 	o := &objectstore.GetOptions{Version: source.version}

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"bytes"
+	"encoding/xml"
 	"errors"
 	"net/http"
 	"net/url"
@@ -29,9 +30,7 @@ func (x forwards) object() error {
 	}
 	defer release()
 	response, err := x.upstream().ForwardS3(x.context(), request)
-	if request.Op == objectstore.OpGet || request.Op == objectstore.OpHead {
-		x.compareRead(response, err)
-	}
+	x.compareRead(response, err)
 	if err != nil {
 		x.changed(request, err)
 		return err
@@ -46,6 +45,7 @@ func (x forwards) object() error {
 	if err != nil {
 		return err
 	}
+	x.compareAttributes(answer)
 	if x.query.Has("uploads") || x.query.Has("uploadId") {
 		answer = x.renamed(answer).Document
 	}
@@ -136,14 +136,29 @@ func (x forwards) changed(request *objectstore.S3Request, err error) {
 
 // compareRead tells the Upstream what the answer to a read says of the latest version.
 func (x forwards) compareRead(response *objectstore.S3Response, err error) {
-	if x.query.Has("versionId") || x.operation != "GetObject" && x.operation != "HeadObject" {
+	if x.query.Has("versionId") {
 		return
 	}
-	if errors.Is(err, objectstore.ErrNotFound) {
+	ofObject := x.operation == "GetObject" || x.operation == "HeadObject"
+	refusal, refused := errors.AsType[*objectstore.S3Error](err)
+	switch {
+	case ofObject && errors.Is(err, objectstore.ErrNotFound):
 		x.upstream().CompareETag(x.path, "")
-	}
-	if err == nil && response.Header["Etag"] != nil {
+	case ofObject && err == nil && response.Header["Etag"] != nil:
 		x.upstream().CompareETag(x.path, strings.Trim(response.Header["Etag"][0], `"`))
+	case x.r.Method == http.MethodGet && refused && refusal.Code == s3err.NoSuchKey.Code():
+		x.upstream().CompareETag(x.path, "") // other codes may mean that only a setting is absent
+	}
+}
+
+// compareAttributes is compareRead for the document of a GetObjectAttributes.
+func (x forwards) compareAttributes(answer []byte) {
+	if !x.query.Has("attributes") || x.query.Has("versionId") {
+		return
+	}
+	var attributes struct{ ETag string }
+	if err := xml.Unmarshal(answer, &attributes); err == nil && attributes.ETag != "" {
+		x.upstream().CompareETag(x.path, strings.Trim(attributes.ETag, `"`))
 	}
 }
 
@@ -236,6 +251,9 @@ func (x forwards) wholeSource(header string) (string, error) {
 	}
 	key, err := x.wholeKey(source.key)
 	if err != nil {
+		return "", err
+	}
+	if err := x.checkSource(source); err != nil {
 		return "", err
 	}
 	bucket, _ := x.upstream().S3Location()

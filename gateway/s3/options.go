@@ -125,6 +125,10 @@ type Options struct {
 	// Upstream, if not nil, is the S3 bucket in which the Store of Bucket keeps its objects. That
 	// Store then gets only reads, plain writes and uploads, and all other requests are forwarded.
 	Upstream Upstream
+	// CheckSource is for a Store of Bucket whose reads may be stale. It is called before a copy from
+	// the latest version at a path, and brings those reads up to date. It reports whether the object
+	// is longer than they have said. It may be nil, and is called concurrently.
+	CheckSource func(ctx context.Context, path objectstore.Path) (grown bool, err error)
 	// Observe is called after the end of every request. It may be called
 	// concurrently and must not block.
 	Observe func(Observation)

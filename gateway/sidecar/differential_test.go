@@ -138,7 +138,10 @@ func (w *twin) upload(key string) {
 		case summed != nil:
 			headers = []string{"X-Amz-Checksum-Crc32", "auto"}
 		case i == len(contents)-1 && w.random.IntN(3) == 0:
-			content, headers = "", []string{"X-Amz-Copy-Source", w.client.source(pick(w, twinKeys...)), "X-Amz-Copy-Source-Range", "bytes=0-0"}
+			// The sidecar refuses a range of an object that is longer than its stale copy.
+			from := pick(w, twinKeys...)
+			w.ask("GET", "", "list-type=2&prefix="+url.QueryEscape(from), "")
+			content, headers = "", []string{"X-Amz-Copy-Source", w.client.source(from), "X-Amz-Copy-Source-Range", "bytes=0-0"}
 		}
 		got := w.client.do("PUT", key, fmt.Sprint(upload, "&partNumber=", i+1), content, headers...)
 		w.log = append(w.log, fmt.Sprint("part: ", got.status, got.text("Code")))

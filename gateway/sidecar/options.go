@@ -150,7 +150,7 @@ func (o *Options) endpoint(m *mirror.Mirror, observe func(s3.Observation)) s3.Op
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(o.Upstream, m), Extensions: markWrites,
+		Upstream: bucketBehind(o.Upstream, m), CheckSource: m.Revalidate, Extensions: markWrites,
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),
 	}

@@ -193,6 +193,7 @@ const (
 
 	OperationNotImplemented
 	ConditionalConflict
+	CopySourceGrown
 
 	end // of the table
 )
@@ -350,6 +351,7 @@ func (r Row) entry() entry {
 		CopySourceEncoding:     {"InvalidArgument", http.StatusBadRequest, "Invalid copy source encoding"},
 		CopySourceBucket:       {"InvalidArgument", http.StatusBadRequest, "Invalid copy source bucket name"},
 		CopyOntoItself:         {"InvalidRequest", http.StatusBadRequest, "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes."},
+		CopySourceGrown:        {"PreconditionFailed", http.StatusPreconditionFailed, "Another client has replaced the source by a longer object. Begin the copy again."},
 		CopyRangeForm:          {"InvalidArgument", http.StatusBadRequest, "The x-amz-copy-source-range value must be of the form bytes=first-last where first and last are the zero-based offsets of the first and last bytes to copy"},
 		CopyRangeBeyond:        {"InvalidArgument", http.StatusBadRequest, "Range specified is not valid for source object of size: %d"},
 		LockIncomplete:         {"InvalidArgument", http.StatusBadRequest, "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied"},
