@@ -222,16 +222,12 @@ func (db *DB) Info() (Info, error) {
 		if info.LastRevision, err = v.LastRevision(); err != nil {
 			return err
 		}
-		if info.Files, info.Directories, err = v.NodeTotals(); err != nil {
-			return err
-		}
-		if info.Payloads, info.PayloadBytes, err = v.PayloadTotals(); err != nil {
-			return err
-		}
-		totals, err := v.ChunkTotals()
+		totals, err := v.Totals()
 		if err != nil {
 			return err
 		}
+		info.Files, info.Directories = totals.Files, totals.Directories
+		info.Payloads, info.PayloadBytes = totals.Payloads, totals.PayloadBytes
 		info.Chunks, info.ChunkBytes, info.StoredBytes = totals.Chunks, totals.Bytes, totals.Stored
 		info.MissingChunks, info.MissingBytes = totals.Missing, totals.MissingBytes
 		compression, err := engine.Compression(v)

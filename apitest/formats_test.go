@@ -339,9 +339,15 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 	if packed != 1 {
 		t.Errorf("%d compressed chunks", packed)
 	}
+	settings := map[string]string{"compression": "zstd"}
+	rows(t, c, `SELECT concat_ws(' ', files, directories, payloads, bytes, chunks, sizes, stored, 0, 0) FROM
+		(SELECT count(payload) AS files, count(*) - count(payload) AS directories FROM node),
+		(SELECT count(*) AS payloads, sum(size) AS bytes FROM payload),
+		(SELECT count(*) AS chunks, sum(size & 0xFFFFFFFF) AS sizes, sum(iif(size >> 32, size >> 32, size)) AS stored FROM chunk)`,
+		func(s *sqlite3.Stmt) { settings["totals"] = s.ColumnText(0) })
 	rows(t, c, `SELECT name, value, crc FROM setting`, func(s *sqlite3.Stmt) {
 		name, value := s.ColumnBlob(0, nil), s.ColumnBlob(1, nil)
-		if string(name)+" "+string(value) != "compression zstd" || rowSum('s', name, value) != s.ColumnInt64(2) {
+		if string(value) != settings[string(name)] || rowSum('s', name, value) != s.ColumnInt64(2) {
 			t.Errorf("setting %s: %s", name, value)
 		}
 	})

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -53,7 +54,7 @@ func TestASmallJobDoesNotReadTheWholeDatabase(t *testing.T) {
 		most int64
 		job  func(stardust.Tree) error
 	}{
-		{"put", walk / 8, func(tree stardust.Tree) error {
+		{"put", walk / 4, func(tree stardust.Tree) error {
 			_, err := tree.Put("d/050/new", strings.NewReader("one more"), nil)
 			return err
 		}},
@@ -65,6 +66,11 @@ func TestASmallJobDoesNotReadTheWholeDatabase(t *testing.T) {
 			for _, err = range tree.Compare(then.Tree(), "") {
 			}
 			return err
+		}},
+		{"info", walk / 4, func(stardust.Tree) error {
+			_, errInfo := db.Info()
+			_, errSeries := db.Series(t.Context(), nil)
+			return errors.Join(errInfo, errSeries)
 		}},
 		{"du", 3 * walk / 2, func(tree stardust.Tree) error {
 			_, _, err := tree.Usage(0)

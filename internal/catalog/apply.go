@@ -129,6 +129,7 @@ func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 }
 
 func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
+	t.conn.uncommitted.countNode(now.File, 1)
 	if !existed {
 		return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
 			now.Entity, now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.sum().sum())
@@ -136,6 +137,7 @@ func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 	if err := t.keepVersion(old, now.Revision, false); err != nil {
 		return err
 	}
+	t.conn.uncommitted.countNode(old.File, -1)
 	return t.conn.exec(`UPDATE node SET parent = ?, name = ?, payload = ?, revision = ?, crc = ? WHERE entity = ?`,
 		now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.sum().sum(), now.Entity)
 }
@@ -147,6 +149,7 @@ func (t *Tx) removeNode(id int64, old *Node, existed bool) error {
 	if err := t.keepVersion(old, id, true); err != nil {
 		return err
 	}
+	t.conn.uncommitted.countNode(old.File, -1)
 	return t.conn.exec(`DELETE FROM node WHERE entity = ?`, old.Entity)
 }
 

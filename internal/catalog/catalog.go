@@ -41,8 +41,8 @@ const busyTimeout = 30 * time.Second
 type Catalog struct {
 	dsn     string
 	options Options
-	readers chan *conn // nil stands for a connection not made yet
-	writer  chan *conn
+	readers *pool
+	writer  *pool
 	packer  *packer
 	digests digestFilter
 	oldest  bool // the tables were of version 1 when they were opened
@@ -54,14 +54,9 @@ func Open(dsn string, options Options) (*Catalog, error) {
 	if options.Readers <= 0 {
 		options.Readers = 4
 	}
-	c := &Catalog{
-		dsn: dsn, options: options, packer: newPacker(),
-		readers: make(chan *conn, options.Readers), writer: make(chan *conn, 1),
-	}
-	for range options.Readers {
-		c.readers <- nil
-	}
-	c.writer <- nil
+	c := &Catalog{dsn: dsn, options: options, packer: newPacker()}
+	c.readers = newPool(options.Readers, func() (*conn, error) { return c.connect(true) })
+	c.writer = newPool(1, func() (*conn, error) { return c.connect(false) })
 	if err := c.prepare(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -89,7 +84,10 @@ func (c *Catalog) prepare() error {
 			if err == nil && c.options.Made != nil {
 				err = c.options.Made(t)
 			}
-			return err
+			if err != nil {
+				return err
+			}
+			return t.recount()
 		})
 	case version > newestVersion:
 		return CheckVersion(version)
@@ -155,32 +153,6 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	return made, nil
 }
 
-// borrow takes a connection from a pool, opening it on first use.
-func (c *Catalog) borrow(ctx context.Context, pool chan *conn, readOnly bool) (*conn, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	var got *conn
-	select {
-	case got = <-pool:
-	default:
-		select {
-		case got = <-pool:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	if got != nil {
-		return got, nil
-	}
-	made, err := c.connect(readOnly)
-	if err != nil {
-		pool <- nil
-		return nil, err
-	}
-	return made, nil
-}
-
 // ReadOne calls fn with a view for a single query, which is a snapshot in
 // itself. It is cheaper than Read, except for a view of the past, which is
 // checked first as by Read.
@@ -192,11 +164,11 @@ func (c *Catalog) ReadOne(ctx context.Context, at int64, fn func(*View) error) e
 }
 
 func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) error {
-	got, err := c.borrow(ctx, c.readers, true)
+	got, err := c.readers.borrow(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { c.readers <- got }()
+	defer c.readers.giveBack(got)
 	return fn(&View{got, at})
 }
 
@@ -230,22 +202,26 @@ func (v *View) inSnapshot(fn func(*View) error) error {
 // Write calls fn with a Tx and commits what it wrote, durably, when it returns
 // nil; otherwise nothing is written. The view of the next Write has it.
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
-	got, err := c.borrow(ctx, c.writer, false)
+	got, err := c.writer.borrow(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { c.writer <- got }()
+	defer c.writer.giveBack(got)
 	return c.transact(got, fn)
 }
 
 // transact runs fn in one transaction, which is durable when it returns nil. Tables of
 // version 1 are raised only along with a change.
 func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
+	c.digests.refill(conn)
+	t := &Tx{View: View{conn, Live}, digests: &c.digests}
+	if err := t.beginTotals(); err != nil {
+		return err
+	}
+	defer func() { conn.uncommitted = Totals{} }()
 	if err := conn.exec(`BEGIN IMMEDIATE`); err != nil {
 		return err
 	}
-	c.digests.refill(conn)
-	t := &Tx{View: View{conn, Live}, digests: &c.digests}
 	defer t.endBulk()
 	var err error
 	if c.oldest {
@@ -254,6 +230,9 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	changes := conn.sq.TotalChanges()
 	if err == nil {
 		err = fn(t)
+	}
+	if err == nil {
+		err = t.commitTotals()
 	}
 	if err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes) {
 		if err = conn.exec(`COMMIT`); err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
@@ -276,11 +255,7 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 // Close waits for the calls under way and closes every connection. The
 // catalog must not be used afterwards.
 func (c *Catalog) Close() error {
-	var conns []*conn
-	for range c.options.Readers {
-		conns = append(conns, <-c.readers)
-	}
-	conns = slices.DeleteFunc(append(conns, <-c.writer), func(c *conn) bool { return c == nil })
+	conns := append(c.readers.drain(), c.writer.drain()...)
 	var errs []error
 	for i, got := range conns {
 		if i == len(conns)-1 && !c.options.ReadOnly && c.options.Placed != nil {

@@ -32,8 +32,15 @@ func (v *View) CheckPages(ctx context.Context, problem func(error)) error {
 
 // CheckRows is the other half of Check.
 func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, error) {
-	c := checker{view: v, problem: problem}
+	sound := true
+	c := checker{view: v, problem: func(err error) {
+		sound = false
+		problem(err)
+	}}
 	err := c.run(ctx, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
+	if err == nil && sound { // or the totals would only tell of the same damage again
+		err = c.run(ctx, c.totals)
+	}
 	return c.counts, err
 }
 

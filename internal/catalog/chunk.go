@@ -122,7 +122,7 @@ type ChunkTotals struct {
 	Missing, MissingBytes int64
 }
 
-// ChunkTotals returns the sums over all stored chunks.
+// ChunkTotals adds up the rows of all stored chunks; see also [View.Totals].
 func (v *View) ChunkTotals() (t ChunkTotals, err error) {
 	err = v.conn.query(`SELECT count(*), coalesce(sum(size & 0xFFFFFFFF), 0),
 		coalesce(sum(CASE WHEN offset = 0 THEN 0 WHEN size >> 32 = 0 THEN size ELSE size >> 32 END), 0),
@@ -152,6 +152,7 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		t.digests.add(c.Digest)
 	}
 	t.added += c.Kept()
+	t.conn.uncommitted.countChunk(c, 1)
 	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizes(), c.sum().sum())
 }
@@ -163,10 +164,13 @@ func (t *Tx) MoveChunk(id, offset, stored int64) error {
 	if err != nil {
 		return err
 	}
+	old := c
 	c.Offset, c.Stored = offset, stored
 	if err := t.allow(&c); err != nil {
 		return err
 	}
+	t.conn.uncommitted.countChunk(&old, -1)
+	t.conn.uncommitted.countChunk(&c, 1)
 	return t.conn.exec(`UPDATE chunk SET offset = ?, size = ?, crc = ? WHERE id = ?`, offset, c.sizes(), c.sum().sum(), id)
 }
 

@@ -96,7 +96,7 @@ func TestSettingsAreOfTheFile(t *testing.T) {
 		}
 	}
 	err := c.Write(context.Background(), func(tx *Tx) error {
-		return tx.conn.sq.Exec(`UPDATE setting SET value = CAST('none' AS BLOB)`)
+		return tx.conn.sq.Exec(`UPDATE setting SET value = CAST('none' AS BLOB) WHERE name = CAST('compression' AS BLOB)`)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -42,11 +42,11 @@ func (t *Tx) shorten() error {
 // when they may have bytes of forgotten rows, and reports whether it did. Nothing else is written meanwhile; reads go on. It
 // needs temporary disk space of the tables' size, and refuses tables that are damaged.
 func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error) {
-	got, err := c.borrow(ctx, c.writer, false)
+	got, err := c.writer.borrow(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer func() { c.writer <- got }()
+	defer c.writer.giveBack(got)
 	free, err := got.number(`PRAGMA freelist_count`)
 	if err != nil {
 		return false, err
@@ -101,11 +101,11 @@ func (c *Catalog) NoteForgotten(ctx context.Context) error {
 // its log, and calls fn while nobody can write. It reports false, without having
 // called fn, when a reader keeps the log.
 func (c *Catalog) Settle(ctx context.Context, fn func() error) (done bool, err error) {
-	got, err := c.borrow(ctx, c.writer, false)
+	got, err := c.writer.borrow(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer func() { c.writer <- got }()
+	defer c.writer.giveBack(got)
 	if err := got.sq.BusyTimeout(settleTimeout); err != nil {
 		return false, translate(err)
 	}

@@ -17,6 +17,8 @@ type conn struct {
 	damage func() error
 	// placed says whether the file is still at its path, or is nil.
 	placed func() error
+	// uncommitted is what its open Tx has added to the totals.
+	uncommitted Totals
 }
 
 // translate is the function translate, but names the damaged page or the moved file

@@ -13,7 +13,7 @@ import (
 // random page of an index. A writer that keeps adding content therefore keeps a Bloom filter of
 // all digests in the tables, and does not look up what the filter lacks.
 //
-// The filter never lacks a digest that the tables have: it is filled from the indexes within a Tx,
+// The filter never lacks a digest that the tables have: it is filled by the one writer between two Tx,
 // and from then on by each insert, before that commits. Digests that were removed or rolled
 // back stay in it, and only cost a look-up.
 const (
@@ -27,7 +27,7 @@ const (
 	mostFilterWords = 4 << 20
 )
 
-// digestFilter knows which digests the tables certainly lack. Only lacks may be called outside a Tx.
+// digestFilter knows which digests the tables certainly lack. Only lacks is for others than the writer.
 type digestFilter struct {
 	words atomic.Pointer[filterWords] // nil until it is worth making
 	added int64                       // digests, since the filter was last filled
@@ -71,7 +71,7 @@ func (f *digestFilter) lacks(d digest.Digest) bool {
 }
 
 // refill makes the filter when that has become worth it, and a larger one when it is full. It is
-// called at the beginning of a Tx. After an error there is none: the look-ups will meet the error.
+// called before a Tx begins. After an error there is none: the look-ups will meet the error.
 func (f *digestFilter) refill(c *conn) {
 	if f.added < max(leastFiltered, f.room) {
 		return

@@ -73,7 +73,12 @@ func (t *Tx) forget(f *Forgetting, c *changes) error {
 
 // purge removes every row of an entity.
 func (t *Tx) purge(entity int64) error {
+	count := func(s *sqlite3.Stmt) (bool, error) {
+		t.conn.uncommitted.countNode(s.ColumnBool(0), -1)
+		return false, nil
+	}
 	return cmp.Or(
+		t.conn.query(`SELECT payload IS NOT NULL FROM node WHERE entity = ?`, count, entity),
 		t.conn.exec(`DELETE FROM node WHERE entity = ?`, entity),
 		t.conn.exec(`DELETE FROM version WHERE entity = ?`, entity),
 		t.conn.exec(`DELETE FROM attribute WHERE entity = ?`, entity))

@@ -163,6 +163,12 @@ func (v *View) Revisions() (list []Revision, err error) {
 		if r.Same = r.Same && i+1 < len(list); err != nil || !r.Same {
 			continue
 		}
+		// A transaction takes its id after those of its new nodes. That spares reading the records of an import.
+		var made Node
+		if made, _, err = v.At(r.ID).Node(r.ID - 1); err != nil || made.Revision == r.ID {
+			r.Same = false
+			continue
+		}
 		// Its own facts do not tell: a forget may have left none, while forgotten
 		// transactions before it hold the changes that only this revision shows.
 		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {

@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"crypto/sha256"
+	"errors"
+	"io"
 	"slices"
 	"time"
 
@@ -60,10 +62,15 @@ func (v *View) heads(fn func(*recordHead) bool) error { return v.headsBetween(0,
 
 // headsBetween is heads for the transactions from first to last.
 func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error {
-	const header int64 = 48 // more than what comes before the first fact's attribute
-	return v.conn.query(`SELECT id, substr(record, 1, ?1) FROM log WHERE id BETWEEN ?2 AND ?3 ORDER BY id DESC`,
+	return v.conn.query(`SELECT id, iif(length(record) < ?1, substr(record, 1, ?2), NULL) FROM log WHERE id BETWEEN ?3 AND ?4 ORDER BY id DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
+			if s.ColumnType(1) == sqlite3.NULL {
+				var err error
+				if d.b, err = v.conn.headOfLong(s.ColumnInt64(0)); err != nil {
+					return false, err
+				}
+			}
 			version, id := d.byte(), int64(d.uvarint())
 			at := d.varint()
 			if d.bad || version != recordVersion && !isPacked(version) || id != s.ColumnInt64(0) {
@@ -71,7 +78,21 @@ func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error 
 			}
 			about := isPacked(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
 			return fn(&recordHead{id, time.Unix(0, at), about}), nil
-		}, header, first, last)
+		}, int64(leastPacked), int64(headSize), first, last)
+}
+
+// headSize is more than what comes before the first fact's attribute in a record, in bytes.
+const headSize = 48
+
+// headOfLong returns the beginning of a record that overflows its page. A query would read all of it.
+func (c *conn) headOfLong(id int64) ([]byte, error) {
+	blob, err := c.sq.OpenBlob("main", "log", "record", id, false)
+	if err != nil {
+		return nil, c.translate(err)
+	}
+	head := make([]byte, headSize)
+	_, err = io.ReadFull(blob, head)
+	return head, c.translate(errors.Join(err, blob.Close()))
 }
 
 // TouchedAfter reports whether a transaction after a revision is about a node,

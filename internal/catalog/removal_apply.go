@@ -68,6 +68,7 @@ func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() err
 func (t *Tx) editLog(r *Removal, c *changes) error {
 	t.last = 0 // rows are made again for entities that are not new
 	if r.All {
+		t.conn.uncommitted.Files, t.conn.uncommitted.Directories = -t.totals.Files, -t.totals.Directories
 		return t.conn.execAll(`DELETE FROM log`, `DELETE FROM node`, `DELETE FROM version`, `DELETE FROM attribute`)
 	}
 	affected, edits := make(map[int64]bool), r.Edits

@@ -73,6 +73,15 @@ func (t *Tx) DropChunk(id int64) error {
 	if err := t.removeRow(kindChunk, id); err != nil {
 		return err
 	}
+	err := t.conn.query(`SELECT offset, size FROM chunk WHERE id = ?`, func(s *sqlite3.Stmt) (bool, error) {
+		c := Chunk{Offset: s.ColumnInt64(0)}
+		c.setSizes(s.ColumnInt64(1))
+		t.conn.uncommitted.countChunk(&c, -1)
+		return false, nil
+	}, id)
+	if err != nil {
+		return err
+	}
 	return t.conn.exec(`DELETE FROM chunk WHERE id = ?`, id)
 }
 
@@ -87,6 +96,13 @@ func (t *Tx) DropPayload(id int64) error {
 		return err
 	}
 	if err := t.conn.exec(`DELETE FROM manifest WHERE payload = ?`, id); err != nil {
+		return err
+	}
+	err := t.conn.query(`SELECT size FROM payload WHERE id = ?`, func(s *sqlite3.Stmt) (bool, error) {
+		t.conn.uncommitted.countPayload(s.ColumnInt64(0), -1)
+		return false, nil
+	}, id)
+	if err != nil {
 		return err
 	}
 	return t.conn.exec(`DELETE FROM payload WHERE id = ?`, id)

@@ -55,6 +55,11 @@ func (t *Tx) SetSetting(name, value string) error {
 	if err != nil {
 		return translate(err)
 	}
+	return t.putSetting(name, value)
+}
+
+// putSetting is SetSetting for tables that have some setting.
+func (t *Tx) putSetting(name, value string) error {
 	return t.conn.exec(`INSERT OR REPLACE INTO setting(name, value, crc) VALUES(?, ?, ?)`,
 		[]byte(name), []byte(value), settingSum([]byte(name), []byte(value)).sum())
 }

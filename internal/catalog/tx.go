@@ -27,6 +27,9 @@ type Tx struct {
 	expected  int // rows; see ExpectRows
 	committed []func()
 	digests   *digestFilter // nil in a Tx that only plans
+	// totals are those from before the Tx, if it keeps them.
+	totals      Totals
+	keepsTotals bool
 }
 
 // OnCommit has fn called once the Tx is durable, and never if it is not.
@@ -111,6 +114,7 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 		return err
 	}
 	t.hasRow(kindPayload, p.ID)
+	t.conn.uncommitted.countPayload(p.Size, 1)
 	t.digests.add(p.Digest)
 	t.remember(p)
 	return t.ExpectRows(rowsOfFile)

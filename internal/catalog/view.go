@@ -220,26 +220,6 @@ func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 		})
 }
 
-// PayloadTotals returns how many payloads are published, and their bytes.
-func (v *View) PayloadTotals() (payloads, bytes int64, err error) {
-	err = v.conn.query(`SELECT count(*), coalesce(sum(size), 0) FROM payload`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			payloads, bytes = s.ColumnInt64(0), s.ColumnInt64(1)
-			return false, nil
-		})
-	return payloads, bytes, err
-}
-
-// NodeTotals returns how many files and directories the live tree has.
-func (v *View) NodeTotals() (files, directories int64, err error) {
-	err = v.conn.query(`SELECT count(payload), count(*) - count(payload) FROM node`,
-		func(s *sqlite3.Stmt) (bool, error) {
-			files, directories = s.ColumnInt64(0), s.ColumnInt64(1)
-			return false, nil
-		})
-	return files, directories, err
-}
-
 // CopyTo copies all tables, as the view sees them, over those of another
 // database.
 func (v *View) CopyTo(dsn string) error {

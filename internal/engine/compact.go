@@ -88,6 +88,9 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
 		return err
 	}
+	if err = c.engine.Catalog.Recount(ctx); err != nil {
+		return err
+	}
 	forgotRows, err := c.engine.Catalog.HoldsForgotten(ctx)
 	if err != nil {
 		return err

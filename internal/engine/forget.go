@@ -199,7 +199,7 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	if r.Remnants, err = findRemnants(v, r.Gone, f.keep); err != nil {
 		return err
 	}
-	totals, err := v.ChunkTotals()
+	totals, err := v.Totals()
 	r.LeftChunks, r.LeftBytes = totals.Chunks-int64(len(r.Gone.Chunks)), totals.Stored-r.Gone.ChunkBytes
 	return err
 }

@@ -9,15 +9,23 @@ import (
 // name it was opened.
 func (f *File) Owns(info fs.FileInfo) bool { return f.ownFiles().has(info) }
 
-// ownFiles are the files of an open database.
+// ownFiles are the files of an open database. It keeps them open, so those that it has stay the same.
 type ownFiles struct {
-	main   fs.FileInfo
-	beside []string // paths of files that come and go
+	there []fs.FileInfo
+	later []string // paths of side files that it does not have yet
 }
 
-func (f *File) ownFiles() ownFiles {
-	own := ownFiles{beside: f.Container.Beside()}
-	own.main, _ = f.Container.Stat() // nil compares with nothing
+func (f *File) ownFiles() (own ownFiles) {
+	if main, err := f.Container.Stat(); err == nil {
+		own.there = append(own.there, main)
+	}
+	for _, path := range f.Container.Beside() {
+		if side, err := os.Stat(path); err == nil {
+			own.there = append(own.there, side)
+		} else {
+			own.later = append(own.later, path)
+		}
+	}
 	return own
 }
 
@@ -25,11 +33,13 @@ func (o ownFiles) has(info fs.FileInfo) bool {
 	if !info.Mode().IsRegular() {
 		return false
 	}
-	if o.main != nil && os.SameFile(o.main, info) {
-		return true
+	for _, own := range o.there {
+		if os.SameFile(own, info) {
+			return true
+		}
 	}
-	for _, path := range o.beside {
-		if there, err := os.Stat(path); err == nil && os.SameFile(there, info) {
+	for _, path := range o.later {
+		if own, err := os.Stat(path); err == nil && os.SameFile(own, info) {
 			return true
 		}
 	}
