@@ -201,6 +201,7 @@ func cases() []benchCase {
 		{"backup", backup},
 		{"unchanged", unchanged},
 		{"small-files", smallFiles},
+		{"small-jobs", smallJobs},
 		{"directory", directory},
 		{"lookup", lookup},
 		{"commit", commits},
