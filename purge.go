@@ -15,6 +15,9 @@ type PurgeReport struct {
 	// Paths are all that the purged files and directories ever had, sorted. OtherPaths are
 	// those among them that no pattern matches: their earlier and later names.
 	Paths, OtherPaths []string
+	// Namesakes are those of OtherPaths that other files have had too. These files stay, although
+	// they may be earlier versions that were replaced by a rename. Another purge of such a path takes them.
+	Namesakes []string
 	// Shared counts their payloads that stay, because other files have the same content.
 	Shared int64
 	// Remnants lists every payload that stays and has chunks of the purged files.
@@ -61,7 +64,10 @@ func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptio
 	if report.Purge == nil {
 		return nil, withOp(op, notFound("the database is empty"))
 	}
-	purged := &PurgeReport{ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others, Shared: report.Gone.Shared}
+	purged := &PurgeReport{
+		ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others,
+		Namesakes: report.Purge.Namesakes, Shared: report.Gone.Shared,
+	}
 	for _, r := range report.Remnants {
 		purged.Remnants = append(purged.Remnants, Remnant(r))
 	}

@@ -68,6 +68,9 @@ type ForgetReport struct {
 	Kept, Forgotten int64
 	// Series lists each job, with the rule that was applied to it.
 	Series []Series
+	// Overridden has the reasons, such as a reader or a share link, that would have kept
+	// [ForgetOptions.Revision].
+	Overridden []string
 
 	Versions     int64 // file and directory versions removed
 	Payloads     int64 // that go
@@ -163,7 +166,7 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 	r := &ForgetReport{
 		Versions: gone.Versions, Payloads: int64(len(gone.Payloads)), PayloadBytes: gone.PayloadBytes,
 		Chunks: int64(len(gone.Chunks)), ChunkBytes: gone.ChunkBytes,
-		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series),
+		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
 	}
 	for i, commit := range from.Commits {
 		r.Revisions = append(r.Revisions, RetainedRevision{commit.ID, commit.Time, from.Reasons[i]})

@@ -54,8 +54,15 @@ func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
 
 // RemoveRetention removes the policy that is stored for a path, so that the general one holds
 // there again. It returns StatusNotFound if there is none, and the errors of [DB.SetRetention].
+// The empty path removes the general policy, if there is one, and leaves those of paths.
 func (db *DB) RemoveRetention(ctx context.Context, in string) error {
 	const op = "remove_retention"
+	if in == "" {
+		return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
+			rules, err := tree.StoredRules(v)
+			return retain.Rules{In: rules.In}, err
+		}))
+	}
 	in, err := runPath("in", in)
 	if err != nil {
 		return withOp(op, err)

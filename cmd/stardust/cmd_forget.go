@@ -109,7 +109,7 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
 	flags.BoolVar(&f.compact, "compact", false, "then give the space back, as stardust compact does")
-	flags.BoolVar(&f.clear, "clear", false, "remove all stored policies, or that of --in, and forget nothing")
+	flags.BoolVar(&f.clear, "clear", false, "remove the stored general policy, or that of --in, and forget nothing")
 	jsonFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd
@@ -208,14 +208,26 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 	return &stardust.PurgeReport{ForgetReport: *report}, nil
 }
 
-func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
+// clearPolicy removes one policy. The others may be other machines', and stay.
+func (f *forget) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error {
+	stored, unreadable := db.Retentions()
+	for i := range stored {
+		if stored[i].In != f.In {
+			e.Notice("the policy %s stays", describePolicy(e, &stored[i]))
+		}
+	}
 	switch {
-	case f.clear && f.DryRun:
+	case f.DryRun:
 		return nil
-	case f.clear && f.In != "":
-		return s.DB.RemoveRetention(ctx, f.In)
-	case f.clear:
-		return s.DB.SetRetention(ctx, nil)
+	case unreadable != nil && f.In == "": // the only way to be rid of a newer release's rules
+		return db.SetRetention(ctx, nil)
+	}
+	return db.RemoveRetention(ctx, f.In)
+}
+
+func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
+	if f.clear {
+		return f.clearPolicy(ctx, e, s.DB)
 	}
 	options, err := f.options(s.DB)
 	if err != nil {

@@ -21,6 +21,12 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 	if f.In != "" && report.Forgotten == 0 && !slices.ContainsFunc(report.Series, hasRuns) {
 		e.Notice("no series has its destination in %s; stardust info lists the series", ui.Quote(f.In))
 	}
+	for _, reason := range report.Overridden {
+		e.Warn("warning: --revision overrides a reason to keep it: %s", reason)
+	}
+	for _, path := range report.Namesakes {
+		e.Warn("warning: another file had the name %s too, and stays; if that is an earlier version, purge this path as well", ui.Quote(path))
+	}
 	for i, r := range report.Remnants {
 		if i == maxRemnantNotices {
 			e.Notice("and more in %s; --json lists all", ui.Plural(int64(len(report.Remnants)-i), "other payload", "other payloads"))
@@ -132,9 +138,10 @@ func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
 		Paths        []string           `json:"paths,omitempty"`
 		Series       []stardust.Series  `json:"series,omitempty"`
 		Remnants     []stardust.Remnant `json:"remnants,omitempty"`
+		Namesakes    []string           `json:"namesakes,omitempty"`
 	}{
 		f.DryRun, report.Kept, report.Forgotten, report.Versions, report.Payloads, report.PayloadBytes,
-		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants,
+		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants, report.Namesakes,
 	}
 	for _, r := range report.Revisions {
 		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})

@@ -81,6 +81,8 @@ type Decision struct {
 	Lasts time.Duration
 	// Held counts the revisions that stay only for a brief pin.
 	Held int
+	// Overridden has the reasons of the pins that Request.Drop has overridden, each once.
+	Overridden []string
 }
 
 // RefusedError says that a revision of Request.Drop cannot go.
@@ -270,11 +272,9 @@ func (d *decider) drop(revision int64) error {
 	if named < 0 || d.Commits[named].ID != revision {
 		return &RefusedError{Revision: revision, Missing: true}
 	}
-	firm := map[int]string{len(d.Commits) - 1: reasonLatest}
+	pinned := map[int][]Pin{len(d.Commits) - 1: {{Reason: reasonLatest, Firm: true}}}
 	for _, pin := range d.Pins {
-		if pin.Firm {
-			d.eachPinned(pin, func(index int) { firm[index] = pin.Reason })
-		}
+		d.eachPinned(pin, func(index int) { pinned[index] = append(pinned[index], pin) })
 	}
 	run := d.Commits[named].Run
 	going := false
@@ -284,8 +284,13 @@ func (d *decider) drop(revision int64) error {
 		if !going {
 			continue
 		}
-		if reason, stays := firm[i]; stays {
-			return &RefusedError{Revision: revision, Reason: reason}
+		for _, pin := range slices.Backward(pinned[i]) {
+			if pin.Firm {
+				return &RefusedError{Revision: revision, Reason: pin.Reason}
+			}
+			if !slices.Contains(d.decision.Overridden, pin.Reason) {
+				d.decision.Overridden = append(d.decision.Overridden, pin.Reason)
+			}
 		}
 		d.decision.Reasons[i] = nil
 	}

@@ -13,6 +13,8 @@ type Purge struct {
 	Entities map[int64]bool
 	// Paths are all that those nodes had, sorted; Others are the ones that do not match.
 	Paths, Others []string
+	// Namesakes are those of Others that a node which stays has had too.
+	Namesakes []string
 	// Notes are the new values of the notes that name such a path.
 	Notes map[catalog.NoteID][]byte
 }
@@ -70,7 +72,22 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 	}
 	p.Paths = slices.Sorted(maps.Keys(paths))
 	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
+	p.findNamesakes(all)
 	return p, nil
+}
+
+// findNamesakes looks for what may be earlier versions of a purged file: a save by rename makes a new
+// node, and only that one takes part in a later move. They may as well be unrelated, so they stay.
+func (p *Purge) findNamesakes(all map[int64][]occupant) {
+	found := make(map[string]bool)
+	for entity, places := range all {
+		for _, o := range places {
+			if _, other := slices.BinarySearch(p.Others, "/"+o.path); other && !p.Entities[entity] {
+				found["/"+o.path] = true
+			}
+		}
+	}
+	p.Namesakes = slices.Sorted(maps.Keys(found))
 }
 
 // occupants returns every path that each node had in a readable revision.
