@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test lint fmt generate build unit race serial encrypted seeds small fuzz bench deps clean \
+.PHONY: test lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-deps deps clean \
         library shared program install install-program install-library uninstall release
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
@@ -116,6 +116,15 @@ fuzz:
 
 bench:
 	$(GO) run ./bench
+
+bench-deps: deps
+	tools/install-bench-peers.sh
+
+# The comparison with restic, kopia and borg. It rewrites its section of the page.
+ROUNDS ?= 3
+bench-backup:
+	tools/install-bench-peers.sh
+	$(GO) run ./bench -only backup -files 100000 -rounds $(ROUNDS) -page docs/benchmarks.md
 
 # The C library, into build/. Without DWARF it is a third smaller; names stay.
 BUILD    := build

@@ -3,42 +3,43 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
-
-	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // The goals of backup: of the fastest peer's time, and in MiB.
 const (
-	backupBar       = 0.8
+	backupBar       = 0.6
 	backupMemoryBar = 256
 )
+
+// backupGoals are the goals for one of backupSources, of the best peer's figure. Zero means none.
+type backupGoals struct{ again, size float64 }
+
+// backupRun compares the programs on one source.
+type backupRun struct {
+	b      *bench
+	all    []*backupProgram // ours is the first
+	source backupSource
+	target string // of restores
+}
 
 // backup compares a first backup, a check, a restore and a repeated backup of three kinds of
 // data with those of the peers.
 func backup(b *bench) error {
-	tree, err := b.sourceTree()
+	targets, err := os.MkdirTemp(b.targets, "stardust-bench-")
 	if err != nil {
-		return err
+		return fmt.Errorf("-targets must name a directory in memory: %w", err)
 	}
-	random, text := filepath.Join(b.dir, "random"), filepath.Join(b.dir, "text")
-	if err := errors.Join(writeRandomFile(random, b.size), writeTextFiles(text, b.files)); err != nil {
-		return err
-	}
-	settled := time.After(2 * time.Second) // an import does not trust the times of fresh files
+	defer os.RemoveAll(targets)
 	var all []*backupProgram
 	for _, p := range backupPrograms() {
-		if p.optional && !onPath(p.name) || p.name != "stardust" && !b.installed(p.peer) {
+		if p.name != "stardust" && !b.installed(p.peer) {
 			continue
 		}
-		if err := p.prepare(b); err != nil {
+		if err := p.prepare(b, targets); err != nil {
 			return err
 		}
 		all = append(all, p)
@@ -46,85 +47,110 @@ func backup(b *bench) error {
 	if len(all) == 1 {
 		return nil
 	}
-	<-settled
-	for _, data := range [][2]string{
-		{b.treeName(), tree}, {bytesText(b.size) + ", random", random}, {fmt.Sprintf("%d text files", b.files), text},
-	} {
-		if err := b.backupRows(all, data[0], data[1]); err != nil {
-			return err
-		}
+	sources, err := b.backupSources()
+	if err != nil {
+		return err
 	}
-	return nil
-}
-
-func onPath(program string) bool {
-	_, err := exec.LookPath(program)
-	return err == nil
-}
-
-// backupRows adds the rows of one kind of data. The first program is ours.
-func (b *bench) backupRows(all []*backupProgram, data, source string) error {
-	target := filepath.Join(b.dir, "restored")
-	all[0].peak = 0
-	for i, phase := range []struct {
-		name string
-		step func(*backupProgram) step
-	}{
-		{"first backup", func(p *backupProgram) step {
-			return step{before: p.empty, work: p.runs("", p.add(p.stored.path, source))}
-		}},
-		{"check of all data", func(p *backupProgram) step { return step{work: p.runs("", p.check(p.stored.path))} }},
-		{"restore", func(p *backupProgram) step {
-			return step{
-				before: func() error { return os.Mkdir(target, 0o700) },
-				work:   p.runs(target, p.restore(p.stored.path, source)),
-				after:  func() error { return removeRestored(target, source) },
-			}
-		}},
-		{"again, unchanged", func(p *backupProgram) step { return step{work: p.runs("", p.again(p.stored.path, source))} }},
-	} {
-		var steps []step
-		for _, p := range all {
-			steps = append(steps, phase.step(p))
-		}
-		took, err := turns(b.ctx, b.rounds, steps...)
+	var summary strings.Builder
+	fmt.Fprintf(&summary, "Our figure, of the best peer's: wall time, and CPU time in parentheses. Repositories and restores are on %s.\n\n", b.fileSystem(targets))
+	summary.WriteString("| data | first backup | again, unchanged | restore | check | size | our peak memory |\n| --- | --- | --- | --- | --- | --- | --- |\n")
+	// One unchanged file measures only how fast a program starts.
+	for i, goals := range []backupGoals{{again: backupBar, size: 1.12}, {}, {again: backupBar, size: 1.3}} {
+		r := &backupRun{b: b, all: all, source: sources[i], target: filepath.Join(targets, "restored")}
+		cells, err := r.measure(goals)
 		if err != nil {
 			return err
 		}
-		b.add(row{
-			what:  data + ": " + phase.name + ", time of the fastest peer",
-			ratio: median(ratios(took[0].wall, fastest(took[1], took[2:]...).wall)), bar: backupBar, atMost: true,
-			details: byProgram(all, "%.2f s", func(i int) float64 { return median(took[i].wall) }),
-		})
-		if i == 0 {
-			if err := b.sizeRow(all, data); err != nil {
-				return err
-			}
-		}
+		summary.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}
-	if all[0].peak > 0 {
-		b.add(row{what: data + ": peak memory, MiB", ratio: float64(all[0].peak) / (1 << 20), bar: backupMemoryBar, atMost: true})
-	}
+	b.summary = summary.String() + "\n"
 	return nil
 }
 
-func (b *bench) sizeRow(all []*backupProgram, data string) (err error) {
-	sizes := make([]float64, len(all))
-	for i, p := range all {
-		if sizes[i], err = treeSize(p.stored.path); err != nil {
-			return err
-		}
+// measure adds the rows of the source, and returns its cells of the summary.
+func (r *backupRun) measure(goals backupGoals) ([]string, error) {
+	for _, p := range r.all {
+		p.peak, p.sizes = 0, nil
 	}
-	b.add(row{
-		what: data + ": size, of the smallest peer's", ratio: sizes[0] / slices.Min(sizes[1:]),
-		details: byProgram(all, "%.1f MB", func(i int) float64 { return sizes[i] / 1e6 }),
-	})
-	return nil
+	first, err := r.phase("first backup", backupBar, r.first)
+	if err != nil {
+		return nil, err
+	}
+	check, err := r.phase("check of all data", backupBar, r.check)
+	if err != nil {
+		return nil, err
+	}
+	restore, err := r.phase("restore", backupBar, r.restore)
+	if err != nil {
+		return nil, err
+	}
+	again, err := r.phase("again, unchanged", goals.again, r.again)
+	if err != nil {
+		return nil, err
+	}
+	size := r.compare("size, of the smallest peer's", goals.size, "%.1f MB", func(i int) float64 { return median(r.all[i].sizes) / 1e6 })
+	peak := func(i int) float64 { return float64(r.all[i].peak) / (1 << 20) }
+	memory := "not measured"
+	if peak(0) > 0 {
+		r.b.add(row{what: r.source.name + ": peak memory, MiB", ratio: peak(0), bar: backupMemoryBar, atMost: true, details: r.byProgram("%.0f", peak)})
+		memory = fmt.Sprintf("%.0f MiB", peak(0))
+	}
+	return []string{r.source.name, first, again, restore, check, fmt.Sprintf("%.2f", size), memory}, nil
 }
 
-func byProgram(all []*backupProgram, format string, figure func(int) float64) string {
+func (r *backupRun) first(p *backupProgram) step {
+	return step{
+		before: func() error { return errors.Join(p.empty(), r.source.warm()) },
+		work:   p.runs("", p.add(p.stored.path, r.source.path)),
+		after:  p.noteSize,
+	}
+}
+
+func (r *backupRun) check(p *backupProgram) step {
+	return step{work: p.runs("", p.check(p.stored.path))}
+}
+
+func (r *backupRun) restore(p *backupProgram) step {
+	return step{
+		before: func() error { return os.Mkdir(r.target, 0o700) },
+		work:   p.runs(r.target, p.restore(p.stored.path, r.source.path)),
+		after:  func() error { return removeRestored(r.target, r.source.path) },
+	}
+}
+
+func (r *backupRun) again(p *backupProgram) step {
+	return step{before: r.source.warm, work: p.runs("", p.again(p.stored.path, r.source.path))}
+}
+
+// phase has the programs take turns at a step, adds its rows, and returns its cell of the summary.
+func (r *backupRun) phase(name string, bar float64, stepOf func(*backupProgram) step) (string, error) {
+	var steps []step
+	for _, p := range r.all {
+		steps = append(steps, stepOf(p))
+	}
+	took, err := turns(r.b.ctx, r.b.rounds, steps...)
+	if err != nil {
+		return "", err
+	}
+	wall := r.compare(name+", time of the fastest peer", bar, "%.2f s", func(i int) float64 { return median(took[i].wall) })
+	cpu := r.compare(name+", CPU of the peer that takes least", 0, "%.2f s", func(i int) float64 { return median(took[i].cpu) })
+	return fmt.Sprintf("%.2f (%.2f)", wall, cpu), nil
+}
+
+// compare adds the row of a figure, and returns ours divided by the least of the peers'.
+func (r *backupRun) compare(what string, bar float64, format string, figure func(program int) float64) float64 {
+	figures := make([]float64, len(r.all))
+	for i := range figures {
+		figures[i] = figure(i)
+	}
+	ratio := figures[0] / slices.Min(figures[1:])
+	r.b.add(row{what: r.source.name + ": " + what, ratio: ratio, bar: bar, atMost: true, details: r.byProgram(format, figure)})
+	return ratio
+}
+
+func (r *backupRun) byProgram(format string, figure func(program int) float64) string {
 	var parts []string
-	for i, p := range all {
+	for i, p := range r.all {
 		parts = append(parts, p.name+" "+fmt.Sprintf(format, figure(i)))
 	}
 	return strings.Join(parts, ", ")
@@ -137,40 +163,5 @@ func removeRestored(target, source string) error {
 	if err = errors.Join(err, failed); err == nil && got != want {
 		err = fmt.Errorf("%.0f bytes of %.0f were restored", got, want)
 	}
-	// A toolchain in the module cache is read-only.
-	unlocked := filepath.WalkDir(target, func(path string, entry os.DirEntry, err error) error {
-		if err == nil && entry.IsDir() {
-			err = os.Chmod(path, 0o700)
-		}
-		return err
-	})
-	return errors.Join(err, unlocked, os.RemoveAll(target))
-}
-
-func writeRandomFile(dir string, size int64) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "payload"), noise.Bytes(1, int(size)), 0o600)
-}
-
-// writeTextFiles writes distinct files of about 1 KB of made-up words, a thousand to a directory.
-func writeTextFiles(top string, count int) error {
-	random := rand.New(rand.NewPCG(1, 2))
-	words := make([]string, 5000)
-	for i := range words {
-		words[i] = strconv.FormatUint(random.Uint64()>>(25+random.IntN(30)), 36)
-	}
-	frequent := rand.NewZipf(random, 1.1, 2, uint64(len(words)-1))
-	for i := range count {
-		dir := filepath.Join(top, strconv.Itoa(i/1000))
-		var text []byte
-		for size := 500 + random.IntN(1000); len(text) < size; {
-			text = append(append(text, words[frequent.Uint64()]...), ' ')
-		}
-		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, fmt.Sprintf("f%04d.txt", i%1000)), text, 0o600)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(err, os.RemoveAll(target))
 }

@@ -10,22 +10,23 @@ import (
 	"time"
 )
 
-// backupProgram is a peer with all that the case backup asks of it. Each encrypts, and
-// compresses with zstd.
+// backupProgram is a peer with all that the case backup asks of it. Each encrypts,
+// compresses with zstd, records deletions, and records and restores owners.
 type backupProgram struct {
 	peer
-	optional bool     // no package has it, so nothing is said if it is missing
-	setup    []string // follows init, if not nil
-	again    func(repository, source string) []string
-	check    func(repository string) []string
-	restore  func(repository, source string) []string // into the working directory
+	setup   []string // follows init, if not nil
+	again   func(repository, source string) []string
+	check   func(repository string) []string
+	restore func(repository, source string) []string // into the working directory
 
 	stored *repository
-	peak   int64 // the most memory of its commands so far, in bytes; zero if unknown
+	peak   int64     // the most memory of its commands so far, in bytes; zero if unknown
+	sizes  []float64 // of its first backups so far, in bytes
 }
 
 func backupPrograms() []*backupProgram {
 	ours := restic.ourSide()
+	ours.add = func(r, source string) []string { return []string{"import", r, source, "--delete", "--preserve", "all"} }
 	encryptedBorg := borg
 	encryptedBorg.encrypted, encryptedBorg.env = true, []string{"BORG_PASSPHRASE=" + passphrase}
 	encryptedBorg.init = func(r string) []string { return []string{"init", "--encryption=repokey", r} }
@@ -38,7 +39,7 @@ func backupPrograms() []*backupProgram {
 	return []*backupProgram{{
 		peer: ours, again: ours.add,
 		check:   func(r string) []string { return []string{"check", r} },
-		restore: func(r, _ string) []string { return []string{"export", r, "."} },
+		restore: func(r, _ string) []string { return []string{"export", r, ".", "--preserve", "all"} },
 	}, {
 		peer: restic, again: restic.add,
 		check:   func(r string) []string { return []string{"-q", "-r", r, "check", "--read-data"} },
@@ -51,7 +52,7 @@ func backupPrograms() []*backupProgram {
 		check:   func(r string) []string { return []string{"check", "--verify-data", r} },
 		restore: func(r, _ string) []string { return []string{"extract", r + "::a"} },
 	}, {
-		peer: kopia, again: kopia.add, optional: true,
+		peer: kopia, again: kopia.add,
 		setup:   []string{"policy", "set", "--global", "--compression=zstd"},
 		check:   func(string) []string { return []string{"snapshot", "verify", "--verify-files-percent=100"} },
 		restore: func(_, source string) []string { return []string{"restore", "--snapshot-time=latest", source, "."} },
@@ -59,8 +60,8 @@ func backupPrograms() []*backupProgram {
 }
 
 // prepare makes an empty repository, and a copy to begin each round with: making one takes seconds.
-func (p *backupProgram) prepare(b *bench) error {
-	p.stored = &repository{b: b, peer: p.peer}
+func (p *backupProgram) prepare(b *bench, dir string) error {
+	p.stored = &repository{b: b, peer: p.peer, dir: dir}
 	err := p.stored.create()
 	if err == nil && p.setup != nil {
 		err = p.stored.run(p.setup)
@@ -74,6 +75,18 @@ func (p *backupProgram) prepare(b *bench) error {
 // empty puts the repository and its caches back as prepare left them.
 func (p *backupProgram) empty() error {
 	return errors.Join(os.RemoveAll(p.stored.home), os.CopyFS(p.stored.home, os.DirFS(p.stored.home+".empty")))
+}
+
+// noteSize notes the size of the repository. Ours includes the index of imports, since restic and
+// kopia keep that knowledge in theirs.
+func (p *backupProgram) noteSize() error {
+	counted := p.stored.path
+	if p.name == "stardust" {
+		counted = p.stored.home
+	}
+	size, err := treeSize(counted)
+	p.sizes = append(p.sizes, size)
+	return err
 }
 
 // runs returns work that runs the program in a directory, and notes its memory.

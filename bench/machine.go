@@ -2,7 +2,9 @@ package main
 
 import (
 	"cmp"
+	"debug/buildinfo"
 	"fmt"
+	"os/exec"
 	"runtime"
 	"strings"
 	"time"
@@ -16,17 +18,34 @@ func (b *bench) conditions(args []string, took time.Duration) string {
 	if cpuid.CPU.AnyOf(cpuid.SHA, cpuid.SHA2) {
 		hashing = "with"
 	}
-	disk := "a file system that df does not name"
-	if fields := strings.Fields(b.output("df", "--output=fstype", b.top)); len(fields) == 2 {
-		disk = fields[1]
-	}
 	return fmt.Sprintf("```console\n$ %s\n```\n\n", strings.Join(append([]string{"go run ./bench"}, args...), " ")) +
 		fmt.Sprintf("- Machine: %s, %d cores, %s SHA instructions; %s on %s; %s; %s.\n",
 			cmp.Or(cpuid.CPU.BrandName, "an unnamed processor"), runtime.NumCPU(), hashing,
-			cmp.Or(b.output("uname", "-sr"), runtime.GOOS), runtime.GOARCH, disk, runtime.Version()) +
-		fmt.Sprintf("- Peers: %s; %s.\n", b.version("restic", "version"), b.version("borg", "--version")) +
+			cmp.Or(b.output("uname", "-sr"), runtime.GOOS), runtime.GOARCH, b.fileSystem(b.top), runtime.Version()) +
+		fmt.Sprintf("- Peers: %s; %s; %s.\n", b.version("restic", "version"), b.version("borg", "--version"), b.kopiaVersion()) +
 		fmt.Sprintf("- Sizes: payloads of %s, %d objects, clones and backups of %d files; rounds: %d. The run took %v.\n",
 			bytesText(b.size), b.objects, b.files, b.rounds, took.Round(time.Second))
+}
+
+// fileSystem returns the type of the file system that has a directory.
+func (b *bench) fileSystem(dir string) string {
+	if fields := strings.Fields(b.output("df", "--output=fstype", dir)); len(fields) == 2 {
+		return fields[1]
+	}
+	return "a file system that df does not name"
+}
+
+// kopiaVersion asks the program's build, since only kopia's own releases print their version.
+func (b *bench) kopiaVersion() string {
+	path, err := exec.LookPath("kopia")
+	if err != nil {
+		return "no kopia"
+	}
+	build, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return "kopia"
+	}
+	return "kopia " + strings.TrimPrefix(build.Main.Version, "v")
 }
 
 // version returns a program's name and version.

@@ -6,7 +6,7 @@
 //	go run ./bench -only mirror               those with the word in their name
 //	go run ./bench -page docs/benchmarks.md   also write the table into the page
 //
-// Run it in the root of the source tree, after "make deps", which installs the peers.
+// Run it in the root of the source tree, after "make bench-deps", which installs the peers.
 // docs/benchmarks.md describes the method.
 package main
 
@@ -53,7 +53,9 @@ type bench struct {
 	objects int
 	files   int    // of a clone or a backup
 	tree    string // the source tree; empty means Go's
+	targets string // a directory in memory, for what the case backup writes
 	rows    []row
+	summary string // Markdown that comes before the rows
 
 	soakTime time.Duration
 	nights   int
@@ -68,8 +70,9 @@ func run() error {
 	flag.IntVar(&b.objects, "objects", 100_000, "objects, files or commits in the cases of many")
 	flag.IntVar(&b.files, "files", 20_000, "files of bucket-clone, and small files of backup")
 	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
+	flag.StringVar(&b.targets, "targets", "/dev/shm", "a directory in memory for the repositories and restores of backup")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
-	page := flag.String("page", "", "write the results into this Markdown file, between its markers")
+	page := flag.String("page", "", "write the results into this Markdown file, between the markers that name -only")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
@@ -97,10 +100,14 @@ func run() error {
 	if b.size, err = parseSize(*size); err != nil {
 		return err
 	}
+	into := section{page: *page, only: *only}
 	if *page != "" {
-		if _, _, err := splitPage(*page); err != nil {
+		if chosen, err = into.casesOf(chosen); err != nil {
 			return err
 		}
+	}
+	if err := preferOwnPeers(); err != nil {
+		return err
 	}
 	if *dir, err = filepath.Abs(cmp.Or(*dir, os.TempDir())); err != nil { // programs run in other directories
 		return err
@@ -120,12 +127,12 @@ func run() error {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	return b.report(chosen, *timeout, *page)
+	return b.report(chosen, *timeout, into)
 }
 
 // report runs cases and prints the results. Unless it is interrupted, it also writes them
 // to the page, if there is one.
-func (b *bench) report(cases []benchCase, timeout time.Duration, page string) error {
+func (b *bench) report(cases []benchCase, timeout time.Duration, into section) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	limited, cancel := context.WithTimeoutCause(ctx, cmp.Or(timeout, math.MaxInt64), errors.New("the run's -timeout has passed"))
@@ -134,13 +141,13 @@ func (b *bench) report(cases []benchCase, timeout time.Duration, page string) er
 	b.ctx = limited
 	failed := b.runCases(cases)
 	b.ctx = context.WithoutCancel(ctx)
-	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + table(b.rows)
+	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + b.summary + table(b.rows)
 	fmt.Print(results)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if page != "" {
-		if err := writePage(page, results); err != nil {
+	if into.page != "" {
+		if err := into.write(results); err != nil {
 			return err
 		}
 	}
@@ -182,7 +189,7 @@ func (b *bench) add(r row) {
 
 // lacks says in the table that a peer is missing.
 func (b *bench) lacks(peer string) {
-	b.add(row{what: "the rows that need " + peer, absent: "not measured", details: peer + " is not installed: run make deps"})
+	b.add(row{what: "the rows that need " + peer, absent: "not measured", details: peer + " is not installed: run make bench-deps"})
 }
 
 // benchCase is one group of rows.

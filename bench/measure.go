@@ -51,7 +51,10 @@ func timedCommand(cmd *exec.Cmd) (cost, error) {
 }
 
 // median leaves the values in their order, so that they still pair with another series.
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
 
 // rate returns a step's median rate in MB/s.
 func (s series) rate(size int64) float64 { return float64(size) / 1e6 / median(s.wall) }

@@ -48,7 +48,7 @@ func memory(b *bench) error {
 			return err
 		}
 		b.add(row{
-			what: "memory over idle, MiB: " + c.what, ratio: float64(peak-idle) / (1 << 20), bar: 64, atMost: true,
+			what: "the library's memory over idle, MiB: " + c.what, ratio: float64(peak-idle) / (1 << 20), bar: 64, atMost: true,
 			details: fmt.Sprintf("idle %s, peak %s, %.1f s", bytesText(idle), bytesText(peak), time.Since(start).Seconds()),
 		})
 	}

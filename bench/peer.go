@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -61,6 +62,15 @@ func (p peer) terms() string {
 	return "neither encrypted"
 }
 
+// preferOwnPeers makes the programs of tools/install-bench-peers.sh come before those of the system.
+func preferOwnPeers() error {
+	peers, err := filepath.Abs(filepath.Join("bin", "peers"))
+	if err != nil {
+		return err
+	}
+	return os.Setenv("PATH", peers+string(os.PathListSeparator)+os.Getenv("PATH"))
+}
+
 // installed reports whether a peer can take part, and says so in the table when not.
 func (b *bench) installed(p peer) bool {
 	_, err := exec.LookPath(p.name)
@@ -80,10 +90,11 @@ func (b *bench) ourProgram() (string, error) {
 	return path, err
 }
 
-// repository is where a peer stores. It lies in the directory of the case.
+// repository is where a peer stores.
 type repository struct {
 	b                   *bench
 	peer                peer
+	dir                 string // where it lies; empty means the directory of the case
 	program, path, home string
 }
 
@@ -94,7 +105,7 @@ func (r *repository) create() (err error) {
 			return err
 		}
 	}
-	if r.home, err = os.MkdirTemp(r.b.dir, r.peer.name+"-"); err != nil {
+	if r.home, err = os.MkdirTemp(cmp.Or(r.dir, r.b.dir), r.peer.name+"-"); err != nil {
 		return err
 	}
 	r.path = filepath.Join(r.home, "repository")

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -50,31 +51,50 @@ func table(rows []row) string {
 	return text.String()
 }
 
-// The lines of a page between which a run writes its results.
-const (
-	beginMarker = "<!-- results: written by go run ./bench -page -->\n"
-	endMarker   = "<!-- end of results -->\n"
-)
+// section is the part of a page that runs with one value of -only write. It has all of one run and
+// nothing else, so its command and conditions hold for each row.
+type section struct{ page, only string }
 
-// splitPage returns what a page has before and after its results, markers included.
-func splitPage(path string) (before, after string, err error) {
-	page, err := os.ReadFile(path)
+const endMarker = "<!-- end of results -->\n"
+
+// beginMarker returns the line after which the results stand.
+func (s section) beginMarker() string {
+	if s.only == "" {
+		return "<!-- results: written by go run ./bench -page -->\n"
+	}
+	return "<!-- results: written by go run ./bench -only " + s.only + " -page -->\n"
+}
+
+// split returns what the page has before and after the results, markers included.
+func (s section) split() (before, after string, err error) {
+	page, err := os.ReadFile(s.page)
 	if err != nil {
 		return "", "", err
 	}
-	before, rest, _ := strings.Cut(string(page), beginMarker)
+	before, rest, _ := strings.Cut(string(page), s.beginMarker())
 	_, after, found := strings.Cut(rest, endMarker)
 	if !found {
-		return "", "", fmt.Errorf("%s needs the line %q and, after it, %q", path, beginMarker, endMarker)
+		return "", "", fmt.Errorf("%s needs the line %q and, after it, %q", s.page, s.beginMarker(), endMarker)
 	}
-	return before + beginMarker, endMarker + after, nil
+	return before + s.beginMarker(), endMarker + after, nil
 }
 
-// writePage replaces the results in a page.
-func writePage(path, results string) error {
-	before, after, err := splitPage(path)
+// casesOf leaves out the cases that have another section of their own.
+func (s section) casesOf(chosen []benchCase) ([]benchCase, error) {
+	before, after, err := s.split()
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(chosen, func(c benchCase) bool {
+		return c.name != s.only && strings.Contains(before+after, section{only: c.name}.beginMarker())
+	}), nil
+}
+
+// write replaces the results.
+func (s section) write(results string) error {
+	before, after, err := s.split()
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, []byte(before+"\n"+results+"\n"+after), 0o600)
+	return os.WriteFile(s.page, []byte(before+"\n"+results+"\n"+after), 0o600)
 }

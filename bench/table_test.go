@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -33,17 +35,30 @@ func TestARunReplacesOnlyTheResultsOfThePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "page.md")
-	if err := errors.Join(os.WriteFile(path, page, 0o600), writePage(path, "first\n"), writePage(path, "second\n")); err != nil {
-		t.Fatal(err)
+	for _, s := range []section{{path, ""}, {path, "backup"}} {
+		if err := errors.Join(os.WriteFile(path, page, 0o600), s.write("first\n"), s.write("second\n")); err != nil {
+			t.Fatal(err)
+		}
+		results := regexp.MustCompile("(?s)" + s.beginMarker() + ".*?" + endMarker)
+		want := results.ReplaceAllString(string(page), s.beginMarker()+"\nsecond\n\n"+endMarker)
+		if got, err := os.ReadFile(path); err != nil || string(got) != want {
+			t.Errorf("the page is %s, %v", got, err)
+		}
+		if err := os.WriteFile(path, []byte(s.beginMarker()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if s.write("third\n") == nil {
+			t.Error("a page without an end marker was written")
+		}
 	}
-	want := regexp.MustCompile("(?s)"+beginMarker+".*"+endMarker).ReplaceAllString(string(page), beginMarker+"\nsecond\n\n"+endMarker)
-	if got, err := os.ReadFile(path); err != nil || string(got) != want {
-		t.Errorf("the page is %s, %v", got, err)
-	}
-	if err := os.WriteFile(path, []byte(beginMarker), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if writePage(path, "third\n") == nil {
-		t.Error("a page without an end marker was written")
+}
+
+func TestACaseWithItsOwnSectionIsWrittenOnlyThere(t *testing.T) {
+	for only, want := range map[string]string{"": "upload", "backup": "backup"} {
+		chosen := slices.DeleteFunc([]benchCase{{name: "upload"}, {name: "backup"}}, func(c benchCase) bool { return !strings.Contains(c.name, only) })
+		got, err := section{"../docs/benchmarks.md", only}.casesOf(chosen)
+		if err != nil || len(got) != 1 || got[0].name != want {
+			t.Errorf("-only %q runs %v, %v", only, got, err)
+		}
 	}
 }

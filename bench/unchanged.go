@@ -39,7 +39,7 @@ func unchanged(b *bench) error {
 		return err
 	}
 	b.add(row{
-		what: "import of unchanged files, time of find -printf", ratio: median(ratios(took[0].wall, took[1].wall)), bar: 1.5, atMost: true,
+		what: "the library's import of unchanged files, unencrypted and without owners, time of find -printf", ratio: median(ratios(took[0].wall, took[1].wall)), bar: 1.5, atMost: true,
 		details: fmt.Sprintf("%d files; %.2f s and %.2f s", b.objects, median(took[0].wall), median(took[1].wall)),
 	})
 	return nil

@@ -1,0 +1,22 @@
+#!/bin/sh
+# Installs into bin/peers/ the peers that only the benchmarks need: conda-forge's restic, which is
+# newer than Debian's, and kopia, built from its Go module (tools/kopia/go.mod). borg comes with "make deps".
+#
+# It does nothing that is done already. What it cannot install it names, and the table then says so.
+set -eu
+root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
+peers=$root/bin/peers
+restic=0.18.1
+
+mkdir -p "$peers"
+if ! "$peers/restic" version 2>/dev/null | grep -qF "restic $restic "; then
+	made=$(mktemp -d)
+	if micromamba create -y -q -p "$made/env" -c conda-forge "restic=$restic" >/dev/null; then
+		cp -f "$made/env/bin/restic" "$peers/restic"
+	else
+		echo "not installed: restic $restic, which needs micromamba" >&2
+	fi
+	rm -rf "$made"
+fi
+# With Go's own flags, whatever the user's are: a peer must not be slowed by them.
+GOFLAGS=-buildvcs=false go build -C "$root/tools/kopia" -o "$peers/kopia" github.com/kopia/kopia || echo "not installed: kopia" >&2
