@@ -127,6 +127,11 @@ func (c *checker) note(err error) (bool, error) {
 
 // integrity is SQLite's own check, which reads every page.
 func (c *checker) integrity() error {
+	// It looks each payload up in the index of digests, whose order is random.
+	if err := c.view.conn.execAll(bulkCache); err != nil {
+		return err
+	}
+	defer func() { _ = c.view.conn.execAll(usualCache) }() // a larger one does no harm
 	return c.view.conn.query(`PRAGMA integrity_check(100)`, func(s *sqlite3.Stmt) (bool, error) {
 		if text := s.ColumnText(0); text != "ok" {
 			c.problem(corrupt("tables: %s", text))

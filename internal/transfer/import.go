@@ -56,7 +56,7 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Impo
 	im := &importer{
 		collector: collector{options: options.Options}, o: options, to: localTarget{to}, from: from, into: into,
 		files:      make(chan *Item, 4*options.Workers),
-		stored:     make(chan *Item, batchItems),
+		stored:     make(chan *Item, storedAhead),
 		incomplete: make(map[string]bool), left: make(map[string]bool), inodes: make(map[inode]inodeContent),
 	}
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
