@@ -63,6 +63,9 @@ type Moves struct {
 	Gone func(path string) bool
 }
 
+// factsOfFile is how many facts a new file has: its parent, name, digest and attributes.
+const factsOfFile = 4
+
 // Import plans items, each directory before its contents. One that can't be made has
 // its own error, and the others go on. Without moves, which may be nil, every file that
 // has no node is made. Then it plans to remove nodes as RemoveAll does, except the
@@ -76,6 +79,7 @@ func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
 	held := make(map[int64]bool)     // directories that something is in
 	parents := make(map[int64]error) // why nothing can be put into them
 	seen := make(map[slot]bool, len(items))
+	p.facts = slices.Grow(p.facts, factsOfFile*len(items)+len(gone)+factsOfFile)
 	for i := range items {
 		item := &items[i]
 		item.Entity, item.Outcome, item.Blocked, item.From = 0, Unchanged, 0, ""

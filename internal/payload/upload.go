@@ -197,6 +197,7 @@ func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 		return nil, err
 	}
 	d := u.draft
+	d.known = nil // no chunk is added any more, and an import holds thousands of drafts
 	u.draft = nil
 	u.end(errFinished())
 	return d, nil

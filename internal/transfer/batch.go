@@ -13,10 +13,10 @@ import (
 // batchItems, by one for every batchPart entities, up to what memory allows.
 const (
 	batchItems     = 1024
-	batchPart      = 8
+	batchPart      = 12
 	mostBatchItems = 16 * batchItems
 	// storedAhead is how many items wait while a commit is written, so that the workers go on meanwhile.
-	storedAhead = mostBatchItems / 4
+	storedAhead = mostBatchItems / 8
 	// batchBytes bounds the content that becomes durable with a commit.
 	batchBytes = 256 << 20
 	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.

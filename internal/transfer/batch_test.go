@@ -8,7 +8,7 @@ func TestCommitsGrowWithTheDatabaseWithinBounds(t *testing.T) {
 		attributes, want int
 	}{
 		{0, 100, 1024},
-		{80_000, 100, 10_000},
+		{120_000, 100, 10_000},
 		{10_000_000, 100, mostBatchItems},
 		{10_000_000, 2048, 2048},
 		{10_000_000, 64 << 10, 1024},
