@@ -45,7 +45,7 @@ type ExportOptions struct {
 	// DeleteExcluded also removes paths that match Exclude. It implies Delete.
 	DeleteExcluded bool
 	// KeyFiles are the paths of local files that are neither removed nor overwritten,
-	// such as the one with the passphrase.
+	// such as the one with the passphrase. A directory among them is not removed.
 	KeyFiles []string
 	// DryRun changes nothing and reports what the export would do.
 	DryRun bool

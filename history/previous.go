@@ -14,21 +14,48 @@ import (
 // a directory it is the last one before the run that last changed something in it, and not in the
 // middle of another run.
 //
+// It also returns the path to read at that revision. That is another one if the file has not changed
+// since it was moved.
+//
 // It returns StatusNotFound if the history has no such revision, and the errors of reading a tree.
 // It is safe for concurrent use.
-func Previous(ctx context.Context, db *stardust.DB, path string) (int64, error) {
+func Previous(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
 	now, err := db.Tree().WithContext(ctx).Resolve(path)
-	var revision int64
+	then = path
 	switch {
 	case err == nil && now.Kind == stardust.KindDirectory:
 		revision, err = beforeLastRun(ctx, db, path)
 	case err == nil || errors.Is(err, stardust.StatusNotFound):
 		revision, err = lastOtherVersion(ctx, db, path, &now)
 	}
+	if err == nil && revision == 0 && now.Kind == stardust.KindFile {
+		revision, then, err = beforeMove(ctx, db, path, &now)
+	}
 	if err == nil && revision == 0 {
 		err = &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("the history has no earlier version of %q", "/"+trimmed(path))}
 	}
-	return revision, err
+	return revision, then, err
+}
+
+// beforeMove is lastOtherVersion among the versions that a file had under its earlier paths.
+func beforeMove(ctx context.Context, db *stardust.DB, path string, now *stardust.Record) (revision int64, then string, err error) {
+	versions, err := Versions(ctx, db, path, Scope{})
+	if err != nil {
+		return 0, "", err
+	}
+	for _, v := range slices.Backward(versions) {
+		if v.Kind != stardust.KindFile || v.Digest == now.Digest {
+			continue
+		}
+		first, err := db.KeptFrom(v.Since)
+		if err != nil {
+			return 0, "", err
+		}
+		if v.Until == 0 || first.Revision() < v.Until {
+			return first.Revision(), trimmed(v.Path), nil
+		}
+	}
+	return 0, "", nil
 }
 
 func trimmed(path string) string {

@@ -30,7 +30,7 @@ func TestPreviousIsTheStateBeforeTheLatestChange(t *testing.T) {
 	}
 	want := func(path string, revision int64) {
 		t.Helper()
-		got, err := history.Previous(t.Context(), db, path)
+		got, _, err := history.Previous(t.Context(), db, path)
 		if got != revision || errors.Is(err, stardust.StatusNotFound) != (revision == 0) {
 			t.Errorf("%s: revision %d, %v; want %d", path, got, err, revision)
 		}

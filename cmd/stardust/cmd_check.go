@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -79,6 +80,9 @@ the latest content.`,
 
 func (c *checking) bucket(ctx context.Context, e *env, at open.Place, other string) error {
 	f := fsck{read: c.read, json: c.json}
+	if info, err := os.Stat(other); err == nil && info.IsDir() {
+		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
+	}
 	if c.repair {
 		f.repair = cmp.Or(other, open.CachedFile(at.Text))
 		f.nothingToMend = f.repair == ""

@@ -2,13 +2,16 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/localname"
@@ -30,8 +33,9 @@ into the local directory DIR, which is created if missing.
 Identical files are left alone. Files that differ are reported, or overwritten with
 --replace. Each file is written atomically, and no name or link can cause a write
 outside DIR. --delete makes DIR match PATH exactly, but keeps extra files if
-something could not be exported, and always the database, its key files and what is
-on other file systems. Excluded files are not written, and are removed only with
+something could not be exported or the backup is unfinished. It always keeps the
+database, its key files and what is on other file systems.
+Excluded files are not written, and are removed only with
 --delete-excluded. --dry-run prints what would change.
 
 Permissions, times and holes are restored; what exists already gets them with
@@ -61,12 +65,24 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				keep.Owner = keep.Owner || options.NumericOwners
 				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
-				if (options.Delete || options.DeleteExcluded) && !allowEmpty {
+				deletes := options.Delete || options.DeleteExcluded
+				if err := spareOwn(cmd.Context(), e, s, args[0], args[len(args)-1], &options); err != nil {
+					return err
+				}
+				if deletes && !allowEmpty {
 					if err := checkFilled(s, args[0], path, args[len(args)-1], &options); err != nil {
 						return err
 					}
 				}
-				return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
+				if !deletes || at.unfinished == 0 {
+					return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
+				}
+				// What the run had not reached yet may have no other copy than the local one.
+				options.Replace, options.Delete, options.DeleteExcluded = true, false, false
+				if err := flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options); err != nil {
+					return err
+				}
+				return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes what it lacks all the same", at.unfinished)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
@@ -84,6 +100,19 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 	cmd.Flags().BoolVar(&options.NumericOwners, "numeric-ids", false, "restore owners by number and not by name, as on a rescue system")
 	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
+}
+
+// spareOwn keeps an export from changing the local buckets of its database.
+func spareOwn(ctx context.Context, e *env, s *open.Session, file, to string, options *stardust.ExportOptions) error {
+	origin, _ := bucketdb.Origin(ctx, s.DB) // damage is the export's to find
+	pushed, _ := bucketdb.Pushes(s.DB)
+	dirs := ownDirs(e, file, append(pushed, origin)...)
+	if (options.Delete || options.DeleteExcluded) && slices.Contains(dirs, resolved(to)) {
+		return ui.Usagef("%s holds the database itself, which --delete would remove", ui.Quote(to))
+	}
+	options.Exclude = append(options.Exclude, patternsFor(to, dirs)...)
+	options.KeyFiles = append(options.KeyFiles, dirs...) // which holds against --delete-excluded
+	return nil
 }
 
 // checkFilled refuses to mirror a directory without files into a local one with some, which

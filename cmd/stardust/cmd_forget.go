@@ -208,6 +208,21 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 	return &stardust.PurgeReport{ForgetReport: *report}, nil
 }
 
+// checkOthers refuses "--in /" in a bucket whose machines have directories of their own. That is what a
+// host name looks like that came out empty.
+func (f *forget) checkOthers(ctx context.Context, db *stardust.DB) error {
+	if !f.inBucket || f.In != "/" {
+		return nil
+	}
+	all, err := db.Series(ctx, nil)
+	for _, series := range all {
+		if series.Host != all[0].Host && series.Destination != all[0].Destination {
+			return ui.Usagef("--in / would thin the backups of every host; name one directory, such as %s, or leave --in out", ui.Quote(series.Destination))
+		}
+	}
+	return err
+}
+
 // clearPolicy removes one policy. The others may be other machines', and stay.
 func (f *forget) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error {
 	stored, unreadable := db.Retentions()
@@ -228,6 +243,9 @@ func (f *forget) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error
 func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if f.clear {
 		return f.clearPolicy(ctx, e, s.DB)
+	}
+	if err := f.checkOthers(ctx, s.DB); err != nil {
+		return err
 	}
 	options, err := f.options(s.DB)
 	if err != nil {

@@ -144,22 +144,29 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 	if err := list.checkAny(); err != nil {
 		return err
 	}
-	if err := im.patterns.apply(&e.Terminal, list, ownCache(e, file)); err != nil {
+	if err := im.patterns.apply(&e.Terminal, list, ownDirs(e, file)); err != nil {
 		return err
+	}
+	checkOthers := func(s *open.Session) error {
+		if !e.UsesBucket(file) {
+			return nil
+		}
+		return im.checkOthers(ctx, s, list)
 	}
 	var report *stardust.TransferReport
 	var err error
 	if im.dryRun {
 		err = e.ReadOrNothing(ctx, file, func(s *open.Session) (err error) {
+			if err := checkOthers(s); err != nil {
+				return err
+			}
 			report, err = im.plan(ctx, e, s, list)
 			return err
 		})
 	} else {
 		err = e.Write(ctx, file, true, func(s *open.Session) (err error) {
-			if e.UsesBucket(file) {
-				if err := im.checkOthers(ctx, s, list); err != nil {
-					return err
-				}
+			if err := checkOthers(s); err != nil {
+				return err
 			}
 			report, err = im.store(ctx, e, s, list)
 			return err
@@ -173,16 +180,6 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 		return ui.Partial(err)
 	}
 	return err
-}
-
-// ownCache returns the directory of replicas if an import works on one of them, which changes with
-// every import and is never stored. Otherwise it returns nothing.
-func ownCache(e *env, file string) string {
-	dir, err := open.ReplicasDir()
-	if err != nil || !e.UsesBucket(file) {
-		return ""
-	}
-	return resolved(dir)
 }
 
 // indexDir is where imports remember what they saw, or empty if there is no

@@ -64,8 +64,7 @@ files that were deleted just before it.`,
 				to = args[1]
 			}
 			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
-				path := cleanPath(args[1])
-				revision, err := restoredRevision(ctx, s, path, &at, previous)
+				revision, path, err := restoredState(ctx, s, cleanPath(args[1]), &at, previous)
 				if err != nil {
 					return err
 				}
@@ -96,12 +95,13 @@ func restoreDeleted(ctx context.Context, s *open.Session, e *env, path string) e
 	return nil
 }
 
-// restoredRevision returns the revision that the flags name for a path.
-func restoredRevision(ctx context.Context, s *open.Session, path string, at *revision, previous bool) (int64, error) {
+// restoredState returns the revision that the flags name for a path, and the path to read there.
+func restoredState(ctx context.Context, s *open.Session, path string, at *revision, previous bool) (revision int64, then string, err error) {
 	if previous {
 		return history.Previous(ctx, s.DB, path)
 	}
-	return history.Resolve(s.DB, cmp.Or(at.text, history.Latest), time.Now())
+	revision, err = history.Resolve(s.DB, cmp.Or(at.text, history.Latest), time.Now())
+	return revision, path, err
 }
 
 func runRestore(ctx context.Context, s *open.Session, e *env, path string, revision int64, to string) error {

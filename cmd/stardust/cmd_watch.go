@@ -119,7 +119,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return err
 	}
 	w.list = oneSource(w.from, w.into)
-	if err := w.patterns.apply(&e.Terminal, w.list, ownCache(e, w.file)); err != nil {
+	if err := w.patterns.apply(&e.Terminal, w.list, ownDirs(e, w.file)); err != nil {
 		return err
 	}
 	dismissing, dismiss := context.WithCancel(ctx)

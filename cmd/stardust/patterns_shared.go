@@ -12,9 +12,9 @@ import (
 	"github.com/stardustdb/stardust/internal/localname"
 )
 
-// apply gives each source of an import its patterns. The local directory never, unless it is empty,
-// is left out whatever they say.
-func (p *patterns) apply(t *ui.Terminal, list *sourceList, never string) error {
+// apply gives each source of an import its patterns. The local directories in never
+// are left out whatever they say.
+func (p *patterns) apply(t *ui.Terminal, list *sourceList, never []string) error {
 	if list.shared {
 		return p.applyShared(t, list, never)
 	}
@@ -26,20 +26,8 @@ func (p *patterns) apply(t *ui.Terminal, list *sourceList, never string) error {
 	if err != nil {
 		return err
 	}
-	source.exclude, err = newRules(append(lines, source.patternFor(never)...))
+	source.exclude, err = newRules(append(lines, patternsFor(source.local, never)...))
 	return err
-}
-
-// patternFor returns the pattern for a local directory without links in its path, if the source has it.
-func (s *importSource) patternFor(dir string) []string {
-	if dir == "" {
-		return nil
-	}
-	below, err := filepath.Rel(resolved(s.local), dir)
-	if err != nil || below == "." || !filepath.IsLocal(below) {
-		return nil
-	}
-	return []string{"/" + ignore.Literal(filepath.ToSlash(below))}
 }
 
 func newRules(lines []string) (*ignore.Rules, error) {
@@ -62,8 +50,8 @@ type sharedPattern struct {
 
 // applyShared is apply for sources that share a tree. A full path means that path alone; every
 // other pattern holds in each source.
-func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never string) error {
-	if err := p.checkTyped(); err != nil || len(p.list) == 0 && never == "" {
+func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never []string) error {
+	if err := p.checkTyped(); err != nil || len(p.list) == 0 && len(never) == 0 {
 		return err
 	}
 	top := newTop()
@@ -74,7 +62,7 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never string) e
 	known := make(map[string]*ignore.Rules) // most sources have the same
 	for _, source := range list.sources {
 		top.Dir, top.Path = source.local, localname.Unescape(source.place)
-		lines := append(source.match(t, &top, all), source.patternFor(never)...)
+		lines := append(source.match(t, &top, all), patternsFor(source.local, never)...)
 		key := strings.Join(lines, "\x00")
 		if known[key] == nil {
 			rules, err := newRules(lines)

@@ -44,6 +44,9 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		aside = filepath.Join(filepath.Dir(file), filepath.Base(aside))
 	}
 	e.Printf("%s is repaired; the damaged one is %s.\n", e.Name(file), e.Name(aside))
+	if lost != nil && other != "" {
+		e.Warn("only content is taken from %s, and no names or history; if it is a recent backup or bucket, restore from that instead", ui.Printable(open.Redacted(other)))
+	}
 	return lost
 }
 

@@ -32,6 +32,8 @@ type revision struct {
 	// copies, it copies all that is beneath them.
 	paths  []string
 	copies bool
+	// unfinished is the revision, once it was found to lie in the middle of a run into those paths.
+	unfinished int64
 }
 
 func (r *revision) Set(text string) error {
@@ -191,6 +193,9 @@ func (r *revision) warnUnfinished(db *stardust.DB, number int64, t *ui.Terminal)
 	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {
 		return !slices.ContainsFunc(r.paths, func(path string) bool { return overlap(cleanPath(path), cleanPath(run.Destination)) })
 	})
+	if len(runs) > 0 {
+		r.unfinished = number
+	}
 	say := t.Notice
 	if r.copies {
 		say = t.Warn

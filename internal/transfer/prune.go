@@ -211,8 +211,12 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		return nil, nil
 	}
 	if p.spared.has(info) {
+		why := errSpared
+		if info.IsDir() {
+			why = errSparedDirectory
+		}
 		s.stays = true
-		p.skip(join(p.base, s.path), errSpared)
+		p.skip(join(p.base, s.path), why)
 		return nil, nil
 	}
 	s.directory = info.IsDir()

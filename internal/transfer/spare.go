@@ -12,6 +12,7 @@ import (
 var (
 	errOtherFileSystem = errors.New("is on another file system; nothing in it is removed")
 	errSpared          = errors.New("is a key file in use; not removed or overwritten")
+	errSparedDirectory = errors.New("is in use by the database; not removed")
 	errLinkToDirectory = errors.New("a symbolic link to a directory is in the way; remove it, or use the delete option")
 )
 

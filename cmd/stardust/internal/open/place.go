@@ -62,6 +62,23 @@ func (p Place) Absolute() (string, error) {
 	return last.String(), err
 }
 
+// LocalDir returns the directory of a store on this machine, and nothing for any other place.
+func LocalDir(text string) string {
+	p, err := FindPlace(text)
+	if text == "" || err != nil || p.File != "" {
+		return ""
+	}
+	absolute, err := p.Absolute()
+	if err != nil || isPlainPath(absolute) {
+		return absolute
+	}
+	u, err := url.Parse(absolute)
+	if err != nil || u.Scheme != "file" {
+		return ""
+	}
+	return filepath.FromSlash(u.Path)
+}
+
 // CheckOther refuses a place that is the database itself.
 func (p Place) CheckOther(file string) error {
 	one, err := os.Stat(file)
