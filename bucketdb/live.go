@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -169,6 +170,21 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 
 // Sync fetches other writers' commits so far, making them visible to reads.
 func (db *DB) Sync(ctx context.Context) error { return db.live.file.Follow(ctx) }
+
+// Audit looks for lost objects as a [Push] does, which takes listing the packs and the log. It returns
+// ErrDamaged if one that a clone needs is missing. A job calls it after its writes: they do not send
+// content again that the bucket should have, and so succeed even if that is lost.
+func (db *DB) Audit(ctx context.Context) error {
+	l := db.live
+	limited := silence.WithLimit(ctx, l.options.Timeout)
+	defer limited.Stop()
+	head := l.shared.Load()
+	seen, err := audit(limited, l.file, l.bucket, head)
+	if err == nil {
+		setBookmark(l.file, l.bucket, head, seen)
+	}
+	return advise(err, pullRights)
+}
 
 // Close closes the database like [stardust.DB.Close]. Every write that returned is in
 // the bucket. If a bundle is due after these writes, Close first writes it, for

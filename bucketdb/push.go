@@ -148,17 +148,8 @@ func (p *pusher) audit(ctx context.Context) error {
 	if !p.audits {
 		return nil
 	}
-	b, head, again := p.log.Bucket, p.log.Last, false
-	err := b.BesideGC(func() (err error) {
-		if again {
-			head, err = b.Head(ctx)
-		}
-		if err == nil {
-			p.seen, err = check.Audit(ctx, b, head, lineage.BookmarkOf(p.db, placeOf(b)))
-		}
-		again = true
-		return err
-	})
+	var err error
+	p.seen, err = audit(ctx, p.db, p.log.Bucket, p.log.Last)
 	p.audits = false
 	if errors.Is(err, ErrDamaged) {
 		p.damaged, p.seen = err, check.Inventory{}
@@ -168,4 +159,20 @@ func (p *pusher) audit(ctx context.Context) error {
 		p.wrote = p.seen.AddBatch
 	}
 	return err
+}
+
+// audit is [check.Audit] from a file's bookmark. It starts again from the latest batch if a GC interferes.
+func audit(ctx context.Context, db database, b *bucket.Bucket, head *batchlog.Batch) (seen check.Inventory, err error) {
+	again := false
+	err = b.BesideGC(func() (err error) {
+		if again {
+			head, err = b.Head(ctx)
+		}
+		if err == nil {
+			seen, err = check.Audit(ctx, b, head, lineage.BookmarkOf(db, placeOf(b)))
+		}
+		again = true
+		return err
+	})
+	return seen, err
 }

@@ -25,9 +25,9 @@ pushed to. Every chunk and every file's content is verified.
 
 An interrupted pull keeps its progress, and the next one resumes. If the histories
 have diverged, nothing is changed and the error says where they diverged. With
---replay, FILE gets FROM's commits and then its own again, with new revisions. No
-change of FROM is undone, and nothing comes back that either has purged. A file that
-both changed is kept twice, FILE's version as NAME.conflict-XXXXXXXX. The old database
+--replay, FILE gets FROM's commits and then its own again, with new revisions. A
+file that both changed is kept twice, FILE's version as NAME.conflict-XXXXXXXX. Only a
+purge undoes a change of FROM, and a file that both had stays purged. The old database
 stays as FILE.diverged.
 
 --keep changes how much content FILE holds from now on; see stardust clone.`,

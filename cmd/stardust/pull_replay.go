@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
@@ -79,10 +80,12 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		switch {
 		case c.Reason == replay.ReasonPurged:
 			e.Printf("conflict: %s: left out, since the other side has purged it, or removed it for good\n", name)
+		case c.Reason == replay.ReasonErased:
+			e.Printf("conflict: %s: the other side put it where this file has purged, so a push erases it there too; export it from there first to keep it\n", name)
 		case c.Reason == replay.ReasonExpired:
 			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
 		case c.Reason == replay.ReasonPolicy:
-			e.Println("conflict: both sides changed the retention policy; the other side's holds")
+			e.Println("conflict: both sides changed the retention policy; the other side's holds, for every path; save yours again if you need it")
 		case c.KeptAs == "":
 			e.Printf("conflict: %s: this file's change was left out\n", name)
 		default:
@@ -92,9 +95,19 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 	for _, path := range out.Purged {
 		e.Printf("purged again: %s\n", e.Name(path))
 	}
-	if r.Replayed != nil {
-		e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, which you may delete.\n",
-			ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original))
+	if r.Replayed == nil {
+		return nil
 	}
+	advice := "which you may delete"
+	if slices.ContainsFunc(out.Conflicts, isLeftOut) {
+		advice = "which alone has what was left out; delete it once you have what you need"
+	}
+	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",
+		ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original), advice)
 	return nil
+}
+
+// isLeftOut reports whether the file's side of a conflict is in the old file only.
+func isLeftOut(c replay.Conflict) bool {
+	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonExpired
 }

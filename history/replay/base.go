@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/stardustdb/stardust"
 )
@@ -44,12 +45,46 @@ func isForgotten(err error) bool {
 	return ok && e.Code == stardust.CodeForgotten
 }
 
-// targetMoved reports whether the target has given a node another place since the base.
-func (r *replayer) targetMoved(entity int64) (bool, error) {
-	if _, setAside := r.nodes[entity]; setAside || entity > r.common {
+// theirChange is what the target did to one of its nodes between the base and the replay.
+type theirChange struct {
+	made, moved, rewritten bool
+	// was and now are the node in the base and before the replay. Either may be nil.
+	was, now *stardust.Record
+}
+
+// targetChange returns what the target has done to a node, given by its entity there. That is nothing
+// for a node that the replay made.
+//
+// A step cannot tell this from its own three states: if both sides made the same change, the target's
+// node equals the source's, and the source's next change would undo the target's.
+func (r *replayer) targetChange(entity int64) (c theirChange, err error) {
+	if c.now, err = orNil(r.theirs.Get(entity)); c.now == nil {
+		return c, err
+	}
+	if entity <= r.common {
+		if c.was, err = orNil(r.base.Get(entity)); err != nil {
+			return c, err
+		}
+	}
+	c.made = c.was == nil
+	c.moved = !c.made && (c.was.Parent != c.now.Parent || c.was.Name != c.now.Name)
+	c.rewritten = !c.made && c.was.Digest != c.now.Digest
+	return c, nil
+}
+
+// targetTouched reports whether the target has made a node, or changed more of it than a time of modification.
+func (r *replayer) targetTouched(entity int64) (bool, error) {
+	c, err := r.targetChange(entity)
+	if err != nil || c.now == nil {
+		return false, err
+	}
+	if c.made || c.moved || c.rewritten {
+		return true, nil
+	}
+	if c.was.Revision == c.now.Revision {
 		return false, nil
 	}
-	was, errBase := orNil(r.base.Get(entity))
-	now, errTheirs := orNil(r.theirs.Get(entity))
-	return was != nil && now != nil && (was.Parent != now.Parent || was.Name != now.Name), cmp.Or(errBase, errTheirs)
+	was, errBase := attributesOf(r.base, c.was)
+	now, errTheirs := attributesOf(r.theirs, c.now)
+	return !maps.EqualFunc(withoutTime(was), withoutTime(now), sameValue), cmp.Or(errBase, errTheirs)
 }

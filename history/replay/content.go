@@ -183,6 +183,17 @@ func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
 // change that of a directory whenever they add to it, so it is never a conflict.
 const memberTime = "mtime"
 
+// withoutTime removes the time of modification from a node's attributes, and returns them.
+func withoutTime(all members) members {
+	file := membersOf(all[attributeFile])
+	delete(file, memberTime)
+	delete(all, attributeFile)
+	if len(file) > 0 {
+		all[attributeFile], _ = json.Marshal(file) // of valid JSON
+	}
+	return all
+}
+
 // merged returns now with the changes that led from before to after. A member that now has changed
 // in another way stays as it is, and clash says that there was one.
 func merged(before, after, now members) (result members, clash bool) {

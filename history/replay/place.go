@@ -27,7 +27,10 @@ func (c *change) rewritten() bool {
 
 // contested reports whether both sides gave a file new content, and not the same.
 func (c *change) contested() bool {
-	return c.rewritten() && c.now.Digest != c.after.Digest && (c.before == nil || c.now.Digest != c.before.Digest)
+	if !c.rewritten() || c.now.Digest == c.after.Digest {
+		return false
+	}
+	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
 }
 
 // move places the nodes that the target has.
@@ -162,8 +165,9 @@ func (s *step) relocate(c *change) error {
 		c.conflict = true // it stays where it is
 		return nil
 	}
-	if c.dropped, err = s.targetMoved(c.entity); err != nil || c.dropped {
-		return err
+	if c.theirs.made || c.theirs.moved {
+		c.dropped = true
+		return nil
 	}
 	if c.conflict = occupant != nil; c.conflict {
 		to.Name = asideName(to.Name, stardust.MaxNameLength)

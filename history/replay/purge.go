@@ -81,6 +81,67 @@ func (r *replayer) isPurgedName(node *stardust.Record) (bool, error) {
 	return r.purgedInTarget(former.Entity)
 }
 
+// version is a name and content that a node has had. The digest of a directory is zero.
+type version struct {
+	name   string
+	digest stardust.Digest
+}
+
+// isRestored reports whether a file in a tree of the source was made from an earlier version of one that
+// the target has purged. Restoring a removed file makes a new node, so only its path and content tell.
+func (r *replayer) isRestored(ctx context.Context, tree stardust.Tree, file *stardust.Record) (bool, error) {
+	if !r.targetPurged || file.Kind != stardust.KindFile || r.restored[file.Entity] {
+		return r.restored[file.Entity], nil
+	}
+	if err := r.findPurgedVersions(ctx); err != nil {
+		return false, err
+	}
+	for node := *file; ; {
+		parents := r.purgedVersions[version{node.Name, node.Digest}]
+		if slices.Contains(parents, node.Parent) {
+			r.restored[file.Entity] = true
+			return true, nil
+		}
+		if len(parents) == 0 || node.Parent <= r.common {
+			return false, nil
+		}
+		var err error
+		if node, err = tree.Get(node.Parent); err != nil { // it may have been restored with its directory
+			return false, err
+		}
+	}
+}
+
+// findPurgedVersions fills purgedVersions, once, with the directories that each version was in.
+func (r *replayer) findPurgedVersions(ctx context.Context) error {
+	if r.purgedVersions != nil {
+		return nil
+	}
+	entities, err := r.commonEntities(ctx, r.from)
+	if err != nil {
+		return err
+	}
+	r.purgedVersions = make(map[version][]int64)
+	for entity := range entities {
+		purged, err := r.purgedInTarget(entity)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if !purged {
+			continue
+		}
+		versions, err := r.from.Tree().History(entity)
+		if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+			return err
+		}
+		for _, v := range versions {
+			key := version{v.Name, v.Digest}
+			r.purgedVersions[key] = append(r.purgedVersions[key], v.Parent)
+		}
+	}
+	return nil
+}
+
 // dropPurgedNames takes the names out of a run's description if it wrote to a purged path.
 func (r *replayer) dropPurgedNames(run *stardust.RunOptions) error {
 	for _, destination := range run.Destinations {
@@ -103,16 +164,9 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	if !r.sourcePurged {
 		return nil
 	}
-	entities := make(map[int64]bool)
-	for t, err := range r.to.Transactions(0) {
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		for _, f := range t.Facts {
-			if 0 < f.Entity && f.Entity <= r.common {
-				entities[f.Entity] = true
-			}
-		}
+	entities, err := r.commonEntities(ctx, r.to)
+	if err != nil {
+		return err
 	}
 	paths := make(map[string]bool)
 	for entity := range entities {
@@ -125,6 +179,9 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 		if !paths[path.Dir(name)] { // or else the pattern of its directory matches it
 			r.report.Purged = append(r.report.Purged, name)
 			patterns = append(patterns, literal(name))
+			if err := r.tellErased(name); err != nil {
+				return err
+			}
 		}
 	}
 	if len(patterns) == 0 {
@@ -132,6 +189,56 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	}
 	if _, err := r.to.Purge(ctx, patterns, nil); err != nil {
 		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
+	}
+	return nil
+}
+
+// commonEntities returns the nodes that one side has had since before the two diverged.
+func (r *replayer) commonEntities(ctx context.Context, db *stardust.DB) (map[int64]bool, error) {
+	entities := make(map[int64]bool)
+	for t, err := range db.Transactions(0) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		for _, f := range t.Facts {
+			if 0 < f.Entity && f.Entity <= r.common {
+				entities[f.Entity] = true
+			}
+		}
+	}
+	return entities, nil
+}
+
+// tellErased reports what the purge of a path will take that the source has not purged.
+func (r *replayer) tellErased(name string) error {
+	node, err := r.theirs.Resolve(name)
+	if err != nil {
+		return nil //nolint:nilerr // the target has nothing there now
+	}
+	return r.tellErasedFrom(name, &node)
+}
+
+func (r *replayer) tellErasedFrom(name string, node *stardust.Record) (err error) {
+	purged := false
+	if node.Entity <= r.common {
+		if purged, err = isUnknown(r.from, node.Entity); err != nil {
+			return err
+		}
+	}
+	if !purged {
+		r.addConflict(Conflict{Name: name, Reason: ReasonErased})
+		return nil
+	}
+	if node.Kind == stardust.KindFile {
+		return nil
+	}
+	for child, err := range r.theirs.Children(node.Entity) {
+		if err == nil {
+			err = r.tellErasedFrom(path.Join(name, child.Name), &child)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -39,6 +39,9 @@ const (
 	// ReasonPurged: the target has purged it, its path or its directory. A purge does not say what
 	// it took, so after one, this is also the reason for what the target removed and let expire.
 	ReasonPurged = "purged"
+	// ReasonErased: the target made or moved a node at a path that the source has purged, or beneath
+	// it. The repeated purge erased that node, although the source never saw it there. The name is the target's.
+	ReasonErased = "erased"
 	// ReasonExpired: the source is a partial file that lacks its content, and the bucket has forgotten that.
 	ReasonExpired = "expired"
 	// ReasonPolicy: both changed the stored retention policies. The name is that of the root.
@@ -49,10 +52,10 @@ const (
 // messages, runs, tags and the retention policy. A run keeps its time; other commits get the present
 // one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
 //
-// Nothing that the target has changed is undone. Nodes are followed through moves on either side. A
+// Only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
 // file whose content the target has changed too, or a node whose name is taken, is kept beside it as
 // NAME.conflict-XXXXXXXX, or in the root if its directory is gone. Where both moved a node or changed
-// an attribute, or the source removed what the target moved, the source's change is left out. Only a
+// an attribute, or the source removed what the target changed, the source's change is left out. Only a
 // time of modification is always the source's. Each of these is a [Conflict].
 //
 // The common revision is the base from which changes are told. One of the two must be able to read
@@ -65,6 +68,7 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 	r := &replayer{
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
+		told: make(map[Conflict]bool), restored: make(map[int64]bool),
 	}
 	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.policy, r.all} {
 		if err := step(ctx); err != nil {
@@ -90,6 +94,21 @@ type replayer struct {
 	nodes, revisions map[int64]int64
 	// theirTags has the tags that the target has changed, with the name that the source's then gets.
 	theirTags map[string]string
+	// told has the conflicts of nodes that are in the report.
+	told map[Conflict]bool
+
+	// purgedVersions has the source's versions of what the target has purged. It is nil until it is needed.
+	purgedVersions map[version][]int64
+	// restored has the source's files that were made from those.
+	restored map[int64]bool
+}
+
+// addConflict reports a conflict once, however many commits meet it.
+func (r *replayer) addConflict(c Conflict) {
+	if !r.told[c] {
+		r.told[c] = true
+		r.report.Conflicts = append(r.report.Conflicts, c)
+	}
 }
 
 // all replays each commit that stands alone, and each sequence of commits of one run.

@@ -17,6 +17,7 @@ type change struct {
 	entity        int64
 	before, after *stardust.Record // in the source
 	now           *stardust.Record // in the target
+	theirs        theirChange      // what the target itself did to that
 
 	placed   bool // its name and directory are settled, or being settled
 	made     bool // it was created with its content and attributes
@@ -121,18 +122,22 @@ func (s *step) add(entity int64) (err error) {
 	}
 	if c.now, err = s.counterpart(entity); c.now != nil {
 		s.byTarget[c.now.Entity] = c
+		c.theirs, err = s.targetChange(c.now.Entity)
 	}
 	s.changes, s.bySource[entity] = append(s.changes, c), c
 	return err
 }
 
 // skipPurged leaves out the changes that would bring back what the target has purged.
-func (s *step) skipPurged(context.Context) error {
+func (s *step) skipPurged(ctx context.Context) error {
 	for _, c := range s.changes {
 		if c.after == nil || c.now != nil && !c.moved() {
 			continue
 		}
 		purged, err := s.isPurged(s.after, c.after)
+		if err == nil && !purged && c.now == nil {
+			purged, err = s.isRestored(ctx, s.after, c.after)
+		}
 		if err != nil {
 			return err
 		}
@@ -177,9 +182,11 @@ func (s *step) remove(context.Context) error {
 		if c.after != nil || c.now == nil {
 			continue
 		}
-		if c.conflict = !goes[c.now.Entity]; c.conflict {
+		if !goes[c.now.Entity] {
+			c.conflict = !s.isInMovedDirectory(c) // the directory's conflict stands for all in it
 			continue
 		}
+		c.conflict = false
 		if !goes[c.now.Parent] {
 			tops = append(tops, c.now.Entity)
 		}
@@ -199,11 +206,11 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	if goes, ok := known[c.now.Entity]; ok {
 		return goes, nil
 	}
-	moved, err := s.targetMoved(c.entity)
+	touched, err := s.targetTouched(c.now.Entity)
 	if err != nil {
 		return false, err
 	}
-	goes = !moved && c.now.Digest == c.before.Digest
+	goes = !touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
 			if err == nil {
@@ -219,6 +226,17 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	}
 	known[c.now.Entity] = goes
 	return goes, nil
+}
+
+// isInMovedDirectory reports whether the source removed a node together with a directory above it
+// that the target has moved. Such a directory stays whole.
+func (s *step) isInMovedDirectory(c *change) bool {
+	for above := s.bySource[c.before.Parent]; above != nil && above.after == nil; above = s.bySource[above.before.Parent] {
+		if above.theirs.moved {
+			return true
+		}
+	}
+	return false
 }
 
 // tell reports the conflicts.
@@ -237,7 +255,7 @@ func (s *step) tell(context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.report.Conflicts = append(s.report.Conflicts, conflict)
+		s.addConflict(conflict)
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func allListed(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, sinc
 // RequirePacks returns damage if a pack with a chunk of a state is missing or has another size. It
 // asks the store about those that a listing lacks, since that may be stale.
 //
-// Rule 11: both a push and a GC end here, so that a job that succeeds can be restored.
+// Rule 11: a push, a live job and a GC end here, so that a job that succeeds can be restored.
 func RequirePacks(ctx context.Context, b *bucket.Bucket, s *batch.State, listed map[objectstore.Path]int64) error {
 	seen := make(map[batch.Name]bool)
 	for c := range s.AllChunks() {

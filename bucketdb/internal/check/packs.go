@@ -65,6 +65,9 @@ func (c *checker) packs(ctx context.Context) error {
 // pack compares a pack with the listing, and counts it.
 func (c *checker) pack(p batch.PackRef, size int64, there bool) error {
 	if n, inLog := p.Name.LogNumber(); inLog {
+		if c.log[n] > batch.TombstoneSize && slices.Contains(c.Broken, n) && c.Bundled[n] == nil {
+			return damage.Errorf("%q in %s holds content too, and cannot be read", bucket.PackPath(p.Name), c.Bucket.Store)
+		}
 		size, there = p.Size, c.log[n] > p.Size && !slices.Contains(c.Broken, n) || c.Bundled[n] != nil
 	}
 	switch {

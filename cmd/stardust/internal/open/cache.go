@@ -171,9 +171,10 @@ func (c *cachedReplica) write(ctx context.Context, db *Database, options *stardu
 	db.DB = live.DB
 	erase := erasePurges(context.WithoutCancel(ctx), live.DB)
 	db.ends = append(db.ends, func() error {
+		err := c.opener.audit(ctx, live)
 		erase()
 		c.closeLive(context.WithoutCancel(ctx), live)
-		return nil
+		return err
 	})
 	return nil
 }

@@ -279,7 +279,24 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 		return nil, errors.Join(err, end())
 	}
 	o.RecordPush(db.DB, Place{Text: o.Upstream})
-	return &Database{DB: db.DB, File: file, ends: []func() error{end, db.Close}}, nil
+	audit := func() error { return o.audit(ctx, db) }
+	return &Database{DB: db.DB, File: file, ends: []func() error{end, db.Close, audit}}, nil
+}
+
+// audit ends a command that wrote to a bucket. It fails if what the command wrote cannot be restored.
+// A command that was told to stop does not wait for it.
+func (o *Opener) audit(ctx context.Context, db *bucketdb.DB) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	err := db.Audit(ctx)
+	if errors.Is(err, bucketdb.ErrDamaged) {
+		return fmt.Errorf("the writes are in the bucket, but a restore would fail: %w", err)
+	}
+	if err != nil && ctx.Err() == nil {
+		o.Notice("the bucket was not checked for lost objects: %s", ui.Explain(err))
+	}
+	return nil
 }
 
 func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, url string, options *stardust.Options) (*bucketdb.DB, error) {
