@@ -239,7 +239,9 @@ func TestCopiesOfAnEncryptedDatabaseAreEncrypted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bytes.Contains(data, []byte("secret")) || bytes.Contains(data, []byte("SQLite")) || bytes.Contains(data, []byte("SDc")) {
+		shows := func(text string) bool { return bytes.Contains(data, []byte(text)) }
+		// A record's whole magic: its first three bytes are in one of sixty such files by chance.
+		if shows("secret") || shows("SQLite") || shows("SDc\x01") || shows("SDc\x02") {
 			t.Errorf("%s can be read", path)
 		}
 		copied := newSession(path)
