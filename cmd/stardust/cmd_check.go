@@ -96,7 +96,8 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 	next := "stardust check --repair " + ui.ShellWord(file)
 	err := e.Read(ctx, file, nil, func(s *open.Session) error {
 		report, err := runCheck(ctx, e, s, c.json)
-		if damaged = report.Damaged > 0; damaged {
+		damaged = report.Damaged > 0
+		if damaged {
 			next = nextAfterCheck(ctx, s.DB, file, report)
 		}
 		return err

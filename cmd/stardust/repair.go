@@ -76,7 +76,8 @@ func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err 
 	var report *stardust.CheckReport
 	check := func(s *open.Session) (err error) {
 		origin, err := bucketdb.Origin(ctx, s.DB)
-		if url = cmp.Or(bucket, e.Upstream, origin); err == nil && url != "" {
+		url = cmp.Or(bucket, e.Upstream, origin)
+		if err == nil && url != "" {
 			report, err = s.DB.Check(ctx, nil)
 		}
 		return err

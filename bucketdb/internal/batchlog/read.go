@@ -95,7 +95,8 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 			}
 			r := <-pending[0].done
 			weight -= pending[0].weight()
-			if pending = pending[1:]; len(pending) >= nearBatches {
+			pending = pending[1:]
+			if len(pending) >= nearBatches {
 				close(pending[nearBatches-1].near)
 			}
 			if r.err != nil {
