@@ -223,12 +223,19 @@ func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
 // lock waits for the writer's lock of an empty database, which works wherever databases do.
 func (c *cachedReplica) lock(ctx context.Context) (io.Closer, error) {
 	path := filepath.Join(c.dir, "lock")
+	const maxRaces = 20 // so that a cache that was deleted meanwhile is an error
+	races := 0
 	for replaced := false; ; {
 		db, err := stardust.Open(path, nil)
 		switch {
 		case err == nil:
 			return db, nil
 		case hasCode(err, stardust.CodeInUse):
+			if err := clock.Sleep(ctx, lockPoll); err != nil {
+				return nil, err
+			}
+		case errors.Is(err, fs.ErrNotExist) && races < maxRaces: // another command is making it too
+			races++
 			if err := clock.Sleep(ctx, lockPoll); err != nil {
 				return nil, err
 			}
