@@ -63,7 +63,7 @@ func TestParallelRangesBecomeTheCopy(t *testing.T) {
 			readers.Wait()
 			e.sleep(time.Minute)
 			e.wantLocal("x", data)
-			if received.Load() > 22*mib {
+			if received.Load() > int64(len(data))+2*mib { // one range may be fetched twice
 				t.Errorf("%d at once: %d bytes were downloaded", atOnce, received.Load())
 			}
 		})

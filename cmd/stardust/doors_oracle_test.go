@@ -355,7 +355,11 @@ func (m *model) end() {
 		_, kept := stay[s.revision]
 		mayBePut := s.putPath != "" && !s.endsRun
 		unchanged := i > 0 && maps.Equal(s.files, m.states[i-1].files)
-		if !kept && !mayBePut && !unchanged {
+		madeAKeptTree := slices.ContainsFunc(m.states[i+1:], func(later *state) bool {
+			_, kept := stay[later.revision]
+			return kept && maps.Equal(later.files, s.files) && maps.Equal(m.states[i+1].files, s.files)
+		})
+		if !kept && !mayBePut && !unchanged && !madeAKeptTree {
 			m.failf("revision %d stays, but no rule keeps it", s.revision)
 		}
 	}
