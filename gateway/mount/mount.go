@@ -84,6 +84,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			AllowOther: options.AllowOther, Options: flags, FsName: info.Path, Name: "stardust",
 			MaxWrite: 1 << 20, MaxReadAhead: 1 << 20, DisableXAttrs: true,
 			ExtraCapabilities: fuse.CAP_ATOMIC_O_TRUNC, // emptying and writing a file is one commit
+			DisableSplice:     true,                    // reads are answered from memory
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
 		EntryTimeout: &second, AttrTimeout: &second, NullPermissions: true,

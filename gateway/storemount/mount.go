@@ -76,7 +76,8 @@ func New(store objectstore.Store, dir string, options *Options) (*Mount, error) 
 		MountOptions: fuse.MountOptions{
 			AllowOther: options.AllowOther, Options: []string{"default_permissions", "ro"}, FsName: store.String(), Name: "stardust",
 			MaxReadAhead: 1 << 20, DisableXAttrs: true,
-			Logger: slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
+			DisableSplice: true, // reads are answered from memory
+			Logger:        slog.NewLogLogger(b.log.Handler(), slog.LevelDebug),
 		},
 		EntryTimeout: &b.refresh, AttrTimeout: &b.refresh, NegativeTimeout: &b.refresh,
 		UID: b.uid, GID: b.gid,
