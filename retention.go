@@ -105,7 +105,7 @@ type RetainedRevision struct {
 // Reading a forgotten revision returns StatusNotFound and CodeForgotten.
 // [DB.Transactions] yields what is left of the log: the kept transactions, and those
 // facts of the others that led to surviving versions. Forget is a single commit.
-// Readers that have a payload open can keep reading. The space is used again when the
+// Readers that have a payload open, in any process, can keep reading. The space is used again when the
 // database is opened next, or after Compact. Replicas forget the same with their next pull.
 //
 // It takes memory for each version and chunk it removes, and other writes wait until it

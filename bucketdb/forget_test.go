@@ -69,6 +69,38 @@ func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 	}
 }
 
+func TestAnOpenFileOutlastsAForgetThatIsPulled(t *testing.T) {
+	db, store := newDB(t), newStore()
+	want := bytes.Repeat([]byte("old"), 1000)
+	put(t, db, "f", want)
+	mustPush(t, db, store)
+	replica := mustClone(t, store)
+	other, err := stardust.Open(replica.Replica().Path(), &stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	file, err := other.Tree().FS().Open("f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
+	put(t, db, "f", []byte("new"))
+	mustPush(t, db, store)
+	forget(t, db, 1)
+	mustPush(t, db, store)
+	mustPull(t, replica, store)
+	if _, err := replica.Compact(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	mustBeReplica(t, db, replica)
+	got, err := io.ReadAll(file)
+	if err != nil || !bytes.Equal(got, want) {
+		t.Errorf("read %d bytes: %v", len(got), err)
+	}
+}
+
 func seedsOfFiles() int {
 	if os.Getenv("STARDUST_LONG") != "" {
 		return 200

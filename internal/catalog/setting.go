@@ -47,15 +47,19 @@ func (c *checker) settings() error {
 
 // SetSetting changes a setting of the file.
 func (t *Tx) SetSetting(name, value string) error {
+	if err := t.makeSettings(); err != nil {
+		return err
+	}
+	return t.putSetting(name, value)
+}
+
+func (t *Tx) makeSettings() error {
 	err := t.conn.sq.Exec(`CREATE TABLE IF NOT EXISTS setting(
 		name  BLOB PRIMARY KEY,
 		value BLOB NOT NULL,
 		crc   INTEGER NOT NULL
 	) STRICT, WITHOUT ROWID`)
-	if err != nil {
-		return translate(err)
-	}
-	return t.putSetting(name, value)
+	return translate(err)
 }
 
 // putSetting is SetSetting for tables that have some setting.

@@ -22,6 +22,8 @@ const (
 	PinPayloads
 	// PinForget, with the number zero, is held by a forget from its look at the pins to its commit.
 	PinForget
+	// PinOpen is of the row of a payload that a reader has open.
+	PinOpen
 )
 
 const pinBytes = lockBase + 5*nameBytes
@@ -43,12 +45,15 @@ func (k PinKind) firstByte() int64 { return pinBytes + int64(k)*nameBytes }
 
 // Pin pins a number that is not negative until unpin is called. Calling that again does nothing.
 func (c *Container) Pin(kind PinKind, number int64) (unpin func()) {
-	at := kind.firstByte() + min(number, LastPin)
-	c.countPin(at, 1)
-	return sync.OnceFunc(func() { c.countPin(at, -1) })
+	c.CountPin(kind, number, 1)
+	return sync.OnceFunc(func() { c.CountPin(kind, number, -1) })
 }
 
-func (c *Container) countPin(at int64, change int) {
+// CountPin adds a pin of a number if change is 1, and removes one if it is -1.
+func (c *Container) CountPin(kind PinKind, number int64, change int) {
+	at := kind.firstByte() + min(number, LastPin)
+	// Only the writer asks which payloads are open, so its own take no system call.
+	locked := kind != PinOpen || c.readOnly
 	p := &c.pins
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,13 +63,15 @@ func (c *Container) countPin(at int64, change int) {
 	if p.counts == nil {
 		p.counts = make(map[int64]int)
 	}
-	if p.counts[at] == 0 {
+	if locked && p.counts[at] == 0 {
 		_ = c.locks.set(at, false) // it fails only on a medium without locks, where nobody writes
 	}
 	p.counts[at] += change
 	if p.counts[at] == 0 {
 		delete(p.counts, at)
-		c.locks.release(at)
+		if locked {
+			c.locks.release(at)
+		}
 	}
 }
 

@@ -70,11 +70,15 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas()})
+	pragmas := append(container.Pragmas(), `PRAGMA secure_delete = ON`) // for the departed rows
+	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: pragmas})
 	if err != nil {
 		return err
 	}
 	err = copied.Sound(ctx)
+	if err == nil {
+		err = copied.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDepartedExcept(catalog.Departed{}) })
+	}
 	if err == nil {
 		err = b.copyChunks(ctx, copied, target)
 	}

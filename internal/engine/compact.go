@@ -67,8 +67,9 @@ type compaction struct {
 	progress func(CompactProgress)
 	report   CompactReport
 	punched  map[container.Extent]bool
-	examined int64 // bytes of these
-	withheld bool  // forgotten records are still in use
+	examined int64    // bytes of these
+	withheld bool     // forgotten records are still in use
+	unread   []string // the departed rows that nobody needs
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -81,8 +82,12 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	}
 	c.report.Holes = true
 	// Rewriting the tables takes room, so a full disk first gets back what takes none.
-	_, err = c.engine.Catalog.Settle(ctx, func() error { c.reuse(); return nil })
+	_, err = c.engine.Catalog.Settle(ctx, c.reuse)
 	if err = cmp.Or(err, c.giveBack(ctx)); err != nil { // both run
+		return err
+	}
+	err = c.dropUnread(ctx)
+	if err != nil && !errors.Is(err, catalog.ErrFull) { // the rows then stay, and the report says so
 		return err
 	}
 	if err = c.engine.Catalog.Shorten(ctx); err != nil {
@@ -107,6 +112,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	c.withheld = c.withheld || c.unread != nil // their reader ended too late for this compaction
 	c.report.Waiting = !settled || c.withheld
 	c.report.Blocked = !settled && f.Heap.HasRetired()
 	c.report.Unerased = c.withheld || c.report.Blocked || !settled && forgotRows
@@ -123,12 +129,37 @@ func (c *compaction) run(ctx context.Context) (err error) {
 
 // reuse runs when all of the tables are in the file and no write is in progress. From
 // here on, a file copy that began earlier is detectable, so the free space may change.
-func (c *compaction) reuse() { c.withheld = c.engine.Payloads.Reuse() }
+func (c *compaction) reuse() error {
+	var needed catalog.Departed
+	err := c.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
+		needed, err = c.engine.stillRead(v)
+		if err == nil {
+			c.unread, err = v.DepartedExcept(needed)
+		}
+		return err
+	})
+	if err == nil {
+		c.withheld = c.engine.Payloads.Reuse(needed.Chunks)
+	}
+	return err
+}
+
+// dropUnread drops the departed rows whose records reuse has freed.
+func (c *compaction) dropUnread(ctx context.Context) error {
+	names := c.unread
+	c.unread = nil
+	if names == nil {
+		return nil
+	}
+	return c.engine.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDeparted(names) })
+}
 
 // settle is reuse, and also frees the pages that the tables no longer need.
 func (c *compaction) settle() error {
 	f := c.engine.File
-	c.reuse()
+	if err := c.reuse(); err != nil {
+		return err
+	}
 	gone, err := f.Container.TrimPages()
 	f.Heap.Release(gone...)
 	return err

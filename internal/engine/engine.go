@@ -38,10 +38,11 @@ type Engine struct {
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
 
-	guest     *guest // nil unless another process holds the file
-	inUse     inUse
-	needs     needs
-	compacted atomic.Bool // Expire has nothing to give back
+	guest       *guest // nil unless another process holds the file
+	inUse       inUse
+	needs       needs
+	compacted   atomic.Bool // Expire has nothing to give back
+	hasDeparted atomic.Bool // some departed rows may be this writer's own
 }
 
 // Open starts the database in a container that was opened tentatively. It takes the
@@ -62,6 +63,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
 		options: o, checking: make(chan struct{}, 1),
 	}
+	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if err := e.start(context.Background()); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
@@ -86,6 +88,9 @@ func (e *Engine) start(ctx context.Context) error {
 			return err
 		}
 		if err := e.proof(ctx, v); err != nil {
+			return err
+		}
+		if err := e.withholdInherited(v); err != nil {
 			return err
 		}
 		return e.adopt(v, e.Catalog, e.options.ReadOnly)

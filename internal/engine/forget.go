@@ -10,8 +10,6 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
-	"github.com/stardustdb/stardust/internal/heap"
-	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -150,27 +148,6 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 		}
 	}
 	return tx.Forget(gone)
-}
-
-// Depart prepares the removal of payloads and chunks by a transaction: their open readers go on,
-// and their records are given up once it is committed. Nothing reuses those before the next open or
-// compaction, since file copies and other processes may still read them.
-func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
-	var gone []heap.Location
-	for i := range chunks {
-		if c := &chunks[i]; c.Local() {
-			gone = append(gone, payload.Place(c))
-		}
-	}
-	e.Heap.Leave(gone)
-	tx.OnCommit(func() {
-		e.Heap.Retire(gone)
-		e.Payloads.Uncache(chunks)
-		if len(payloads)+len(gone) > 0 {
-			e.compacted.Store(false)
-		}
-	})
-	return e.Payloads.Depart(&tx.View, payloads)
 }
 
 // look determines what to remove, and reports it.

@@ -69,8 +69,9 @@ type Heap struct {
 	mu   sync.Mutex
 	free *free
 	// Records that are no longer referenced, and not free yet.
-	retired []Location
-	leaving map[int64]span // by offset; see Leave
+	retired  []Location
+	leaving  map[int64]span // by offset; see Leave
+	withheld []Location     // by offset, until the free space is known; see Withhold
 	// What was written since the last good sync, by offset. A failed sync moves
 	// it to suspect: the kernel may have dropped it.
 	fresh   map[int64]record

@@ -30,6 +30,7 @@ func (h *Heap) SetLive(live iter.Seq2[Location, error]) error {
 		return err
 	}
 	h.free = gaps
+	h.retireWithheld()
 	clear(h.fresh) // appended but unreferenced records are gone
 	clear(h.suspect)
 	return nil
@@ -67,6 +68,7 @@ func (h *Heap) Learn() error {
 		gaps.add(off, size)
 	}
 	h.free = gaps
+	h.retireWithheld()
 	clear(h.leaving)
 	h.ignorant.Store(false)
 	return nil
@@ -138,7 +140,7 @@ func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 	}
 	used = h.withLeaving(used)
 	slices.SortFunc(used, func(a, b span) int { return cmp.Compare(a.begin, b.begin) })
-	return used, nil
+	return h.withWithheld(used), nil
 }
 
 // withLeaving adds the records that Leave was told of, unless the catalog still had them.

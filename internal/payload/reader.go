@@ -29,7 +29,9 @@ type Reader struct {
 	prefetches sync.WaitGroup   // begun with mu held, and only while the reader is open
 }
 
-// NewReader opens a payload, as the view has it. The reader may outlive the view.
+// NewReader opens a payload, as the view has it. The reader may outlive the view, and keeps the
+// content until it is closed, whichever process forgets it. For that the view must be the read
+// transaction that found the payload.
 func (s *Store) NewReader(v *catalog.View, p catalog.Payload) (*Reader, error) {
 	r := &Reader{store: s, payload: p}
 	if p.Size <= chunk.Min {
@@ -41,7 +43,7 @@ func (s *Store) NewReader(v *catalog.View, p catalog.Payload) (*Reader, error) {
 			return r, err
 		}
 	}
-	s.departed.enter(p.ID)
+	s.countPin(p.ID, 1)
 	return r, nil
 }
 
@@ -55,12 +57,9 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 	r.mu.Unlock()
 	if segment == nil || offset < segment.Start || offset >= segment.End() {
 		err := r.store.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
-			segment, err = v.Segment(&r.payload, offset)
+			segment, err = findSegment(v, &r.payload, offset)
 			return err
 		})
-		if gone := r.store.departed.segment(r.payload.ID, offset); err != nil && gone != nil {
-			segment, err = gone, nil
-		}
 		if err != nil {
 			return span{}, r.store.gone(ctx, &r.payload, err)
 		}
@@ -79,7 +78,7 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 }
 
 // gone explains the apparent damage that a reader meets when its payload no
-// longer exists because another process forgot it.
+// longer exists because a process of an older release forgot it.
 func (s *Store) gone(ctx context.Context, p *catalog.Payload, err error) error {
 	if !IsDamage(err) {
 		return err
@@ -194,7 +193,7 @@ func (r *Reader) Close() {
 	r.mu.Lock()
 	r.prefetches.Wait()
 	r.mu.Unlock()
-	r.store.departed.leave(r.payload.ID)
+	r.store.countPin(r.payload.ID, -1)
 	if r.writing {
 		r.ahead.closeNext(r.store)
 	} else {

@@ -27,7 +27,7 @@ type Store struct {
 	scratch    sync.Pool // of *[blockSize]byte
 	aheads     aheads
 	loads      loads
-	departed   departed
+	countPin   func(payload int64, change int)
 	relied     relied
 	upstream   atomic.Pointer[attached]
 	spiller    atomic.Pointer[spiller]
@@ -40,9 +40,10 @@ type Store struct {
 func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Store {
 	s := &Store{
 		catalog: c, heap: h, log: log, seed: rand.Uint64(), processors: newProcessors(),
-		cache:   newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
-		vouched: newCache((*vouched).cost, func(*vouched) {}),
-		loads:   loads{ended: make(map[int64]chan struct{})},
+		cache:    newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
+		vouched:  newCache((*vouched).cost, func(*vouched) {}),
+		countPin: func(int64, int) {},
+		loads:    loads{ended: make(map[int64]chan struct{})},
 	}
 	s.loads.bytes = semaphore.NewWeighted(max(memory/2, chunk.Max))
 	s.scratch.New = func() any { return new([blockSize]byte) }

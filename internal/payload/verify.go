@@ -39,14 +39,9 @@ func (at span) check() error {
 // chunkRow returns a chunk's row, whose size must be what the manifest says.
 func (s *Store) chunkRow(ctx context.Context, at span) (c catalog.Chunk, err error) {
 	err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		c, err = v.Chunk(at.row)
+		c, err = findChunk(v, at.row)
 		return err
 	})
-	if IsDamage(err) {
-		if gone, ok := s.departed.chunk(at.row); ok {
-			c, err = gone, nil
-		}
-	}
 	if err == nil && c.Size != at.size {
 		err = at.wrongSize(c.Size)
 	}

@@ -70,12 +70,15 @@ func (d *Draft) recover(v *catalog.View) error {
 	return d.store.heap.Sync()
 }
 
-// Reuse frees the records of forgotten chunks, except those that an open reader or an upload
-// still needs. It reports whether there are such.
-func (s *Store) Reuse() (withheld bool) {
+// Reuse frees the records of forgotten chunks, except those that are still read and those that an
+// upload needs. It reports whether there are such.
+func (s *Store) Reuse(read []catalog.Chunk) (withheld bool) {
 	s.relied.finding.Lock()
 	defer s.relied.finding.Unlock()
-	needed := s.departed.offsets()
+	needed := make(map[int64]bool)
+	for i := range read {
+		needed[read[i].Offset] = true
+	}
 	s.relied.mu.Lock()
 	for offset := range s.relied.records {
 		needed[offset] = true

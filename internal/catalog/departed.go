@@ -1,0 +1,176 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/ncruces/go-sqlite3"
+)
+
+// A departed row is the copy of a chunk's row, or of a manifest's, that a commit has removed. It
+// serves the readers that have the payload open. Departed rows are settings, so no replica gets them.
+const settingDeparted = "departed/"
+
+func departedChunkName(row int64) string { return fmt.Sprintf("%sc%x", settingDeparted, row) }
+
+// departedManifestPrefix is followed by a segment's start, in decimal.
+func departedManifestPrefix(payload int64) string {
+	return fmt.Sprintf("%sm%x/", settingDeparted, payload)
+}
+
+func departedSegmentName(payload, start int64) string {
+	return departedManifestPrefix(payload) + strconv.FormatInt(start, 10)
+}
+
+// Depart copies the rows of payloads and chunks that the transaction is about to remove.
+func (t *Tx) Depart(payloads []Payload, chunks []Chunk) error {
+	if err := t.makeSettings(); err != nil {
+		return err
+	}
+	for i := range payloads {
+		err := t.departManifest(&payloads[i])
+		if err != nil && !errors.Is(err, ErrCorrupt) { // nobody can read what is damaged
+			return err
+		}
+	}
+	for i := range chunks {
+		if err := t.putSetting(departedChunkName(chunks[i].ID), encodeDeparted(&chunks[i])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Tx) departManifest(p *Payload) error {
+	for at := int64(0); at < p.Size; {
+		segment, err := t.Segment(p, at)
+		if err != nil {
+			return err
+		}
+		entries := encodeEntries(nil, segment.Entries)
+		if err := t.putSetting(departedSegmentName(p.ID, segment.Start), string(entries)); err != nil {
+			return err
+		}
+		at = segment.End()
+	}
+	return nil
+}
+
+// departedChunkSize is the length of a chunk's departed row: the digest, the offset and two sizes.
+const departedChunkSize = 32 + 8 + 4 + 4
+
+func encodeDeparted(c *Chunk) string {
+	b := append(make([]byte, 0, departedChunkSize), c.Digest[:]...)
+	b = binary.LittleEndian.AppendUint64(b, uint64(c.Offset))
+	b = binary.LittleEndian.AppendUint32(b, uint32(c.Size))
+	b = binary.LittleEndian.AppendUint32(b, uint32(c.Stored))
+	return string(b)
+}
+
+// DepartedChunk returns the departed row of a chunk, and whether there is one.
+func (v *View) DepartedChunk(row int64) (c Chunk, found bool, err error) {
+	value, err := v.Setting(departedChunkName(row))
+	if err != nil || value == "" {
+		return c, false, err
+	}
+	if len(value) != departedChunkSize {
+		return c, false, corrupt("setting %q: malformed", departedChunkName(row))
+	}
+	b := []byte(value)
+	c.ID = row
+	copy(c.Digest[:], b)
+	c.Offset = int64(binary.LittleEndian.Uint64(b[32:]))
+	c.Size = int64(binary.LittleEndian.Uint32(b[40:]))
+	c.Stored = int64(binary.LittleEndian.Uint32(b[44:]))
+	return c, true, nil
+}
+
+// DepartedManifest returns the departed segments of a payload, in no order.
+func (v *View) DepartedManifest(payload int64) (segments []Segment, err error) {
+	prefix := departedManifestPrefix(payload)
+	err = v.Settings(prefix, func(name, value string) error {
+		start, err := strconv.ParseInt(name, 10, 64)
+		if err != nil || start < 0 {
+			return corrupt("setting %q: malformed", prefix+name)
+		}
+		entries, err := decodeEntries([]byte(value), start)
+		segments = append(segments, Segment{start, entries})
+		return err
+	})
+	return segments, err
+}
+
+// Departed is the departed rows that some payloads need. The zero value has none.
+type Departed struct {
+	Chunks []Chunk
+	names  map[string]bool
+}
+
+// DepartedOf returns the departed rows of payloads. One that was not removed has none.
+func (v *View) DepartedOf(payloads []int64) (Departed, error) {
+	d := Departed{names: make(map[string]bool)}
+	chunks := make(map[int64]bool)
+	for _, payload := range payloads {
+		segments, err := v.DepartedManifest(payload)
+		if err != nil {
+			return d, err
+		}
+		for _, segment := range segments {
+			d.names[departedSegmentName(payload, segment.Start)] = true
+			for _, e := range segment.Entries {
+				chunks[e.Chunk] = true
+			}
+		}
+	}
+	for row := range chunks {
+		c, found, err := v.DepartedChunk(row)
+		if err != nil {
+			return d, err
+		}
+		if found {
+			d.names[departedChunkName(row)] = true
+			d.Chunks = append(d.Chunks, c)
+		}
+	}
+	return d, nil
+}
+
+// DepartedExcept returns the names of all other departed rows, for DropDeparted.
+func (v *View) DepartedExcept(needed Departed) (names []string, err error) {
+	there, err := v.hasTable(`setting`)
+	if err != nil || !there {
+		return nil, err
+	}
+	err = v.conn.query(`SELECT name FROM setting WHERE name >= ? AND name < ?`, func(s *sqlite3.Stmt) (bool, error) {
+		name := string(s.ColumnRawBlob(0))
+		if !needed.names[name] {
+			names = append(names, name)
+		}
+		return true, nil
+	}, []byte(settingDeparted), []byte(settingDeparted+"\xff"))
+	return names, err
+}
+
+// DropDeparted removes departed rows.
+func (t *Tx) DropDeparted(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	for _, name := range names {
+		if err := t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(name)); err != nil {
+			return err
+		}
+	}
+	return t.putSetting(settingForgot, "yes")
+}
+
+// DropDepartedExcept removes the departed rows that are not needed.
+func (t *Tx) DropDepartedExcept(needed Departed) error {
+	names, err := t.DepartedExcept(needed)
+	if err != nil {
+		return err
+	}
+	return t.DropDeparted(names)
+}
