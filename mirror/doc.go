@@ -16,8 +16,10 @@
 // All local I/O goes through the small file system interface of the
 // subpackage vfs.
 //
-// The mirror supports write-once paths only: a policy must route to
-// [ReadLocal], [ReadRefetch], [ReadThrough], [WriteMirror] and
-// [MultipartMirror] only paths that are never overwritten with other bytes.
+// A read of a copy does not ask the remote, so mirrored paths are best written once. They may be
+// overwritten all the same. After a write through the mirror, reads match the remote. After another
+// client's, they get the old version until an answer of the remote, [Mirror.Confirm] or the scan
+// shows the new one. No read mixes two versions.
+//
 // The remote must be strongly consistent (RFC 0034, Remote Scan).
 package mirror

@@ -33,18 +33,36 @@ type keeper struct {
 
 	mu      sync.Mutex
 	missing map[objectstore.Path]*absence
-	failing int
-	failure error // the last of a download
+	failing setbacks
+	refused setbacks
 	listed  bool
 	listErr error
 }
 
+// setbacks counts the missing objects whose last download has failed in one way.
+type setbacks struct {
+	count int
+	last  error
+}
+
 // absence is what is known of a missing object.
 type absence struct {
-	failed  bool
+	among   *setbacks // nil before a failure
 	awaited bool      // by the keeper
 	pauses  int       // so far
 	due     time.Time // of the next download
+}
+
+// clear takes the object out of its count.
+func (a *absence) clear() {
+	if a.among == nil {
+		return
+	}
+	a.among.count--
+	if a.among.count == 0 {
+		a.among.last = nil
+	}
+	a.among = nil
 }
 
 func newKeeper(m *Mirror, retention Retention) *keeper {
@@ -63,17 +81,34 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 		return
 	}
 	k.update(path, func(a *absence) {
-		if !a.failed {
-			k.failing++
-		}
-		a.failed, k.failure = true, k.m.fail("fetch", path, err)
-		if now := k.m.options.Clock.Now(); errors.Is(err, errDamagedRemote) {
+		now := k.m.options.Clock.Now()
+		a.clear()
+		a.among = &k.failing
+		switch {
+		case k.isLasting(err):
+			a.among = &k.refused
+			a.due = now.Add(k.m.options.RemoteScanInterval)
+		case errors.Is(err, errDamagedRemote):
 			a.due = now.Add(damagePause)
-		} else if !now.Before(a.due) {
+		case !now.Before(a.due):
 			a.due = now.Add(keepBackoff.Bound(a.pauses))
 			a.pauses++
 		}
+		a.among.count++
+		a.among.last = k.m.fail("fetch", path, err)
 	})
+}
+
+// isLasting reports whether the remote has refused an object for a reason that waiting does not remove.
+// A denial counts only beside copies of other objects: otherwise it is the credentials that are wrong.
+func (k *keeper) isLasting(err error) bool {
+	if len(k.Prefixes) == 0 || isLocalFailure(err) {
+		return false
+	}
+	copies, _, _ := k.m.local.Index.Totals()
+	return errors.Is(err, objectstore.ErrArchived) || errors.Is(err, objectstore.ErrInvalidOption) ||
+		errors.Is(err, objectstore.ErrInvalidPath) || errors.Is(err, objectstore.ErrUnsupported) ||
+		errors.Is(err, objectstore.ErrPermissionDenied) && copies > 0
 }
 
 func (k *keeper) update(path objectstore.Path, change func(*absence)) {
@@ -111,10 +146,9 @@ func (k *keeper) drop(path objectstore.Path) {
 }
 
 func (k *keeper) dropLocked(path objectstore.Path) {
-	if a := k.missing[path]; a != nil && a.failed {
-		if k.failing--; k.failing == 0 {
-			k.failure = nil
-		}
+	a := k.missing[path]
+	if a != nil {
+		a.clear()
 	}
 	delete(k.missing, path)
 }
@@ -125,7 +159,11 @@ func (k *keeper) warmth() Warmth {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return Warmth{Listed: k.listed, Missing: len(k.missing), Failing: k.failing, Err: cmp.Or(k.listErr, k.failure)}
+	return Warmth{
+		Listed: k.listed, Missing: len(k.missing) - k.refused.count,
+		Failing: k.failing.count, Err: cmp.Or(k.listErr, k.failing.last),
+		Unmirrorable: k.refused.count, Refusal: k.refused.last,
+	}
 }
 
 // run downloads what is missing until ctx ends.

@@ -48,6 +48,8 @@ type Mirror struct {
 	stop       context.CancelFunc
 	background sync.WaitGroup
 
+	refusesOffsets atomic.Bool // see list
+
 	closed atomic.Bool
 	gate   gate
 }
@@ -145,7 +147,7 @@ func (m *Mirror) stats() Stats {
 	s.PartialCopies = m.drafts.countIdle()
 	s.Leftovers = m.local.Leftovers.Count()
 	warmth := m.keeper.warmth()
-	s.Missing, s.Failing = warmth.Missing, warmth.Failing
+	s.Missing, s.Failing, s.Unmirrorable = warmth.Missing, warmth.Failing, warmth.Unmirrorable
 	paths, counts := m.ordering.load()
 	s.BusyPaths = paths
 	s.QueuedDownloads = max(0, counts[turnDownload]-len(s.Downloads))

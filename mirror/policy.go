@@ -17,8 +17,8 @@ const (
 	// Policy.Observe before the caller gets a result. The object is held in
 	// memory meanwhile, so use it for small objects only.
 	ReadObserve
-	// ReadLocal reads the local copy only. A miss is [NotLocal], unless the mirror has dropped
-	// the copy as damaged or stale: then it is a ReadThrough.
+	// ReadLocal reads the local copy only. A miss is [NotLocal]. With Options.Verify or
+	// Options.StreamMisses, it is a ReadThrough if the mirror has dropped the copy as damaged or stale.
 	ReadLocal
 	// ReadRefetch downloads the whole object again, replaces the local copy,
 	// and serves the call from it.

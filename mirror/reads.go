@@ -50,13 +50,15 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 	}
 }
 
-// getLocal reads the local copy only, unless the mirror itself has dropped it.
+// getLocal reads the local copy only. With options beyond the RFC, it reads through where the
+// mirror itself has dropped the copy.
 func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := m.serve(ctx, path, options)
+	beyondRFC := m.options.Verify || m.options.StreamMisses
 	switch {
 	case err != nil:
 		return nil, m.fail(objectstore.OpGet, path, err)
-	case result == nil && options.Version == "" && (m.dropped.has(path) || m.local.Contains(path)):
+	case result == nil && beyondRFC && options.Version == "" && (m.dropped.has(path) || m.local.Contains(path)):
 		return m.getThrough(ctx, path, options)
 	case result == nil:
 		bump(&m.counters.NotLocal, 1)

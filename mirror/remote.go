@@ -2,19 +2,36 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// list lists the remote, and resumes where it left off after a transient error.
+// list lists the remote, and resumes where it left off after a transient error. A remote that
+// refuses offsets, as S3's directory buckets do, may list in any order. It is listed from its
+// start each time, so an object may be yielded again.
 func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		options := options // the list may be ranged over again
-		for retries := 0; ; {
-			more, err := m.listOnce(ctx, &options, &retries, yield)
-			if !more || err == nil {
+		rest, retries, whole := options, 0, m.refusesOffsets.Load()
+		see := func(object objectstore.ObjectMeta) bool {
+			if !whole {
+				rest.Offset, retries = string(object.Path), 0
+			}
+			return whole && string(object.Path) <= options.Offset || yield(object, nil)
+		}
+		for {
+			if whole {
+				rest.Offset = ""
+			}
+			err := m.listOnce(ctx, rest, see)
+			if err == nil {
+				m.refusesOffsets.CompareAndSwap(false, whole)
 				return
+			}
+			if rest.Offset != "" && (errors.Is(err, objectstore.ErrUnsupported) || errors.Is(err, objectstore.ErrInvalidOption)) {
+				whole = true
+				continue
 			}
 			if err := retry.wait(ctx, &retries, err); err != nil {
 				yield(objectstore.ObjectMeta{}, err)
@@ -24,24 +41,21 @@ func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.L
 	}
 }
 
-// listOnce makes one list call, and notes in the options and retries how far it
-// got. It returns false when the consumer stops.
-func (m *Mirror) listOnce(ctx context.Context, options *objectstore.ListOptions, retries *int, yield func(objectstore.ObjectMeta, error) bool) (more bool, err error) {
+// listOnce makes one list call, and shows its objects to see until that returns false.
+func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, see func(objectstore.ObjectMeta) bool) error {
 	call := watch(ctx, m.options.StallTimeout)
 	defer call.Stop()
-	for object, err := range m.remote.List(call, options) {
+	for object, err := range m.remote.List(call, &options) {
 		if err != nil {
-			return true, explainStall(call, err)
+			return explainStall(call, err)
 		}
 		call.Pause()
-		*retries = 0
-		options.Offset = string(object.Path)
-		if !yield(object, nil) {
-			return false, nil
+		if !see(object) {
+			break
 		}
 		call.Reset()
 	}
-	return true, nil
+	return nil
 }
 
 // head asks the remote for an object's metadata, and retries transient errors.

@@ -28,6 +28,12 @@ type Warmth struct {
 	Missing, Failing int
 	// Err is why the last listing failed, or else the last download of a failing object.
 	Err error
+	// Unmirrorable objects are kept, but the remote refuses to give them: they are archived, say, or
+	// encrypted with a customer's key. They are not Missing, and are tried again at the interval of
+	// the scan. Refusal is the last such error. A retention without prefixes has none: an object
+	// that its policy needs is failing instead.
+	Unmirrorable int
+	Refusal      error
 }
 
 // Retention returns what the policy keeps, for [Options].

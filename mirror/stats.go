@@ -50,6 +50,7 @@ type Gauges struct {
 	PartialCopies    int   `json:"partialCopies" metric:"partial_copies" help:"Temporary files with ranges that were read, which wait for the rest of their objects."`
 	Missing          int   `json:"missing" metric:"missing_objects" help:"Objects that are to be kept and are not local."`
 	Failing          int   `json:"failing" metric:"failing_objects" help:"Missing objects whose last download failed; they are tried again."`
+	Unmirrorable     int   `json:"unmirrorable" metric:"unmirrorable_objects" help:"Objects that are to be kept and that the remote refuses to give; they do not count as missing."`
 }
 
 // Counters only grow. Their tags name them in JSON and as metrics.

@@ -44,6 +44,31 @@ func (m *Mirror) verify(ctx context.Context, path objectstore.Path) error {
 	case h == nil:
 		return &NotLocal{path}
 	}
+	return m.verifyFile(ctx, path, h)
+}
+
+// Heal checks the files of one copy as another process finds them, and drops a copy that is missing
+// or damaged, as a verified read does. It reports whether it did. It reads the whole copy, makes no
+// remote call, and may be called concurrently.
+func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
+	e := m.local.Index.Get(path)
+	if e == nil {
+		return false
+	}
+	h, err := m.local.OpenAnew(ctx, path, e)
+	if h != nil {
+		err = m.verifyFile(ctx, path, h)
+	}
+	if err == nil || ctx.Err() != nil || local.IsTooManyFiles(err) || m.local.Index.Get(path) != e {
+		return false
+	}
+	m.dropDamaged(path, e, err)
+	bump(&m.counters.Heals, 1)
+	return true
+}
+
+// verifyFile checks the open file of a copy, and releases it.
+func (m *Mirror) verifyFile(ctx context.Context, path objectstore.Path, h *local.OpenFile) error {
 	defer func() { _ = m.local.Files.Release(h) }()
 	blocks := m.local.Blocks(ctx, path, h.Entry)
 	if int64(len(blocks)) != local.BlockCount(h.Entry.Size) {

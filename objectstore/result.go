@@ -126,6 +126,9 @@ type Part struct {
 	Size   int64 // zero when unknown
 	// LastModified is when the part was uploaded; set by ListParts only.
 	LastModified time.Time
+	// Headers are those of the bucket's answer to a part with [WithS3Part]. The S3 driver names the
+	// checksums among them when it completes the upload.
+	Headers S3Headers
 }
 
 // MultipartUpload describes an upload in progress.

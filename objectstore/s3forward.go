@@ -47,7 +47,32 @@ type S3Verbatim struct {
 	TrailerValue  func() string
 }
 
-// S3Error is a bucket's refusal of a request, as a client of an endpoint in front of it may see it.
+type (
+	partKey          struct{}
+	requesterPaysKey struct{}
+)
+
+// WithS3Part returns the context for an UploadPart, which has no options to carry an [S3Verbatim].
+// The S3 driver sends the part with those headers, and sets Part.Headers.
+func WithS3Part(ctx context.Context, verbatim S3Verbatim) context.Context {
+	return context.WithValue(ctx, partKey{}, verbatim)
+}
+
+// S3PartOf returns what [WithS3Part] has put into a context.
+func S3PartOf(ctx context.Context) (S3Verbatim, bool) {
+	verbatim, ok := ctx.Value(partKey{}).(S3Verbatim)
+	return verbatim, ok
+}
+
+// WithRequesterPays returns a context whose calls accept the charges of an S3 bucket with Requester Pays.
+func WithRequesterPays(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requesterPaysKey{}, true)
+}
+
+// RequesterPays reports whether a context comes from [WithRequesterPays].
+func RequesterPays(ctx context.Context) bool { return ctx.Value(requesterPaysKey{}) != nil }
+
+// S3Error is a bucket's refusal of a request, or its 304, as a client of an endpoint in front of it may see it.
 // Refusals that are about the Store's own credentials or configuration have none.
 type S3Error struct {
 	Status        int

@@ -160,3 +160,10 @@ func SSTPath(root objectstore.Path, id ulid.ULID) objectstore.Path {
 func WALPath(root objectstore.Path, id uint64) objectstore.Path {
 	return Name{Root: root, Kind: KindWAL, Number: id}.Path()
 }
+
+// IsBoundary reports whether a path is that of a boundary file, such as gc/manifest.boundary.
+// SlateDB's collector overwrites these, and a writer reads them to learn that it is fenced. So they
+// must never be read from a copy.
+func IsBoundary(path objectstore.Path) bool {
+	return strings.HasSuffix(string(path), ".boundary") && objectstore.Path(path.Parent()).Base() == "gc"
+}

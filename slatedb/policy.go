@@ -3,6 +3,7 @@ package slatedb
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -29,6 +30,8 @@ type Policy struct {
 	state   policyState
 	lost    lostSSTs
 	passed  passed
+	// followErr is why the last look for a newer manifest failed; nil if it did not.
+	followErr atomic.Pointer[error]
 }
 
 var _ mirror.Policy = (*Policy)(nil)
@@ -51,7 +54,8 @@ type PolicyStatus struct {
 	// PolicyOptions.PassThrough let pass.
 	OtherRoots int64
 	// Err says why the newest manifest seen could not be processed, which PassThrough hides
-	// from callers; nil if it was. The policy does not know that manifest's SSTs.
+	// from callers; nil if it was. The policy does not know that manifest's SSTs. It also
+	// says why the last look for a newer manifest has failed.
 	Err error
 	// Notice is what [Policy.Notice] returns.
 	Notice string

@@ -42,9 +42,12 @@ func (p *Policy) follow(ctx context.Context, handle mirror.Handle) error {
 			return err
 		}
 		err := p.observeLatest(ctx, handle, p.state.view().newest)
-		if err != nil && !errors.Is(err, ErrNoDatabase) && ctx.Err() == nil {
-			p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
+		if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
+			p.followErr.Store(nil)
+			continue
 		}
+		p.followErr.Store(new(fmt.Errorf("cannot follow the manifests: %w", err)))
+		p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
 	}
 }
 

@@ -23,10 +23,15 @@ func (p *Policy) refuse(reason error) error {
 	if !p.options.PassThrough {
 		return reason
 	}
+	level := slog.LevelWarn
 	if errors.Is(reason, ErrOtherRoot) {
-		p.passed.others.Add(1)
+		// Clones read each other's manifests, so only the first call is worth a line.
+		level = slog.LevelDebug
+		if p.passed.others.Add(1) == 1 {
+			level = slog.LevelInfo
+		}
 	}
-	p.options.Logger.Warn("passing on a call that is not mirrored", slog.Any("reason", reason))
+	p.options.Logger.Log(context.Background(), level, "passing on a call that is not mirrored", slog.Any("reason", reason))
 	return nil
 }
 
@@ -62,6 +67,10 @@ func (p *Policy) observeOrPass(ctx context.Context, name Name, observe func(cont
 
 // Err returns PolicyStatus.Err, at less cost than [Policy.Status].
 func (p *Policy) Err() error {
+	followErr := p.followErr.Load()
+	if followErr != nil {
+		return *followErr
+	}
 	p.passed.mu.Lock()
 	defer p.passed.mu.Unlock()
 	if !p.state.view().newer(p.passed.manifest) {

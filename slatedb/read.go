@@ -1,10 +1,12 @@
 package slatedb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -34,13 +36,14 @@ func ListCompactions(ctx context.Context, store objectstore.Store, root objectst
 type lister func(context.Context, *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error]
 
 // listNumbered lists the objects of one kind, all or those with a number
-// greater than from's.
+// greater than from's. It sorts them, since not every store lists in order.
 func listNumbered(ctx context.Context, list lister, from Name, after bool) iter.Seq2[Stored, error] {
 	options := &objectstore.ListOptions{Prefix: string(inRoot(from.Root, from.Kind.folder()+"/"))}
 	if after {
 		options.Offset = string(from.Path())
 	}
 	return func(yield func(Stored, error) bool) {
+		var all []Stored
 		for meta, err := range list(ctx, options) {
 			if err != nil {
 				yield(Stored{}, err)
@@ -50,7 +53,13 @@ func listNumbered(ctx context.Context, list lister, from Name, after bool) iter.
 			if !ok || name.Kind != from.Kind || name.Root != from.Root {
 				continue // not SlateDB's
 			}
-			if !yield(Stored{name.Number, meta}, nil) {
+			if !after || name.Number > from.Number {
+				all = append(all, Stored{name.Number, meta})
+			}
+		}
+		slices.SortFunc(all, func(a, b Stored) int { return cmp.Compare(a.ID, b.ID) })
+		for _, stored := range all {
+			if !yield(stored, nil) {
 				return
 			}
 		}

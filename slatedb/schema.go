@@ -83,7 +83,7 @@ func compactionsSchema(id, keyRange, sst *fbverify.Table) *fbverify.Table {
 	drain := table("DrainSegmentSpec",
 		required(vector(0, "segment", 1)), children(1, "l0_view_ids", id), vector(2, "sorted_runs", 4))
 	worker := table("WorkerSpec", text(0, "worker_id"), scalar(1, "last_heartbeat_ms", 8))
-	sub := table("Subcompaction", required(child(0, "range", keyRange)), children(1, "output_ssts", sst))
+	sub := table("Subcompaction", required(child(0, "range", keyRange)), children(1, "output_ssts", sst), scalar(2, "status", 1))
 	context := table("TieredCompactionContext",
 		children(0, "subcompactions", sub), scalar(1, "retention_min_seq", 8))
 	compaction := table("Compaction",

@@ -99,7 +99,7 @@ func checkKind(t *testing.T, table string, f fbverify.Field, s schemaField, chec
 	t.Helper()
 	sizes := map[string]int{
 		"ulong": 8, "long": 8, "uint": 4, "ushort": 2, "byte": 1, "ubyte": 1, "bool": 1,
-		"BoundType": 1, "CompressionFormat": 1, "SstType": 1, "CompactionStatus": 1,
+		"BoundType": 1, "CompressionFormat": 1, "SstType": 1, "CompactionStatus": 1, "SubcompactionStatus": 1,
 	}
 	unions := map[string][]string{
 		"CheckpointMetadata": {"WriterCheckpoint"},

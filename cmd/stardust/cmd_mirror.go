@@ -50,7 +50,7 @@ func (f *mirrorFlags) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&f.upstream, "upstream", "", "URL of the store to mirror, such as s3://bucket")
 	flags.StringVar(&f.dir, "dir", "", "directory for local copies; created if missing")
 	flags.StringVar(&f.identity, "identity", "", "store name recorded in the directory's LOCK, if it was created with a different URL for the same store")
-	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "number of concurrent download requests")
+	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "number of concurrent download requests; reads that miss make their own")
 }
 
 // check refuses flags that are missing or make no sense.

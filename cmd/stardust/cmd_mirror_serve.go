@@ -34,6 +34,8 @@ type serveFlags struct {
 	bucket    string
 	accessKey string
 	anonymous bool
+	readOnly  bool
+	writeOnce bool
 	region    string
 	certFile  string
 	keyFile   string
@@ -92,6 +94,8 @@ active requests and exits.`,
 	flags.StringVar(&f.bucket, "bucket", "mirror", "bucket name that clients use")
 	flags.StringVar(&f.accessKey, "access-key", "", "access key that clients sign with; overrides the environment")
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
+	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
+	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
@@ -148,6 +152,9 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	}
 	e.Notice("serving %s at %s://%s/%s; its state is at %s://%s/status", open.Redacted(f.upstream),
 		scheme, listener.Addr(), f.bucket, scheme, listener.Addr())
+	if f.anonymous && !f.readOnly {
+		fmt.Fprintf(e.Err, "with --anonymous, every user of this machine can write and delete the objects of %s; --read-only prevents that\n", open.Redacted(f.upstream))
+	}
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
@@ -171,7 +178,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 	options := sidecar.Options{
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
-		WithoutVerification: f.unchecked,
+		WithoutVerification: f.unchecked, ReadOnly: f.readOnly, WriteOnce: f.writeOnce,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},

@@ -41,7 +41,8 @@ func (x *exchange) serve() error {
 	if x.query, err = auth.ParseQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
-	x.bucketName, x.key = splitPath(x.r, x.options.BasePath, x.options.Domain)
+	x.calledName, x.key = splitPath(x.r, x.options.BasePath, x.options.Domain)
+	x.bucketName = x.ownName(x.calledName)
 	op, err := x.route()
 	if err != nil {
 		return err

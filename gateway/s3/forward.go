@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
@@ -36,6 +37,9 @@ func (x forwards) object() error {
 		return err
 	}
 	defer response.Body.Close()
+	for _, owner := range request.Header["X-Amz-Expected-Bucket-Owner"] {
+		x.h.provenOwner.Store(owner)
+	}
 	if request.Op == objectstore.OpGet || request.Op == objectstore.OpHead {
 		return x.relay(response)
 	}
@@ -57,6 +61,10 @@ func (x forwards) objectRequest() (*objectstore.S3Request, error) {
 	key, err := x.wholeKey(x.key)
 	if err != nil {
 		return nil, err
+	}
+	// Some servers take a key of nothing but slashes for the bucket itself.
+	if strings.Trim(string(key), "/") == "" && x.isUnsignedChange() {
+		return nil, s3err.AccessDenied.Wrap(errUnsignedSetting)
 	}
 	if _, err := x.overrides(); err != nil {
 		return nil, err
@@ -127,7 +135,11 @@ func (x forwards) changed(request *objectstore.S3Request, err error) {
 			x.upstream().Deleted(x.context(), x.path)
 			return
 		}
-	case objectstore.OpPut, objectstore.OpCopy, objectstore.OpCompleteMultipart, objectstore.OpSetSetting:
+	case objectstore.OpSetSetting:
+		if err != nil && slices.ContainsFunc([]string{"acl", "legal-hold", "restore", "retention", "tagging"}, x.query.Has) {
+			return // even if it was applied, the bytes are the same
+		}
+	case objectstore.OpPut, objectstore.OpCopy, objectstore.OpCompleteMultipart:
 	default:
 		return
 	}
@@ -162,8 +174,17 @@ func (x forwards) compareAttributes(answer []byte) {
 	}
 }
 
+var errUnsignedSetting = errors.New("an unsigned request cannot change a bucket's settings")
+
+func (x forwards) isUnsignedChange() bool {
+	return x.identity.AccessKey == "" && x.settingOp() == objectstore.OpSetSetting
+}
+
 // setting forwards a request for a setting of the bucket.
 func (x forwards) setting(sub string) error {
+	if x.isUnsignedChange() {
+		return s3err.AccessDenied.Wrap(errUnsignedSetting)
+	}
 	request, err := x.newRequest(x.settingOp(), x.parameters(sub, "id", "continuation-token"))
 	if err != nil {
 		return err
@@ -243,6 +264,7 @@ func (x forwards) wholeSource(header string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	source.bucket = x.ownName(source.bucket)
 	if err := x.allow(source.bucket, source.key, false); err != nil {
 		return "", err
 	}

@@ -98,7 +98,7 @@ func (x forwards) relayDocument(response *objectstore.S3Response, answer []byte)
 // renamed returns a document of the Upstream with the names that clients know.
 func (x forwards) renamed(answer []byte) rename.Result {
 	_, prefix := x.upstream().S3Location()
-	return rename.Document(answer, rename.Names{Bucket: x.bucketName, Prefix: prefix, Location: x.location()})
+	return rename.Document(answer, rename.Names{Bucket: x.calledName, Prefix: prefix, Location: x.location()})
 }
 
 // relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.

@@ -197,6 +197,11 @@ func (x objects) readFailure(err error, o *objectstore.GetOptions) error {
 		return x.invalidRange(err, size)
 	case errors.Is(err, objectstore.ErrNotModified):
 		// The answer must carry what a cache keeps.
+		answer, told := errors.AsType[*objectstore.S3Error](err)
+		if told {
+			x.relayHeader(answer.Header)
+			return s3err.NotModified.New()
+		}
 		if result, headErr := x.stat(); headErr == nil {
 			setObjectHeaders(x.w.Header(), result.Meta, result.Attributes)
 			x.w.Header().Del("Content-Type")

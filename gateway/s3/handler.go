@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
@@ -34,6 +35,8 @@ type Handler struct {
 	completed completedUploads
 	// sums are the checksums of the parts of uploads in progress.
 	sums uploadSums
+	// provenOwner is the last x-amz-expected-bucket-owner that the Upstream has accepted, a string.
+	provenOwner atomic.Value
 	// stopExpiring ends the application of lifecycle rules, and waits for it.
 	stopExpiring func()
 }

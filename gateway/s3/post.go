@@ -124,7 +124,7 @@ func (x forms) checkPolicy(f *form) (err error) {
 	if f.policy, err = policy.Parse(f.fields["policy"]); err != nil {
 		return err
 	}
-	f.fields["bucket"] = x.bucketName
+	f.fields["bucket"] = x.calledName
 	return f.policy.Check(f.fields, x.options.Now())
 }
 
@@ -307,7 +307,7 @@ func (x forms) answerForm(f *form, result *objectstore.PutResult, declared check
 	}
 	if target, err := url.Parse(redirect); redirect != "" && err == nil && (target.Scheme == "http" || target.Scheme == "https") {
 		q := target.Query()
-		q.Set("bucket", x.bucketName)
+		q.Set("bucket", x.calledName)
 		q.Set("key", x.key)
 		q.Set("etag", document.ETag(result.ETag))
 		target.RawQuery = q.Encode()
@@ -320,7 +320,7 @@ func (x forms) answerForm(f *form, result *objectstore.PutResult, declared check
 		x.writeEmpty()
 	case "201":
 		return x.writeDocument(http.StatusCreated, document.PostResponse{
-			Location: location, Bucket: x.bucketName, Key: x.key, ETag: document.ETag(result.ETag),
+			Location: location, Bucket: x.calledName, Key: x.key, ETag: document.ETag(result.ETag),
 		})
 	default:
 		x.writeStatus(http.StatusNoContent)

@@ -19,9 +19,12 @@ type request struct {
 
 	query      auth.Query
 	bucketName string
+	calledName string // of the bucket, by the client; see ownName
 	key        string
 	path       objectstore.Path // key, validated; empty for bucket operations
 	identity   auth.Identity
+	// provenOwner is that of the Handler when the request came.
+	provenOwner string
 }
 
 // allow asks whether the client may read or write a bucket or an object.

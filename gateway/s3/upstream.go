@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -44,6 +45,10 @@ func (x *exchange) forwarder() func() error {
 	if x.upstream() == nil {
 		return nil
 	}
+	if x.header("X-Amz-Request-Payer") == "requester" {
+		x.r = x.r.WithContext(objectstore.WithRequesterPays(x.context()))
+	}
+	x.provenOwner, _ = x.h.provenOwner.Load().(string)
 	f := forwards{x}
 	if x.key == "" {
 		return f.forBucket()
@@ -59,20 +64,20 @@ func (x *exchange) forwarder() func() error {
 			return f.put
 		}
 	case "CreateMultipartUpload":
-		if x.isPlainWrite(none, "uploads") && readConditions(x.r.Header).none() {
+		if x.isPlainWrite(choosesChecksum, "uploads") && readConditions(x.r.Header).none() {
 			return f.create
 		}
 	case "UploadPart":
 		if x.knowsAll(protectsBody, "uploadId", "partNumber") && ownUpload() {
-			return nil
+			return f.part
 		}
 	case "CompleteMultipartUpload":
-		if x.knowsAll(none, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
+		if x.knowsAll(protectsObject, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
 			return f.complete
 		}
 	case "AbortMultipartUpload":
 		if x.knowsAll(none, "uploadId") && ownUpload() {
-			return nil
+			return multiparts{x}.abort
 		}
 	}
 	return f.object
@@ -159,10 +164,35 @@ func (q *request) knowsAll(header func(name string) bool, parameters ...string) 
 		}
 	}
 	known := true
-	q.eachHeader(func(name string, _ []string) {
-		known = known && (header(name) || !strings.HasPrefix(name, "X-Amz-") && name != "Content-Range")
+	q.eachHeader(func(name string, values []string) {
+		known = known && (header(name) || q.isHarmless(name, values[0]) || !strings.HasPrefix(name, "X-Amz-") && name != "Content-Range")
 	})
 	return known
+}
+
+// isHarmless reports whether a header has no bearing on what is read or written.
+func (q *request) isHarmless(name, value string) bool {
+	switch name {
+	case "X-Amz-Request-Payer":
+		return value == "requester" // the context carries it to the bucket
+	case "X-Amz-Expected-Bucket-Owner":
+		return value == q.provenOwner
+	}
+	return false
+}
+
+// ownName returns the name under which the Handler knows a bucket that a client names. An Upstream
+// that is served whole answers to its own name too, so that a client need only change its endpoint.
+func (q *request) ownName(bucket string) string {
+	o := q.options
+	if o.Upstream == nil || o.Buckets[bucket] != nil || o.OpenBucket != nil || o.CreateBucket != nil {
+		return bucket
+	}
+	name, prefix := o.Upstream.S3Location()
+	if bucket == name && prefix == "" {
+		return o.Bucket
+	}
+	return bucket
 }
 
 // eachHeader shows the headers by their canonical names, also those in a presigned URL. It leaves
@@ -235,12 +265,30 @@ func describesObject(name string) bool {
 
 // protectsBody reports whether a header is a digest of the request's body.
 func protectsBody(name string) bool {
-	switch name {
-	case "Content-Md5", "X-Amz-Sdk-Checksum-Algorithm", "X-Amz-Checksum-Crc32", "X-Amz-Checksum-Crc32c", "X-Amz-Checksum-Crc64nvme",
-		"X-Amz-Checksum-Sha1", "X-Amz-Checksum-Sha256":
-		return true
+	return name == "Content-Md5" || name == "X-Amz-Sdk-Checksum-Algorithm" || name == "X-Amz-Checksum-Algorithm" || algorithmOf(name) != ""
+}
+
+// choosesChecksum reports whether a header says which checksum an upload is to have.
+func choosesChecksum(name string) bool {
+	return name == "X-Amz-Checksum-Algorithm" || name == "X-Amz-Sdk-Checksum-Algorithm" || name == "X-Amz-Checksum-Type"
+}
+
+// protectsObject reports whether a header of a completion is a check of the whole object.
+func protectsObject(name string) bool {
+	return name == "X-Amz-Mp-Object-Size" || choosesChecksum(name) || algorithmOf(name) != ""
+}
+
+// algorithmOf returns the algorithm of a header that holds a checksum, and else "".
+func algorithmOf(header string) checksum.Algorithm {
+	name, found := strings.CutPrefix(header, "X-Amz-Checksum-")
+	if !found {
+		return ""
 	}
-	return false
+	algorithm, known := checksum.Parse(name)
+	if !known {
+		return ""
+	}
+	return algorithm
 }
 
 // leavesKey reports whether a header has some servers write other keys than the request names.

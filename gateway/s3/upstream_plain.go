@@ -93,11 +93,43 @@ func (x forwards) create() error {
 	if err != nil {
 		return err
 	}
-	id, err := x.bucket.uploads.CreateMultipart(x.context(), x.path, &objectstore.MultipartOptions{Attributes: attributes, Extensions: x.extensions()})
+	extensions := x.sending(func(name string) bool { return describesObject(name) || choosesChecksum(name) })
+	id, err := x.bucket.uploads.CreateMultipart(x.context(), x.path, &objectstore.MultipartOptions{Attributes: attributes, Extensions: extensions})
 	if err != nil {
 		return err
 	}
-	return x.writeDocument(http.StatusOK, document.InitiateMultipartUploadResult{Bucket: x.bucketName, Key: x.key, UploadID: id})
+	x.relayHeader(x.headers(choosesChecksum))
+	return x.writeDocument(http.StatusOK, document.InitiateMultipartUploadResult{Bucket: x.calledName, Key: x.key, UploadID: id})
+}
+
+// sending returns extensions with which the bucket gets some of the request's headers.
+func (x forwards) sending(wanted func(name string) bool) objectstore.Extensions {
+	return objectstore.WithExtension(x.extensions(), objectstore.S3Verbatim{Header: x.headers(wanted)})
+}
+
+// part serves UploadPart for an upload that the Store has seen.
+func (x forwards) part() error {
+	id, number, err := x.partParameters()
+	if err != nil {
+		return err
+	}
+	p, err := x.openPayload(x.options.MaxPutSize)
+	if err != nil {
+		return err
+	}
+	body, release, err := x.body(p)
+	if err != nil {
+		return err
+	}
+	defer release()
+	ctx := objectstore.WithS3Part(x.context(), x.verbatim(x.headers(protectsBody), p))
+	part, err := x.bucket.uploads.UploadPart(ctx, x.path, id, number, body)
+	if err != nil {
+		return err
+	}
+	x.setWritten(&objectstore.PutResult{ETag: part.ETag, Headers: part.Headers}, checksum.Declared{})
+	x.writeEmpty()
+	return nil
 }
 
 // complete serves CompleteMultipartUpload for an upload that the Store has seen.
@@ -107,21 +139,32 @@ func (x forwards) complete() error {
 		return err
 	}
 	parts := make([]objectstore.Part, len(named))
-	for i := range named {
-		parts[i] = named[i].Part
+	for i, part := range named {
+		parts[i] = part.Part
+		if part.checksum != "" {
+			parts[i].Headers = objectstore.S3Headers(http.CanonicalHeaderKey(part.checksum.Header()) + ": " + part.value + "\n")
+		}
 	}
 	condition, err := x.putCondition()
 	if err != nil {
 		return err
 	}
 	result, err := x.bucket.uploads.CompleteMultipart(x.context(), x.path, x.query.Get("uploadId"), parts, &objectstore.CompleteOptions{
-		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensions(),
+		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.sending(protectsObject),
 	})
 	if err != nil {
 		return err
 	}
 	x.setWritten(result, checksum.Declared{})
-	return x.writeDocument(http.StatusOK, document.CompleteMultipartUploadResult{
-		Location: x.location(), Bucket: x.bucketName, Key: x.key, ETag: document.ETag(result.ETag),
-	})
+	answer := document.CompleteMultipartUploadResult{Location: x.location(), Bucket: x.calledName, Key: x.key, ETag: document.ETag(result.ETag)}
+	for name, value := range result.Headers.All() {
+		algorithm := algorithmOf(name)
+		switch {
+		case algorithm != "":
+			answer.Value = document.NewElement(algorithm.Element(), value)
+		case name == "X-Amz-Checksum-Type":
+			answer.Kind = value
+		}
+	}
+	return x.writeDocument(http.StatusOK, answer)
 }

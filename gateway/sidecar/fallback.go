@@ -5,8 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-
-	"github.com/prometheus/client_golang/prometheus"
+	"strings"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -23,10 +22,12 @@ import (
 // isn't local.
 type fallback struct {
 	*mirror.Mirror
-	upstream objectstore.Store
-	reads    prometheus.Counter
-	writes   prometheus.Counter
-	logger   *slog.Logger
+	upstream  objectstore.Store
+	identity  string // of the directory
+	writeOnce bool   // Options.WriteOnce
+	clock     mirror.Clock
+	metrics   *metrics
+	logger    *slog.Logger
 }
 
 var _ objectstore.MultipartStore = (*fallback)(nil)
@@ -36,11 +37,13 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 	if source, ok := objectstore.ExtensionOf[forWrite](options.Extensions); ok {
 		return c.getForWrite(ctx, path, options, source)
 	}
-	result, err := c.Mirror.Get(ctx, path, options)
-	if local, ok := errors.AsType[*mirror.Local](err); ok && ctx.Err() == nil {
-		c.reads.Inc()
-		c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
-		result, err = c.upstream.Get(ctx, path, options)
+	result := c.answerReader(ctx, path)
+	if result != nil {
+		return result, nil
+	}
+	result, err := c.read(ctx, path, options)
+	if err != nil && options.IfNoneMatch != "" && !strings.ContainsAny(options.IfNoneMatch, "*,") {
+		err = withValidators(err, &objectstore.GetResult{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}})
 	}
 	if err != nil {
 		return nil, err
@@ -51,6 +54,18 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 		result.Body = arrivingBody{result.Body}
 	}
 	return result, nil
+}
+
+// readMirror reads from the mirror, or from the upstream if the mirror's disk fails.
+func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	result, err := c.Mirror.Get(ctx, path, options)
+	local, failed := errors.AsType[*mirror.Local](err)
+	if !failed || ctx.Err() != nil {
+		return result, err
+	}
+	c.metrics.fallbackReads.Inc()
+	c.logger.Warn("local read failed; falling back to upstream", "path", path.String(), "error", local)
+	return c.upstream.Get(ctx, path, options)
 }
 
 // arrivingBody is a body that comes over the network. The endpoint would wait for a full buffer
@@ -99,7 +114,7 @@ func (c *fallback) settle(path objectstore.Path, result *objectstore.PutResult, 
 	if !errors.As(err, &local) {
 		return result, err
 	}
-	c.writes.Inc()
+	c.metrics.fallbackWrites.Inc()
 	c.logger.Warn("write is durable upstream but not local; the first read will fetch it", "path", path.String(), "error", local.Source)
 	return &local.Result, nil
 }

@@ -2,6 +2,7 @@ package sidecar
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -16,15 +17,37 @@ import (
 // tagging, with the store's own Copy or with what it reads from the store.
 
 // bucketBehind returns an upstream that is an S3 bucket as the endpoint needs it, and else nil.
-func bucketBehind(upstream objectstore.Store, m *mirror.Mirror) s3.Upstream {
+func bucketBehind(upstream objectstore.Store, m *mirror.Mirror, metrics *metrics) s3.Upstream {
 	forwarder, ok := upstream.(objectstore.S3Forwarder)
 	if !ok {
 		return nil
 	}
-	return struct {
-		objectstore.S3Forwarder
-		*mirror.Mirror
-	}{forwarder, m}
+	return mirroredBucket{forwarder, m, metrics}
+}
+
+// mirroredBucket is an S3 bucket and its mirror.
+type mirroredBucket struct {
+	objectstore.S3Forwarder
+	*mirror.Mirror
+	metrics *metrics
+}
+
+// ForwardS3 implements s3.Upstream.
+func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Request) (*objectstore.S3Response, error) {
+	if request.Op == objectstore.OpGet {
+		b.metrics.forwardedReads.Inc()
+	}
+	return b.S3Forwarder.ForwardS3(ctx, request)
+}
+
+// Invalidate implements s3.Upstream. After a request that is surely over, the bucket can say whether
+// the bytes have changed. One whose answer was lost may still be applied.
+func (b mirroredBucket) Invalidate(ctx context.Context, path objectstore.Path, err error) {
+	if err == nil || errors.Is(err, objectstore.ErrPrecondition) || errors.Is(err, objectstore.ErrNotFound) {
+		b.Refresh(ctx, path)
+		return
+	}
+	b.Mirror.Invalidate(ctx, path, err)
 }
 
 // forWrite is the extension of the calls that a request makes which changes something.
@@ -32,8 +55,11 @@ type forWrite struct {
 	tagging bool // an object is written again, for its tags
 }
 
-// markWrites implements s3.Options.Extensions.
-func markWrites(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
+// markCalls implements s3.Options.Extensions.
+func markCalls(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
+	if r.Method == http.MethodGet && r.Header["If-Range"] != nil {
+		return objectstore.WithExtension(e, ifRange{})
+	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return e
 	}

@@ -1,6 +1,9 @@
 package sidecar
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+)
 
 // state says how much of what the policy keeps is local.
 type state string
@@ -27,6 +30,9 @@ func (s *Sidecar) health() health {
 	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.manifestErr(), warmth.Err)}
 	if s.database != nil {
 		h.notice = s.database.Notice()
+	}
+	if warmth.Unmirrorable > 0 {
+		h.notice = fmt.Sprintf("objects that cannot be mirrored: %d; the last: %v", warmth.Unmirrorable, warmth.Refusal)
 	}
 	switch {
 	case !start.ready:

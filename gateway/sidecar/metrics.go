@@ -19,6 +19,8 @@ type metrics struct {
 	received       prometheus.Counter
 	fallbackReads  prometheus.Counter
 	fallbackWrites prometheus.Counter
+	forwardedReads prometheus.Counter
+	unconfirmed    prometheus.Counter
 }
 
 func newMetrics(s *Sidecar) (*metrics, error) {
@@ -43,6 +45,12 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 		fallbackWrites: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "stardust_sidecar_writes_not_local_total", Help: "Writes that are durable upstream but whose local part failed.",
 		}),
+		forwardedReads: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "stardust_sidecar_forwarded_reads_total", Help: "GETs that went past the mirror, for a header or a parameter that it does not serve.",
+		}),
+		unconfirmed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "stardust_sidecar_unconfirmed_reads_total", Help: "HEADs and conditional GETs that a copy answered because the upstream was down.",
+		}),
 	}
 	ready := flag("stardust_sidecar_ready", "1 while everything that the policy keeps is local.", func() bool {
 		state := s.health().state
@@ -60,7 +68,8 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 		return float64(s.database.Status().OtherRoots)
 	})
 	for _, c := range []prometheus.Collector{
-		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, ready, degraded, others,
+		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, m.forwardedReads, m.unconfirmed,
+		ready, degraded, others,
 		mirrormetrics.NewCollector(s.mirror), s.calls,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	} {

@@ -2,6 +2,7 @@ package sidecar
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,12 +24,18 @@ type Options struct {
 	Upstream objectstore.Store
 	// Dir is the directory for local copies.
 	Dir string
-	// Bucket is the name under which clients see the store.
+	// Bucket is the name under which clients see the store. An S3 bucket that is served
+	// without a prefix also answers to its own name.
 	Bucket string
 	// Credentials are the sidecar's own secret keys by access key; they are
 	// not the upstream's. Anonymous serves unsigned requests as well.
 	Credentials map[string]string
 	Anonymous   bool
+	// ReadOnly refuses every request that would change something, signed or not.
+	ReadOnly bool
+	// WriteOnce says that no other client overwrites or deletes an object that is mirrored. A copy
+	// then answers HEADs and conditional GETs too, which otherwise ask the upstream.
+	WriteOnce bool
 	// Region is the region that signatures must name; empty means us-east-1.
 	Region string
 	// CORSOrigins are the sites whose pages may use the bucket; see
@@ -144,13 +151,14 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	return &options
 }
 
-func (o *Options) endpoint(m *mirror.Mirror, observe func(s3.Observation)) s3.Options {
+func (o *Options) endpoint(m *mirror.Mirror, metrics *metrics, observe func(s3.Observation)) s3.Options {
 	return s3.Options{
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(o.Upstream, m), CheckSource: m.Revalidate, Extensions: markWrites,
+		Upstream: bucketBehind(o.Upstream, m, metrics), CheckSource: m.Revalidate, Extensions: markCalls,
+		Authorize: func(_ context.Context, access s3.Access) bool { return !access.Write || !o.ReadOnly },
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),
 	}

@@ -35,6 +35,7 @@ func renderStatus(s Status, nonce string) string {
 	}
 	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
 		trouble("Of those, failing", int64(s.Failing)) +
+		trouble("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
 		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
 		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
 		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +

@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/mirror"
 	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
 	"github.com/stardustdb/stardust/slatedb"
@@ -58,10 +60,10 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	metrics, err := newMetrics(s)
 	if err == nil {
 		front := &fallback{
-			Mirror: m, upstream: options.Upstream,
-			reads: metrics.fallbackReads, writes: metrics.fallbackWrites, logger: options.Logger,
+			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
+			writeOnce: options.WriteOnce, clock: options.clock(), metrics: metrics, logger: options.Logger,
 		}
-		s.endpoint, err = s3.NewHandler(front, options.endpoint(m, func(o s3.Observation) {
+		s.endpoint, err = s3.NewHandler(front, options.endpoint(m, metrics, func(o s3.Observation) {
 			metrics.observe(o)
 			s.logRefusal(o)
 		}))
@@ -88,6 +90,10 @@ func (s *Sidecar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // logRefusal logs a request that was refused for a reason that a person must remove. Clients
 // such as SlateDB repeat it silently and forever.
 func (s *Sidecar) logRefusal(o s3.Observation) {
+	if o.Code == s3err.NoSuchBucket.Code() {
+		s.options.Logger.Warn("refused a request for a bucket that is not there", "operation", o.Operation,
+			"bucket", o.Bucket, "served", s.options.Bucket, "code", o.Code, "error", o.Err)
+	}
 	if o.Status == http.StatusBadRequest || o.Status == http.StatusForbidden || o.Status == http.StatusNotImplemented {
 		s.options.Logger.Warn("refused a request", "operation", o.Operation, "key", o.Key, "status", o.Status, "code", o.Code, "error", o.Err)
 	}

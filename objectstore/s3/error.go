@@ -47,6 +47,9 @@ func classify(err error) error {
 // about who asks, or where.
 func (s *Store) withRefusal(err error) error {
 	response, answered := errors.AsType[*smithyhttp.ResponseError](err)
+	if answered && response.HTTPStatusCode() == http.StatusNotModified {
+		return &objectstore.S3Error{Status: http.StatusNotModified, Header: response.Response.Header, Err: err}
+	}
 	api, decoded := errors.AsType[smithy.APIError](err)
 	if !answered || !decoded || response.HTTPStatusCode() < http.StatusBadRequest {
 		return err

@@ -169,17 +169,25 @@ func (s *Store) putVerbatim(ctx context.Context, path objectstore.Path, body obj
 		}
 	}
 	verbatim.Header = header
-	response, err := s.forward(ctx, &objectstore.S3Request{Method: http.MethodPut, Key: path, S3Verbatim: verbatim, Body: body})
+	answer, err := s.send(ctx, &objectstore.S3Request{Method: http.MethodPut, Key: path, S3Verbatim: verbatim, Body: body})
 	if err != nil {
 		return nil, writeError(err, options.Mode)
 	}
-	_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // so that the connection is used again
-	_ = response.Body.Close()
-	answer := http.Header(response.Header)
 	result := &objectstore.PutResult{ETag: strings.Trim(answer.Get("Etag"), `"`), Version: answer.Get("X-Amz-Version-Id"), Headers: describe(answer)}
 	// A versioned bucket may lock what is written, and does not say so here.
 	result.MoreHeaders = result.Version != "" || !echoed(header, answer)
 	return result, nil
+}
+
+// send forwards a request whose answer is only a header.
+func (s *Store) send(ctx context.Context, request *objectstore.S3Request) (http.Header, error) {
+	response, err := s.forward(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // so that the connection is used again
+	_ = response.Body.Close()
+	return response.Header, nil
 }
 
 // echoed reports whether an answer has all that a write's headers say of the object beyond its attributes.

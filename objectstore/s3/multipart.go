@@ -66,6 +66,10 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if err := objectstore.CheckPartNumber(number); err != nil {
 		return objectstore.Part{}, err
 	}
+	verbatim, chosen := objectstore.S3PartOf(ctx)
+	if chosen {
+		return s.uploadPartVerbatim(ctx, path, id, number, body, verbatim)
+	}
 	reader, source := wire.NewSource(ctx, body)
 	perCall := s.sending(body)
 	if perCall == nil {
@@ -124,12 +128,13 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	}
 	completed := make([]types.CompletedPart, 0, len(parts))
 	for _, part := range parts {
-		completed = append(completed, types.CompletedPart{PartNumber: aws.Int32(int32(part.Number)), ETag: aws.String(quote(part.ETag))})
+		completed = append(completed, completedPart(part))
 	}
+	verbatim, chosen := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions)
 	output, err := s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 		Bucket: s.bucket, Key: key(path), UploadId: &id, IfMatch: match, IfNoneMatch: noneMatch,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: completed},
-	})
+	}, withVerbatim(verbatim))
 	if err != nil {
 		return nil, writeError(err, options.Mode)
 	}
@@ -137,8 +142,8 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		return nil, wire.Lacking("ETag of the object")
 	}
 	result := &objectstore.PutResult{ETag: unquote(output.ETag), Version: aws.ToString(output.VersionId)}
-	if _, ok := objectstore.ExtensionOf[objectstore.S3Verbatim](options.Extensions); ok {
-		result.Headers, result.MoreHeaders = describe(headerOf(output.ResultMetadata)), true
+	if chosen {
+		result.Headers, result.MoreHeaders = describeCompletion(output), true
 	}
 	return result, nil
 }

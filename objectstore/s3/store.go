@@ -43,6 +43,8 @@ type Options struct {
 	AccessKeyID, SecretAccessKey, SessionToken string
 	// Anonymous sends requests without credentials.
 	Anonymous bool
+	// RequesterPays accepts the charges of a bucket with Requester Pays, which refuses other requests.
+	RequesterPays bool
 	// HTTPClient sends the requests; nil means one of the SDK's with buffers
 	// and connections for large transfers.
 	HTTPClient aws.HTTPClient
@@ -128,6 +130,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		}
 		o.HTTPClient = wire.NewWatched(o.HTTPClient.Do, options.Silence, options.Bandwidth)
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
+		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays))
 		// S3 sends no checksum with parts of an object, which the SDK would
 		// report with every ranged read.
 		o.DisableLogOutputChecksumValidationSkipped = true

@@ -11,8 +11,8 @@ import (
 )
 
 // Opener returns the registry.Opener of URLs such as s3://bucket/prefix. Their
-// parameters endpoint, region, path-style, profile and anonymous take precedence over
-// the options, which may be nil.
+// parameters endpoint, region, path-style, profile, anonymous and requester-pays take
+// precedence over the options, which may be nil.
 func Opener(options *Options) opener.Opener {
 	if options == nil {
 		options = &Options{}
@@ -24,6 +24,7 @@ func Opener(options *Options) opener.Opener {
 		params.Bool("path-style", &o.PathStyle)
 		params.String("profile", &o.Profile)
 		params.Bool("anonymous", &o.Anonymous)
+		params.Bool("requester-pays", &o.RequesterPays)
 		if u.Host == "" || u.Opaque != "" {
 			return nil, nil, "", fmt.Errorf("%w: no bucket: write s3://bucket/prefix", objectstore.ErrInvalidOption)
 		}

@@ -70,7 +70,7 @@ func (d *Dir) Open(ctx context.Context, path objectstore.Path, e *Entry) (*OpenF
 		if f := d.Files.take(e); f != nil {
 			return f, nil
 		}
-		f, err := d.openFile(ctx, path, e)
+		f, err := d.OpenAnew(ctx, path, e)
 		switch {
 		case err == nil && f != nil:
 			return f, nil
@@ -90,9 +90,9 @@ func (d *Dir) Open(ctx context.Context, path objectstore.Path, e *Entry) (*OpenF
 	return nil, nil
 }
 
-// openFile opens the file of e, with the block checksums that belong to it
+// OpenAnew opens the file of e, with the block checksums that belong to it
 // where reads are verified. It returns nil when e is no longer the copy.
-func (d *Dir) openFile(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
+func (d *Dir) OpenAnew(ctx context.Context, path objectstore.Path, e *Entry) (*OpenFile, error) {
 	d.swap.RLock()
 	defer d.swap.RUnlock()
 	if d.Index.Get(path) != e {

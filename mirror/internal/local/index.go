@@ -135,6 +135,19 @@ func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	return old
 }
 
+// replace makes e the entry of path in place of one of the same size, and reports whether that was still there.
+func (x *Index) replace(path objectstore.Path, old, e *Entry) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.entries[path] != old {
+		return false
+	}
+	e.Attributes = x.share(e.Attributes)
+	x.entries[path] = e
+	x.changes++
+	return true
+}
+
 // share returns attributes like a, the same for entries that have the same.
 // Nobody changes them. x.mu is held.
 func (x *Index) share(a *objectstore.Attributes) *objectstore.Attributes {

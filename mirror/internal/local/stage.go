@@ -105,7 +105,7 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 		return nil, err
 	}
 	e.dataTime = s.info.ModTime.UnixNano()
-	metaTemp, metaInfo, err := s.writeMeta(ctx, md)
+	metaTemp, metaInfo, err := d.writeMeta(ctx, s.Path, s.Name, md)
 	if err != nil {
 		return nil, err
 	}
@@ -184,28 +184,27 @@ func (s *Staged) removeHalves() {
 }
 
 // writeMeta writes the .meta file under a temporary name, which it returns.
-func (s *Staged) writeMeta(ctx context.Context, md Metadata) (name string, info vfs.Info, err error) {
-	d := s.d
-	data, err := encodeMeta(s.Path, md)
+func (d *Dir) writeMeta(ctx context.Context, path objectstore.Path, of FileName, md Metadata) (name string, info vfs.Info, err error) {
+	data, err := encodeMeta(path, md)
 	if err != nil {
-		return "", vfs.Info{}, Fail("encode the .meta file", s.Path, err)
+		return "", vfs.Info{}, Fail("encode the .meta file", path, err)
 	}
-	name = d.Join(s.Name.metaTemp(d.Counter.Add(1)))
+	name = d.Join(of.metaTemp(d.Counter.Add(1)))
 	var w vfs.Writer
 	err = d.Files.Spare(ctx, func() (err error) {
 		w, err = d.FS.Create(name)
 		return err
 	})
 	if err != nil {
-		return "", vfs.Info{}, Fail("create the .meta file", s.Path, err)
+		return "", vfs.Info{}, Fail("create the .meta file", path, err)
 	}
 	if _, err = w.WriteAt(data, 0); err == nil {
 		info, err = w.Finish()
 	}
 	if err != nil {
 		_ = w.Close()
-		d.CleanTemp(s.Path, name)
-		return "", vfs.Info{}, Fail("write the .meta file", s.Path, err)
+		d.CleanTemp(path, name)
+		return "", vfs.Info{}, Fail("write the .meta file", path, err)
 	}
 	return name, info, nil
 }

@@ -66,8 +66,20 @@ func (rcv *Subcompaction) OutputSstsLength() int {
 	return 0
 }
 
+func (rcv *Subcompaction) Status() SubcompactionStatus {
+	o := flatbuffers.UOffsetT(rcv._tab.Offset(8))
+	if o != 0 {
+		return SubcompactionStatus(rcv._tab.GetInt8(o + rcv._tab.Pos))
+	}
+	return 0
+}
+
+func (rcv *Subcompaction) MutateStatus(n SubcompactionStatus) bool {
+	return rcv._tab.MutateInt8Slot(8, int8(n))
+}
+
 func SubcompactionStart(builder *flatbuffers.Builder) {
-	builder.StartObject(2)
+	builder.StartObject(3)
 }
 func SubcompactionAddRange(builder *flatbuffers.Builder, range_ flatbuffers.UOffsetT) {
 	builder.PrependUOffsetTSlot(0, flatbuffers.UOffsetT(range_), 0)
@@ -77,6 +89,9 @@ func SubcompactionAddOutputSsts(builder *flatbuffers.Builder, outputSsts flatbuf
 }
 func SubcompactionStartOutputSstsVector(builder *flatbuffers.Builder, numElems int) flatbuffers.UOffsetT {
 	return builder.StartVector(4, numElems, 4)
+}
+func SubcompactionAddStatus(builder *flatbuffers.Builder, status SubcompactionStatus) {
+	builder.PrependInt8Slot(2, int8(status), 0)
 }
 func SubcompactionEnd(builder *flatbuffers.Builder) flatbuffers.UOffsetT {
 	return builder.EndObject()

@@ -1,0 +1,206 @@
+package sidecar
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
+)
+
+func TestAHeadOrAConditionalGetAsksTheBucket(t *testing.T) {
+	for _, overS3 := range []bool{true, false} {
+		for _, c := range []struct {
+			method, condition, now string
+			status                 int
+		}{
+			{"HEAD", "", "newer", 200},
+			{"HEAD", "", "", 404},
+			{"GET", "If-None-Match", "newer", 200},
+			{"GET", "If-None-Match", "", 404},
+			{"GET", "If-Match", "newer", 412},
+			{"GET", "If-Range", "newer", 200},
+		} {
+			client := withStaleCopy(t, overS3, c.now)
+			var headers []string
+			if c.condition != "" {
+				headers = []string{c.condition, client.must("GET", "from", "", "").header.Get("Etag")}
+			}
+			got := client.do(c.method, "from", "", "", headers...)
+			if got.status != c.status || got.status == 200 && got.header.Get("Content-Length") != "5" {
+				t.Errorf("over S3 %v, %+v: got %d, %v", overS3, c, got.status, got.header)
+			}
+			if client.do("GET", "from", "", "").body == "old" {
+				t.Errorf("over S3 %v, %+v: the next read gets the stale copy", overS3, c)
+			}
+		}
+	}
+}
+
+const boundary = "db/gc/manifest.boundary"
+
+// startKeepingAll starts a sidecar with the default policy, and waits until it is warm.
+func (s *scene) startKeepingAll() {
+	all := &mirror.KeepAll{WithoutWarming: true}
+	s.keep(all, all.Retention())
+	s.start()
+	s.wantState(10*time.Second, http.StatusOK, "warm", "")
+}
+
+func TestWhatIsWrittenOnceIsNotAskedFor(t *testing.T) {
+	for _, writeOnce := range []bool{false, true} {
+		inScene(t, func(s *scene) {
+			s.write("plain", 10)
+			s.write(boundary, 1)
+			s.given.WriteOnce = writeOnce
+			s.startKeepingAll()
+			s.fail("", objectstore.ErrNotFound)
+			for key, local := range map[string]bool{s.ssts[0]: true, "plain": writeOnce, boundary: false} {
+				got := s.call(http.MethodHead, "/mirror/"+key, nil, nil)
+				if (got.status == http.StatusOK) != local {
+					s.Errorf("write-once %v: a HEAD of %s got %d; from the copy: want %v", writeOnce, key, got.status, local)
+				}
+			}
+		})
+	}
+}
+
+// silent is a store whose reads can stop answering.
+type silent struct {
+	objectstore.Store
+	on atomic.Bool
+}
+
+func (s *silent) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if s.on.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return s.Store.Get(ctx, path, options)
+}
+
+func TestInAnOutageTheCopyAnswersPromptlyButNotForABoundary(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		inScene(t, func(s *scene) {
+			s.write("plain", 10)
+			s.write(boundary, 1)
+			link := &silent{Store: s.given.Upstream}
+			s.given.Upstream, s.given.UpstreamRetries = link, 8
+			s.startKeepingAll()
+			s.fail("", errSlowDown)
+			link.on.Store(hangs)
+			s.impatient = true
+			for key, answered := range map[string]bool{"plain": true, boundary: false} {
+				for _, r := range []request{{method: "HEAD"}, {method: "GET"}, {method: "GET", header: http.Header{"If-None-Match": {`"other"`}}}} {
+					got := s.call(r.method, "/mirror/"+key, r.header, nil)
+					if (got.status == http.StatusOK) != answered {
+						s.Errorf("hangs %v: %s of %s with %v got %d; answered: want %v", hangs, r.method, key, r.header, got.status, answered)
+					}
+				}
+			}
+			if !strings.Contains(s.call("GET", "/metrics", nil, nil).body, "\nstardust_sidecar_unconfirmed_reads_total 2\n") {
+				s.Error("the two answers without the bucket are not counted")
+			}
+		})
+	}
+}
+
+func TestOneFailedCallIsNoOutage(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.write("plain", 10)
+		s.startKeepingAll()
+		var calls atomic.Int64
+		s.fault.Store(new(func(_, _ string) error {
+			if calls.Add(1) == 1 {
+				return errSlowDown
+			}
+			return objectstore.ErrNotFound
+		}))
+		got := s.call(http.MethodHead, "/mirror/plain", nil, nil)
+		if got.status != http.StatusNotFound {
+			s.Errorf("got %d, want the bucket's 404", got.status)
+		}
+	})
+}
+
+func TestObjectsThatCannotBeMirroredAreCountedAndLeftUntilTheNextScan(t *testing.T) {
+	for _, refusal := range []error{objectstore.ErrInvalidOption, objectstore.ErrArchived, objectstore.ErrPermissionDenied} {
+		inScene(t, func(s *scene) {
+			s.write("sealed/a", 10)
+			s.write("sealed/b", 10)
+			s.fail("sealed/", refusal)
+			s.startKeepingAll()
+			s.fail("", nil)
+			s.wantState(5*time.Minute, http.StatusOK, "warm", "cannot be mirrored: 2")
+			pass(6 * time.Minute)
+			if s.Status().Unmirrorable != 0 || !s.mirror.Handle().Contains("sealed/a") {
+				s.Errorf("%v: the objects are not local after the next scan: %+v", refusal, s.Status().Gauges)
+			}
+		})
+	}
+}
+
+// unordered lists as a directory bucket may: backwards, and without offsets.
+type unordered struct{ objectstore.Store }
+
+func (u unordered) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		if options.Offset != "" {
+			yield(objectstore.ObjectMeta{}, objectstore.ErrUnsupported)
+			return
+		}
+		var all []objectstore.ObjectMeta
+		for object, err := range u.Store.List(ctx, options) {
+			if err != nil {
+				yield(object, err)
+				return
+			}
+			all = append(all, object)
+		}
+		for _, object := range slices.Backward(all) {
+			if !yield(object, nil) {
+				return
+			}
+		}
+	}
+}
+
+func TestADatabaseIsFollowedInABucketThatListsInNoOrder(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.Upstream = unordered{s.given.Upstream}
+		s.start()
+		s.wantState(time.Second, http.StatusOK, "warm", "")
+		if s.Status().Database.ManifestID != 18 {
+			s.Errorf("warm with %+v, want manifest 18", s.Status().Database)
+		}
+		// The collector has removed those in between.
+		if err := s.bucket.Copy(s.Context(), slatedb.ManifestPath("db", 18), slatedb.ManifestPath("db", 25), nil); err != nil {
+			s.Fatal(err)
+		}
+		s.wantState(11*time.Minute, http.StatusOK, "warm", "")
+		if s.Status().Database.ManifestID != 25 || s.Status().Counters.ScanFailures > 0 {
+			s.Errorf("%+v, %+v; want manifest 25 and no failed scan", s.Status().Database, s.Status().Counters)
+		}
+		s.fail("db/manifest", objectstore.ErrPermissionDenied)
+		s.wantState(time.Minute, http.StatusOK, "degraded", "cannot follow")
+		s.fail("", nil)
+		s.wantState(time.Minute, http.StatusOK, "warm", "")
+	})
+}
+
+func TestAWrongBucketIsLoggedWithTheRightOne(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.start()
+		s.call(http.MethodGet, "/wal-bucket?list-type=2", nil, nil)
+		if !strings.Contains(s.log.String(), "bucket=wal-bucket served=mirror") {
+			s.Errorf("the log names neither bucket:\n%s", s.log.String())
+		}
+	})
+}
