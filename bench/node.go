@@ -37,7 +37,8 @@ func (b *bench) nodeInstalled() bool {
 // The caller stops it.
 func (b *bench) startNode(endpoint string) (*slatenode.Worker, error) {
 	return slatenode.Start(b.ctx, &slatenode.Options{
-		Node: "node", Dir: nodeFolder, Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit,
+		Command:  []string{"node", filepath.Join(nodeFolder, "worker.mjs")},
+		Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit,
 	})
 }
 

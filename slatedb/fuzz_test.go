@@ -1,6 +1,9 @@
 package slatedb_test
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust/slatedb"
@@ -14,6 +17,14 @@ func addFixtures(f *testing.F, folder string) {
 				f.Add(fx.read(f, file))
 			}
 		}
+	}
+	recorded, _ := filepath.Glob("testdata/e-0.17/*." + strings.TrimSuffix(folder, "/"))
+	for _, name := range recorded {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(data)
 	}
 	f.Add([]byte{})
 	f.Add([]byte{0, 1})

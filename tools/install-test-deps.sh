@@ -15,6 +15,7 @@
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
 #   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB and pytest, into bin/_python-data/
+#   - SlateDB for Python, by pip, into bin/_slatedb/
 #
 # It does nothing that is done already, and what it cannot install it names and
 # leaves out: tools/needs lists in the end what the tests go without.
@@ -165,6 +166,18 @@ python_data() { # packages and versions of conda-forge
 	fi
 }
 
+slatedb() { # version on PyPI
+	if [ -d "bin/_slatedb/slatedb-$1.dist-info" ]; then
+		return
+	fi
+	echo "installing slatedb $1"
+	rm -rf bin/_slatedb
+	if ! python3 -m pip install --quiet --only-binary :all: --target bin/_slatedb "slatedb==$1"; then
+		rm -rf bin/_slatedb
+		absent "slatedb $1: pip failed"
+	fi
+}
+
 servers() {
 	build versitygw versitygw github.com/versity/versitygw/cmd/versitygw
 	build versitygw versitygw-suite ./suite
@@ -175,7 +188,7 @@ servers() {
 linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2) }' tools.mod)
 
 # Side by side: one waits for the network while another compiles or unpacks.
-(packages; promtool) &
+(packages; slatedb 0.17.0; promtool) &
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter"

@@ -21,7 +21,7 @@ func TestARealSlateDBKeepsItsDataInADatabase(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")
 	}
-	need.Ask(t, need.Node, need.SlateDB)
+	need.Ask(t, need.Python, need.SlateDBPython)
 	const most = rows / 2
 	file, address, bin := filepath.Join(t.TempDir(), "db"), peertest.Address(t), peertest.Program(t)
 	serve := func() *exec.Cmd {

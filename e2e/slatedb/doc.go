@@ -1,5 +1,4 @@
-// Package slatedb holds the end-to-end tests of the sidecar: a real SlateDB, in
-// Node.js and unchanged, whose endpoint is a real sidecar process in front of a
-// real S3 server. "make deps" installs SlateDB; without it the tests are
-// skipped.
+// Package slatedb holds the end-to-end tests of the sidecar: a real SlateDB, unchanged, whose
+// endpoint is a real sidecar process in front of a real S3 server. They run the Python package
+// 0.17.0, and one of them 0.12.1 for Node.js. "make deps" installs both.
 package slatedb

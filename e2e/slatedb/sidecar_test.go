@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -53,10 +54,11 @@ func startSidecar(t *testing.T, program string, upstream *s3test.Server, dir str
 func (s *sidecar) start() {
 	s.t.Helper()
 	url := "s3://" + bucket + "?path-style=true&region=" + s3test.Region + "&endpoint=" + s.upstream.Endpoint
-	args := append([]string{
-		"mirror", "serve", "--upstream", url, "--dir", s.dir, "--policy", "slatedb",
-		"--root", "db", "--listen", s.address, "--compactions-poll", "300ms", "--scan-interval", "2s",
-	}, s.flags...)
+	args := []string{"mirror", "serve", "--upstream", url, "--dir", s.dir, "--listen", s.address}
+	if !slices.Contains(s.flags, "--policy") {
+		args = append(args, "--policy", "slatedb", "--root", "db", "--compactions-poll", "300ms", "--scan-interval", "2s")
+	}
+	args = append(args, s.flags...)
 	s.process = exec.CommandContext(s.t.Context(), s.program, args...)
 	s.process.Env = append(os.Environ(),
 		"AWS_ACCESS_KEY_ID="+s3test.AccessKey, "AWS_SECRET_ACCESS_KEY="+s3test.SecretKey,
@@ -119,10 +121,13 @@ type counters struct {
 	State    string `json:"state"`
 	Objects  int    `json:"objects"`
 	Counters struct {
-		Heals       int `json:"heals"`
-		NotLocal    int `json:"notLocal"`
-		Evictions   int `json:"evictions"`
-		ScanRemoved int `json:"scanRemoved"`
+		Heals           int `json:"heals"`
+		Hits            int `json:"hits"`
+		ReadThroughs    int `json:"readThroughs"`
+		DownloadedBytes int `json:"downloadedBytes"`
+		NotLocal        int `json:"notLocal"`
+		Evictions       int `json:"evictions"`
+		ScanRemoved     int `json:"scanRemoved"`
 	} `json:"counters"`
 	Queued  int `json:"queuedDownloads"`
 	Pending int `json:"pendingEvictions"`

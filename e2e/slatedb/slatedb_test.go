@@ -45,7 +45,7 @@ func TestARealSlateDBReadsItsSSTsFromTheSidecar(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute")
 	}
-	need.Ask(t, need.Node, need.SlateDB)
+	need.Ask(t, need.Python, need.SlateDBPython)
 	log := accessLog(filepath.Join(t.TempDir(), "access.log"))
 	upstream := s3test.Start(t, &s3test.Options{AccessLog: string(log)})
 	upstream.Bucket(t, bucket)
@@ -188,7 +188,7 @@ func TestAFullLocalDiskCostsSpeedAndNothingElse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds")
 	}
-	need.Ask(t, need.Node, need.SlateDB, need.Mount)
+	need.Ask(t, need.Python, need.SlateDBPython, need.Mount)
 	const rows = 400 // most of a megabyte
 	dir := smallDisk(t, "512k")
 	upstream := s3test.Start(t, nil)
@@ -200,6 +200,10 @@ func TestAFullLocalDiskCostsSpeedAndNothingElse(t *testing.T) {
 	writer.do("flush", nil)
 	writer.do("scan", args{"generation": 1, "size": size}).check(t, "with a full local disk", rows)
 	writer.do("shutdown", nil)
+	s.stop()
+	// The database is now larger than the disk from the start.
+	s.start()
+	s.worker().open("db", quietSettings()).wantRows(rows, 1).shutdown()
 	s.stop()
 	leftovers, err := filepath.Glob(filepath.Join(dir, "*.obj.[0-9]*"))
 	if err != nil || len(leftovers) > 0 {

@@ -2,6 +2,7 @@ package slatedb_test
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -24,18 +25,65 @@ type (
 	answer struct{ slatenode.Answer }
 )
 
-// newWorker starts a worker whose object store is the S3 endpoint, or what its
-// URLs say when the endpoint is empty.
-func newWorker(t *testing.T, endpoint, access, secret string) *worker {
+// newWorker starts today's SlateDB at an S3 endpoint, with further variables.
+func newWorker(t *testing.T, endpoint, access, secret string, env ...string) *worker {
 	t.Helper()
-	w, err := slatenode.Start(t.Context(), &slatenode.Options{
-		Node: need.Program(t, need.Node), Endpoint: endpoint, Access: access, Secret: secret, Limit: commandLimit,
+	return startWorker(t, &slatenode.Options{
+		Command:  []string{need.Program(t, need.Python), "-B", "worker.py"},
+		Env:      append(env, "PYTHONPATH="+need.Program(t, need.SlateDBPython)),
+		Endpoint: endpoint, Access: access, Secret: secret,
 	})
+}
+
+func startWorker(t *testing.T, options *slatenode.Options) *worker {
+	t.Helper()
+	options.Limit = commandLimit
+	w, err := slatenode.Start(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.Stop)
 	return &worker{t, w}
+}
+
+// at names a database, with more arguments.
+func at(path string, more args) args {
+	all := args{"url": "s3://" + bucket, "path": path}
+	maps.Copy(all, more)
+	return all
+}
+
+func (w *worker) open(path string, settings args) *worker {
+	w.t.Helper()
+	w.do("open", at(path, args{"changes": settings, "cache": false}))
+	return w
+}
+
+// write puts the rows [from, to) into SSTs.
+func (w *worker) write(from, to, generation int) *worker {
+	w.t.Helper()
+	w.do("put", args{"from": from, "to": to, "generation": generation, "size": size})
+	w.do("flush", nil)
+	return w
+}
+
+func (w *worker) wantRows(count, generation int) *worker {
+	w.t.Helper()
+	w.do("scan", args{"generation": generation, "size": size}).check(w.t, "a scan", count)
+	return w
+}
+
+func (w *worker) shutdown() {
+	w.t.Helper()
+	w.do("shutdown", nil)
+}
+
+// quietSettings make small SSTs, which stay as they are.
+func quietSettings() args {
+	return args{
+		"l0_sst_size_bytes": 65536, "l0_max_ssts": 256, "l0_max_ssts_per_key": 256,
+		"compactor_options": nil, "garbage_collector_options": nil,
+	}
 }
 
 // send gives the worker a command; receive waits for its answer.
@@ -71,11 +119,9 @@ func smallSettings() args {
 	return args{
 		"l0_sst_size_bytes": 65536, "l0_max_ssts": 16, "max_unflushed_bytes": 4194304,
 		"flush_interval": "100ms", "manifest_poll_interval": "300ms", "min_filter_keys": 10,
-		"compactor_options": args{
-			"poll_interval": "300ms", "manifest_update_timeout": "300s", "max_sst_size": 131072,
-			"max_concurrent_compactions": 4, "max_fetch_tasks": 4,
-			"scheduler_options": args{"min_compaction_sources": "4", "max_compaction_sources": "8"},
-		},
+		"compactor_options.poll_interval": "300ms", "compactor_options.commit_compacted_interval": "300ms",
+		"compactor_options.worker.compactions_poll_interval": "300ms", "compactor_options.worker.max_sst_size": 131072,
+		"compactor_options.scheduler_options": args{"min_compaction_sources": "4", "max_compaction_sources": "8"},
 		"garbage_collector_options": args{
 			"manifest_options": age("2s"), "wal_options": age("2s"),
 			"compacted_options": age("2s"), "compactions_options": age("2s"),

@@ -29,7 +29,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		"README.md":                 nil,
 		"docs/tutorials/embed.md":   nil,
 		"docs/tutorials/backup.md":  {need.Curl},
-		"docs/tutorials/slatedb.md": {need.Curl, need.Node, need.SlateDB},
+		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			need.Ask(t, things...)
@@ -54,7 +54,7 @@ func forThisMachine(t *testing.T, page, source string) string {
 	})
 	return strings.NewReplacer(
 		"$ go get github.com/stardustdb/stardust\n", fmt.Sprintf("$ go work init . '%s'\n", source),
-		"$ npm install @slatedb/uniffi@0.12.1\n", fmt.Sprintf("$ ln -s '%s/e2e/slatedb/node_modules'\n", source),
+		"$ python3 -m venv venv && . venv/bin/activate && pip install slatedb==0.17.0\n", fmt.Sprintf("$ export PYTHONPATH='%s/bin/_slatedb'\n", source),
 	).Replace(page)
 }
 

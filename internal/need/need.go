@@ -20,6 +20,8 @@ const (
 	VersitygwSuite  Thing = "versitygw-suite"    // the tests that it brings, built into bin/
 	Node            Thing = "node"               // Node.js 20 or later
 	SlateDB         Thing = "slatedb"            // SlateDB for Node.js, by npm
+	SlateDBPython   Thing = "slatedb-python"     // SlateDB for Python, by pip, in bin/
+	Cargo           Thing = "cargo"              // Rust, with clippy and rustfmt
 	AWSJavaScript   Thing = "aws-js"             // the AWS SDK for JavaScript, by npm
 	AWS             Thing = "aws"                // Debian's awscli
 	S3cmd           Thing = "s3cmd"              // Debian's s3cmd
@@ -97,7 +99,9 @@ func entries() []entry {
 		{Versitygw, "the S3 driver, commands and endpoint against a real server", deps, built("versitygw")},
 		{VersitygwSuite, "the S3 endpoint with the tests of versitygw", deps, built("versitygw-suite")},
 		{Node, "the end-to-end tests and the JavaScript client", "install Node.js 20 or later", node},
-		{SlateDB, "a real SlateDB behind the sidecar", deps + ", with npm", module("e2e/slatedb/node_modules/@slatedb/uniffi")},
+		{SlateDB, "SlateDB 0.12 behind the sidecar", deps + ", with npm", module("e2e/slatedb/node_modules/@slatedb/uniffi")},
+		{SlateDBPython, "today's SlateDB behind the sidecar", deps + ", with pip", built("_slatedb")},
+		{Cargo, "the crate for Rust", "install Rust with rustup", program("cargo")},
 		{AWSJavaScript, "the S3 endpoint with the SDK for JavaScript", deps + ", with npm", module("tools/s3conformance/js/node_modules/@aws-sdk/client-s3")},
 		{AWS, "the S3 endpoint with the AWS command line", "apt-get install awscli", program("/usr/bin/aws")},
 		{S3cmd, "the S3 endpoint with s3cmd", "apt-get install s3cmd", program("s3cmd")},

@@ -1,7 +1,7 @@
-// Package slatenode runs a real SlateDB, in Node.js, for tests and benchmarks.
+// Package slatenode runs a real SlateDB in another language, for tests and benchmarks.
 //
 // There is one noun: a [Worker] is a process with a SlateDB in it, which does one
-// command at a time. e2e/slatedb/worker.mjs has the commands.
+// command at a time. The workers are e2e/slatedb/worker.py and worker.mjs, and bench/rust.
 package slatenode
 
 import (
@@ -18,8 +18,8 @@ import (
 
 // Options say how to start a Worker.
 type Options struct {
-	Node string // the program
-	Dir  string // the folder of worker.mjs; empty is the working directory
+	Command []string // the program and its arguments
+	Env     []string // further variables
 	// Endpoint is the S3 endpoint that the worker's URLs are for, and Access and Secret
 	// its keys. Without one, URLs are of files.
 	Endpoint, Access, Secret string
@@ -47,6 +47,7 @@ type Answer struct {
 	Count  int     `json:"count"`
 	Bad    []int   `json:"bad"`
 	Micros Numbers `json:"micros"`
+	Text   string  `json:"text"`
 }
 
 // Numbers is one number or a list of them.
@@ -64,11 +65,11 @@ func (n *Numbers) UnmarshalJSON(text []byte) error {
 
 // Start starts a worker, which ctx ends, too. The caller stops it.
 func Start(ctx context.Context, o *Options) (*Worker, error) {
-	cmd := exec.CommandContext(ctx, o.Node, "worker.mjs")
-	cmd.Dir = o.Dir
+	cmd := exec.CommandContext(ctx, o.Command[0], o.Command[1:]...)
 	cmd.Env = append(os.Environ(),
 		"AWS_ENDPOINT="+o.Endpoint, "AWS_ALLOW_HTTP=true", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
 		"AWS_ACCESS_KEY_ID="+o.Access, "AWS_SECRET_ACCESS_KEY="+o.Secret)
+	cmd.Env = append(cmd.Env, o.Env...)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
