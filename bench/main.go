@@ -28,14 +28,16 @@ import (
 )
 
 func main() {
-	if len(os.Args) > 2 && os.Args[1] == childFlag {
-		if err := runChild(os.Args[2:]); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
-		}
-		return
+	var err error
+	switch {
+	case len(os.Args) > 2 && os.Args[1] == childFlag:
+		err = runChild(os.Args[2:])
+	case len(os.Args) > 2 && os.Args[1] == clientFlag:
+		err = runRangeClient(os.Args[2])
+	default:
+		err = run()
 	}
-	if err := run(); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -141,7 +143,10 @@ func (b *bench) report(cases []benchCase, timeout time.Duration, into section) e
 	b.ctx = limited
 	failed := b.runCases(cases)
 	b.ctx = context.WithoutCancel(ctx)
-	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + b.summary + table(b.rows)
+	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + b.summary
+	if len(b.rows) > 0 {
+		results += table(b.rows)
+	}
 	fmt.Print(results)
 	if err := ctx.Err(); err != nil {
 		return err
@@ -218,6 +223,7 @@ func cases() []benchCase {
 		{"mirror-put", mirrorPut},
 		{"mirror-build", mirrorBuild},
 		{"mirror-sidecar", sidecarReads},
+		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
 		{"bucket-commits", bucketCommits},
 		{"bucket-reads", bucketReads},
@@ -225,6 +231,7 @@ func cases() []benchCase {
 		{"bucket-log-shared", func(b *bench) error { return b.bucketLog(512) }},
 		{"bucket-log-single", func(b *bench) error { return b.bucketLog(1) }},
 		{"slatedb-reads", slateReads},
+		{"slatedb-rust", slateRust},
 		{"slatedb-writes", slateWrites},
 		{"slatedb-observe", slateObserve},
 	}, mountCases()...)

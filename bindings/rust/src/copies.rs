@@ -1,0 +1,167 @@
+//! The copies that are kept open, and the threads on which they are read.
+//!
+//! The async runtime only reads what the page cache has of a file that is open. All else may wait
+//! for the disk, and runs on the blocking pool. That includes closing a file: the last close of
+//! one that was removed frees its space.
+
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use lru::LruCache;
+use object_store::path::Path;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use crate::copy::{OpenCopy, ReadAt};
+use crate::os;
+
+/// Bounds the files that are kept open, as does a quarter of what the process may open.
+const MAX_OPEN: u64 = 512;
+/// Bounds the reads that wait for the disk. Each takes a thread, and may have two more files open.
+const MAX_WAITING: usize = 32;
+/// Bounds the blocks with checksums of their pieces: 48 MiB, for 32 GiB that are read often.
+const MAX_PIECED_BLOCKS: usize = 1 << 19;
+
+pub struct Copies {
+    pub directory: PathBuf,
+    /// No file is opened, read or closed under this lock.
+    open: Mutex<LruCache<Path, Arc<OpenCopy>>>,
+    waiting: Arc<Semaphore>,
+    memory: Arc<Semaphore>,
+}
+
+impl Copies {
+    pub fn new(directory: PathBuf) -> Self {
+        let most = os::open_file_limit().map_or(MAX_OPEN, |limit| MAX_OPEN.min(limit / 4));
+        let most = NonZeroUsize::new(most as usize).unwrap_or(NonZeroUsize::MIN);
+        Self {
+            directory,
+            open: Mutex::new(LruCache::new(most)),
+            waiting: Arc::new(Semaphore::new(MAX_WAITING)),
+            memory: Arc::new(Semaphore::new(MAX_PIECED_BLOCKS)),
+        }
+    }
+
+    /// Runs `read` on the copy of an SST: without waiting, and if that fails, on the blocking pool.
+    pub async fn with<T, F>(self: &Arc<Self>, path: &Path, read: F) -> io::Result<T>
+    where
+        T: Send + 'static,
+        F: Fn(&OpenCopy, ReadAt) -> io::Result<T> + Send + 'static,
+    {
+        // A task whose reads never wait must still let others run.
+        tokio::task::coop::consume_budget().await;
+        if let Some(copy) = self.find(path) {
+            let result = read(&copy, os::read_cached);
+            if let Some(last) = Arc::into_inner(copy) {
+                spawn_blocking(move || drop(last));
+            }
+            if result.is_ok() {
+                return result;
+            }
+        }
+        let permit = self
+            .waiting
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(io::Error::other)?;
+        let copies = self.clone();
+        let path = path.clone();
+        spawn_blocking(move || {
+            let _permit = permit;
+            let copy = copies.find_or_open(&path);
+            let result = copy.and_then(|copy| read(&copy, os::read_waiting));
+            result.inspect_err(|_| copies.close(&path))
+        })
+        .await?
+    }
+
+    /// Closes the files that the sidecar has removed or replaced. It waits for the disk.
+    pub fn close_removed(&self) {
+        let paths: Vec<Path> = self.lock().iter().map(|(path, _)| path.clone()).collect();
+        for path in paths {
+            let copy = self.lock().peek(&path).cloned();
+            if copy.is_some_and(|copy| !copy.is_current()) {
+                self.close(&path);
+            }
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    fn find(&self, path: &Path) -> Option<Arc<OpenCopy>> {
+        self.lock().get(path).cloned()
+    }
+
+    fn find_or_open(&self, path: &Path) -> io::Result<Arc<OpenCopy>> {
+        if let Some(copy) = self.find(path).filter(|copy| copy.is_current()) {
+            return Ok(copy);
+        }
+        let copy = Arc::new(OpenCopy::open(&self.directory, path, self.memory.clone())?);
+        let _closed_without_the_lock = self.lock().push(path.clone(), copy.clone());
+        Ok(copy)
+    }
+
+    fn close(&self, path: &Path) {
+        let _closed_without_the_lock = self.lock().pop(path);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, LruCache<Path, Arc<OpenCopy>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{file_name, tests::meta_of};
+
+    fn write_copy(copies: &Copies, number: usize) -> Path {
+        let path = format!("db/compacted/{number:026}.sst").into();
+        let name = copies.directory.join(file_name(&path));
+        std::fs::write(&name, b"bytes").unwrap();
+        std::fs::write(name.with_extension("obj.meta"), meta_of(&path, b"bytes")).unwrap();
+        path
+    }
+
+    #[tokio::test]
+    async fn files_and_checksums_do_not_grow_with_the_ssts() {
+        let directory = tempfile::tempdir().unwrap();
+        let copies = Arc::new(Copies::new(directory.path().into()));
+        for number in 0..std::env::var_os("STARDUST_LONG").map_or(2_000, |_| 100_000) {
+            let path = write_copy(&copies, number);
+            let read = copies.with(&path, |copy, read_at| copy.read(1..4, read_at));
+            assert_eq!(read.await.unwrap(), "yte");
+        }
+        assert!(copies.count() <= 512);
+        assert_eq!(
+            MAX_PIECED_BLOCKS - copies.memory.available_permits(),
+            copies.count()
+        );
+    }
+
+    /// A named pipe stands for a disk that does not answer. The runtime has one thread.
+    #[cfg(unix)]
+    #[tokio::test]
+    async fn a_wait_for_the_disk_does_not_block_the_runtime() {
+        let directory = tempfile::tempdir().unwrap();
+        let copies = Arc::new(Copies::new(directory.path().into()));
+        let path = write_copy(&copies, 1);
+        let pipe = directory.path().join(file_name(&path) + ".meta");
+        std::fs::remove_file(&pipe).unwrap();
+        assert!(
+            std::process::Command::new("mkfifo")
+                .arg(&pipe)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let read = copies.with(&path, |copy, read_at| copy.read(0..5, read_at));
+        let answer = async { std::fs::write(&pipe, meta_of(&path, b"bytes")).unwrap() };
+        assert_eq!(tokio::join!(read, answer).0.unwrap(), "bytes");
+    }
+}

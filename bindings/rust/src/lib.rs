@@ -1,0 +1,37 @@
+//! Reads SlateDB's compacted SSTs straight from the directory of a Stardust sidecar.
+//!
+//! A sidecar (`stardust mirror serve`) is an S3 endpoint that keeps local copies of a bucket's
+//! objects. A [`MirrorStore`] wraps the store that talks to it. It reads SSTs from those copies,
+//! without HTTP, and sends every other call to the sidecar. It has no policy and writes no file,
+//! so any number of processes can share one sidecar.
+//!
+//! ```no_run
+//! # use std::sync::Arc;
+//! # async fn example() -> object_store::Result<()> {
+//! use object_store::aws::AmazonS3Builder;
+//! use stardust_mirror::MirrorStore;
+//!
+//! let store = Arc::new(AmazonS3Builder::from_env().with_bucket_name("mirror").build()?);
+//! let store = MirrorStore::open("/var/lib/stardust/mirror", store).await;
+//! // Give store.clone() to SlateDB.
+//! println!("{} local reads", store.stats().local_reads);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Every byte is verified against its checksum. A copy that is missing, short or damaged costs
+//! only speed: the read goes to the sidecar, which replaces the copy.
+
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod copies;
+mod copy;
+mod format;
+mod os;
+mod reader;
+mod sidecar;
+mod store;
+
+pub use reader::Stats;
+pub use store::MirrorStore;

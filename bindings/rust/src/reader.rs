@@ -1,0 +1,166 @@
+//! The read of an SST: from its copy as far as that goes, and else from the sidecar.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use object_store::path::Path;
+use object_store::{Attributes, GetOptions, GetResult, GetResultPayload, ObjectMeta, Result};
+
+use crate::copies::Copies;
+use crate::copy::{OpenCopy, ReadAt};
+use crate::sidecar::Sidecar;
+
+/// The most that is read at a time, in bytes. A longer range is a stream of such chunks.
+const CHUNK: u64 = 2 << 20;
+
+type Body = BoxStream<'static, Result<Bytes>>;
+
+/// What a [`MirrorStore`](crate::MirrorStore) has done since it was opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stats {
+    /// GETs and HEADs of compacted SSTs that the directory answered.
+    pub local_reads: u64,
+    /// Those that went to the sidecar. A long read that meets damage on its way counts in both.
+    pub sidecar_reads: u64,
+    /// The copies that are kept open now.
+    pub open_files: usize,
+}
+
+pub struct Reader {
+    pub copies: Arc<Copies>,
+    pub sidecar: Arc<Sidecar>,
+    local_reads: AtomicU64,
+    sidecar_reads: AtomicU64,
+}
+
+/// A copy's answer to a request.
+struct Answer {
+    meta: ObjectMeta,
+    attributes: Attributes,
+    range: Range<u64>,
+    /// The range's first chunk, and what is left after it. Both are empty for a HEAD.
+    chunk: Bytes,
+    rest: Range<u64>,
+}
+
+impl Reader {
+    pub fn new(copies: Copies, sidecar: Sidecar) -> Self {
+        Self {
+            copies: copies.into(),
+            sidecar: sidecar.into(),
+            local_reads: 0.into(),
+            sidecar_reads: 0.into(),
+        }
+    }
+
+    pub fn stats(&self) -> Stats {
+        Stats {
+            local_reads: self.local_reads.load(Relaxed),
+            sidecar_reads: self.sidecar_reads.load(Relaxed),
+            open_files: self.copies.count(),
+        }
+    }
+
+    pub async fn get(self: &Arc<Self>, path: &Path, options: GetOptions) -> Result<GetResult> {
+        let Some(answer) = self.ask_copy(path, &options).await else {
+            return self.ask_sidecar(path, options).await;
+        };
+        self.local_reads.fetch_add(1, Relaxed);
+        let mut body = body_of(answer.chunk);
+        if !answer.rest.is_empty() {
+            let same_version = options.with_if_match(answer.meta.e_tag.clone());
+            body = body
+                .chain(self.clone().stream(path.clone(), same_version, answer.rest))
+                .boxed();
+        }
+        Ok(GetResult {
+            payload: GetResultPayload::Stream(body),
+            meta: answer.meta,
+            range: answer.range,
+            attributes: answer.attributes,
+            extensions: Default::default(),
+        })
+    }
+
+    /// Streams a range. It holds no file between chunks, so an idle stream keeps no disk space.
+    fn stream(self: Arc<Self>, path: Path, options: GetOptions, range: Range<u64>) -> Body {
+        let step = move |rest| self.clone().next_part(path.clone(), options.clone(), rest);
+        stream::try_unfold(range, step).try_flatten().boxed()
+    }
+
+    /// Returns the next part of a stream, and what is left after it.
+    async fn next_part(
+        self: Arc<Self>,
+        path: Path,
+        options: GetOptions,
+        rest: Range<u64>,
+    ) -> Result<Option<(Body, Range<u64>)>> {
+        if rest.is_empty() {
+            return Ok(None);
+        }
+        tokio::task::yield_now().await;
+        let options = options.with_range(Some(rest));
+        Ok(Some(match self.ask_copy(&path, &options).await {
+            Some(answer) => (body_of(answer.chunk), answer.rest),
+            None => (self.ask_sidecar(&path, options).await?.into_stream(), 0..0),
+        }))
+    }
+
+    async fn ask_copy(&self, path: &Path, options: &GetOptions) -> Option<Answer> {
+        if !self.sidecar.directory_is_usable() {
+            return None;
+        }
+        let options = options.clone();
+        let read = move |copy: &OpenCopy, read_at| answer(copy, &options, read_at);
+        match self.copies.with(path, read).await {
+            Ok(answer) => return answer,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                self.sidecar.warn(format!("it cannot be read: {error}"));
+            }
+            Err(_) => self.sidecar.report(path).await,
+        }
+        None
+    }
+
+    async fn ask_sidecar(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        self.sidecar_reads.fetch_add(1, Relaxed);
+        self.sidecar.store.get_opts(path, options).await
+    }
+}
+
+/// Answers a request from a copy. One that the copy would refuse is left to the sidecar, so that
+/// every error is the sidecar's.
+fn answer(copy: &OpenCopy, options: &GetOptions, read_at: ReadAt) -> io::Result<Option<Answer>> {
+    let meta = &copy.description.meta;
+    let other_version = options.version.is_some() && options.version != meta.version;
+    if other_version || options.check_preconditions(meta).is_err() {
+        return Ok(None);
+    }
+    let range = match options
+        .range
+        .as_ref()
+        .map(|range| range.as_range(meta.size))
+    {
+        None => 0..meta.size,
+        Some(Ok(range)) if !range.is_empty() => range,
+        Some(_) => return Ok(None),
+    };
+    let wanted = if options.head { 0..0 } else { range.clone() };
+    let cut = wanted.end.min(wanted.start + CHUNK);
+    Ok(Some(Answer {
+        chunk: copy.read(wanted.start..cut, read_at)?,
+        rest: cut..wanted.end,
+        meta: meta.clone(),
+        attributes: copy.description.attributes.clone(),
+        range,
+    }))
+}
+
+fn body_of(chunk: Bytes) -> Body {
+    stream::iter([Ok(chunk)]).boxed()
+}

@@ -1,0 +1,156 @@
+//! The two things that a sidecar is asked besides the program's own calls: whether the directory
+//! is of its bucket, and to look at a copy that could not be read.
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use object_store::path::Path;
+use object_store::{Error, ObjectStore, ObjectStoreExt};
+use tokio::time::timeout;
+
+use crate::format;
+
+/// The sidecar answers these keys itself; see docs/formats-mirror.md.
+const IDENTITY_KEY: &str = ".stardust-mirror/identity";
+const HEAL_PREFIX: &str = ".stardust-mirror/heal/";
+/// Bounds each of these questions. The store below may retry for minutes.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// Bounds the copies that are reported between two ticks.
+const MAX_REPORTS: usize = 1024;
+
+pub struct Sidecar {
+    pub store: Arc<dyn ObjectStore>,
+    directory: PathBuf,
+    usable: AtomicBool,
+    check_due: AtomicBool,
+    notes: Mutex<Notes>,
+}
+
+#[derive(Default)]
+struct Notes {
+    /// The sidecar's last answer, which stands while it is down.
+    identity: Option<String>,
+    /// The causes that have had their warning.
+    warned: HashSet<String>,
+    /// The copies that were reported since the last tick.
+    reported: HashSet<Path>,
+}
+
+impl Sidecar {
+    pub fn new(store: Arc<dyn ObjectStore>, directory: PathBuf) -> Self {
+        Self {
+            store,
+            directory,
+            usable: false.into(),
+            check_due: false.into(),
+            notes: Mutex::default(),
+        }
+    }
+
+    /// Has the next read check the directory again, and lets copies be reported again.
+    pub fn tick(&self) {
+        self.check_due.store(true, Relaxed);
+        self.notes().reported.clear();
+    }
+
+    /// Reports whether the directory passed its last check. If another is due, it starts that.
+    pub fn directory_is_usable(self: &Arc<Self>) -> bool {
+        if self.check_due.load(Relaxed) && self.check_due.swap(false, Relaxed) {
+            let sidecar = self.clone();
+            tokio::spawn(async move { sidecar.check_directory().await });
+        }
+        self.usable.load(Relaxed)
+    }
+
+    pub async fn check_directory(&self) {
+        let verdict = self.compare_identities().await;
+        self.usable.store(verdict.is_ok(), Relaxed);
+        if let Err(cause) = verdict {
+            self.warn(cause);
+        }
+    }
+
+    async fn compare_identities(&self) -> Result<(), String> {
+        let directory = self.directory.clone();
+        let reading = tokio::task::spawn_blocking(move || format::read_identity(&directory));
+        let found = reading
+            .await
+            .map_err(|_| "the runtime is shutting down")??;
+        let served = self.identity().await?;
+        if found.trim_end_matches('/') == served.trim_end_matches('/') {
+            return Ok(());
+        }
+        Err(format!(
+            "it mirrors another bucket, {}, and the sidecar serves {}",
+            printable(&found),
+            printable(&served)
+        ))
+    }
+
+    async fn identity(&self) -> Result<String, &'static str> {
+        let asking = async { self.store.get(&IDENTITY_KEY.into()).await?.bytes().await };
+        let answer = timeout(PATIENCE, asking).await;
+        let mut notes = self.notes();
+        match answer {
+            Ok(Ok(name)) => notes.identity = Some(String::from_utf8_lossy(&name).into()),
+            Ok(Err(Error::NotFound { .. })) => {
+                return Err(
+                    "the store is not the top of a sidecar's bucket, or that sidecar is too old",
+                );
+            }
+            Ok(Err(Error::PermissionDenied { .. })) => {
+                return Err("the sidecar refuses the store's keys");
+            }
+            Ok(Err(_)) | Err(_) => {}
+        }
+        notes
+            .identity
+            .clone()
+            .ok_or("the sidecar has not answered yet")
+    }
+
+    /// Asks the sidecar to verify a copy's files. The read alone might not show it the damage,
+    /// since it keeps files open and checksums in memory.
+    pub async fn report(&self, path: &Path) {
+        if !self.note_report(path) {
+            return;
+        }
+        if let Ok(key) = Path::parse(format!("{HEAL_PREFIX}{path}")) {
+            // If this fails, a read after the next tick reports the copy again.
+            let _ = timeout(PATIENCE, self.store.head(&key)).await;
+        }
+    }
+
+    fn note_report(&self, path: &Path) -> bool {
+        let reported = &mut self.notes().reported;
+        reported.len() < MAX_REPORTS && reported.insert(path.clone())
+    }
+
+    /// Says why the directory is not read, once for each cause.
+    pub fn warn(&self, cause: String) {
+        let message = format!(
+            "reads go to the sidecar, not to the directory {}: {cause}",
+            self.directory.display()
+        );
+        if !self.notes().warned.insert(cause) {
+            return;
+        }
+        // A program without a logger would only be slow, and never learn why.
+        if log::max_level() == log::LevelFilter::Off {
+            eprintln!("stardust-mirror: {message}");
+        }
+        log::warn!("{message}");
+    }
+
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Quotes an identity, without what precedes an `@`: that may be a password.
+fn printable(identity: &str) -> String {
+    format!("{:?}", identity.rsplit('@').next().unwrap_or_default())
+}
