@@ -68,3 +68,14 @@ func (v Tree) MarkedAt(mark VersionMark) (revision int64, err error) {
 	})
 	return revision, withOp("marked_at", err)
 }
+
+// MarkedVersions returns the marks that the commit set, without their keys.
+func (t *Transaction) MarkedVersions() (marks []VersionMark) {
+	for _, f := range t.Facts {
+		version, isMark := catalog.VersionOfNote(f.Attribute)
+		if isMark && f.Entity == catalog.Root {
+			marks = append(marks, VersionMark{Entity: version.Entity, Revision: version.Revision})
+		}
+	}
+	return marks
+}

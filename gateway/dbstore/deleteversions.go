@@ -76,41 +76,123 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 		_, err := s.remove(ctx, path, "*")
 		return nil, err
 	}
-	history, err := s.history(ctx, now, path)
-	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
-		return nil, nil // nothing was ever there
-	} else if err != nil {
+	l, err := s.ledger(ctx, path)
+	if err != nil {
 		return nil, err
 	}
-	all, err := s.allVersions(now, path, history)
-	if err != nil || len(all) == 0 {
+	r, err := planRetiring(l, ids)
+	if err != nil {
 		return nil, err
-	}
-	goes := func(v pathVersion) bool { return slices.Contains(ids, v.Version) }
-	top := slices.IndexFunc(all, func(v pathVersion) bool { return !goes(v) })
-	returns := top > 0 && !all[top].DeleteMarker
-	for i, v := range all {
-		switch {
-		case v.DeleteMarker && goes(v) && top >= 0 && i > top && !goes(all[i+1]):
-			return nil, fmt.Errorf("%w: a delete marker goes only as the latest version, or with the one before it", objectstore.ErrUnsupported)
-		case !v.DeleteMarker && goes(v):
-			going = append(append(going, v.record), v.earlier...)
-		}
-	}
-	var current stardust.Record
-	if !all[0].DeleteMarker {
-		current = all[0].record
 	}
 	live := s.db.Tree().WithContext(ctx)
 	switch {
-	case returns:
-		err = s.bringBack(live, path, all[top], current)
-	case top != 0 && current.Entity != 0:
-		if err = live.Remove(current.Entity, current.Revision); err == nil {
+	case r.returning != nil:
+		err = s.bringBack(live, path, r.returning.pathVersion, r.current)
+	case r.latestGoes && r.current.Entity != 0:
+		if err = live.Remove(r.current.Entity, r.current.Revision); err == nil {
 			s.removeEmptyParents(ctx, live, s.in(path))
 		}
 	}
-	return going, err
+	return r.going, err
+}
+
+// retirement is what deleting some versions of a key comes to.
+type retirement struct {
+	going      []stardust.Record
+	current    stardust.Record // zero if the latest version is a delete marker
+	latestGoes bool
+	returning  *keyRecord // takes its place; nil if a marker or nothing does
+}
+
+func planRetiring(l *ledger, ids []string) (r retirement, err error) {
+	goes := make(map[string]bool)
+	for _, id := range ids {
+		goes[id] = true
+	}
+	newest := r.findNewest(l, goes)
+	for _, id := range ids {
+		before, _ := l.marker(id)
+		if before != nil && !goes[before.Version] && before != newest {
+			return r, fmt.Errorf("%w: a delete marker goes only as the latest version, or with the one before it", objectstore.ErrUnsupported)
+		}
+		for _, one := range l.withID(id) {
+			r.going = append(r.going, one.record)
+		}
+	}
+	if r.latestGoes {
+		r.returning = newest
+	}
+	return r, nil
+}
+
+// findNewest returns the newest version that stays, or nil if that is a marker or there is none. It
+// notes what becomes of the latest one.
+func (r *retirement) findNewest(l *ledger, goes map[string]bool) *keyRecord {
+	for record, marker := range l.shown {
+		switch {
+		case marker != 0 && !goes[markerID(marker)]:
+			return nil
+		case marker != 0:
+			r.latestGoes = true
+		case !r.latestGoes:
+			r.current = record.record
+		}
+		if !goes[record.Version] {
+			return record
+		}
+		r.latestGoes = true
+	}
+	return nil
+}
+
+// VersionsToDelete returns those versions and delete markers of a path that have one of the ids, in
+// no order and without Arrived. Unlike [Store.Versions], it shares its work with [Store.DeleteVersions]
+// and later calls. It may be called concurrently.
+func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error) {
+	s.retiring.Lock()
+	defer s.retiring.Unlock()
+	list, err := s.named(ctx, path, ids)
+	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+		return nil, s.fail(objectstore.OpVersions, path, err)
+	}
+	return list, nil
+}
+
+func (s *Store) named(ctx context.Context, path objectstore.Path, ids []string) (list []objectstore.ObjectVersion, err error) {
+	now, err := s.view(ctx)
+	if err != nil || checkPath(path) != nil {
+		return nil, err
+	}
+	if isFolder(path) {
+		folder, err := s.find(now, path)
+		if err != nil {
+			return nil, err
+		}
+		meta, err := s.meta(now, path, folder)
+		if err != nil || !slices.Contains(ids, meta.Version) {
+			return nil, err
+		}
+		return []objectstore.ObjectVersion{{ObjectMeta: meta}}, nil
+	}
+	l, err := s.ledger(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		records := l.withID(id)
+		before, revision := l.marker(id)
+		switch {
+		case before != nil:
+			marker, err := s.marker(now, path, revision)
+			if err != nil {
+				return nil, err
+			}
+			list = append(list, marker.ObjectVersion)
+		case len(records) > 0:
+			list = append(list, records[len(records)-1].ObjectVersion)
+		}
+	}
+	return list, nil
 }
 
 // bringBack writes an earlier version as the current one, with its id, time and ETag.

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -29,8 +28,35 @@ type pathVersion struct {
 	record stardust.Record
 	tree   stardust.Tree
 	since  int64 // the revision that brought the record to the path
-	// earlier are its other records; see allVersions.
-	earlier []stardust.Record
+}
+
+// stay is the revisions in which a record was at a key.
+type stay struct {
+	from, until int64 // until is zero while it lasts
+	deleted     bool
+	repeated    bool // a later record has the same id
+}
+
+// markerFinder goes through the stays at a key, the latest first, and places the delete markers.
+type markerFinder struct {
+	later   int64 // when the stay after this one began
+	removal int64 // whose marker waits for a version to be shown with
+}
+
+// next returns the revision of the marker that is shown with a stay, or zero.
+func (m *markerFinder) next(s stay) (marker int64) {
+	if s.until != m.later {
+		m.removal = s.until
+	}
+	m.later = s.from
+	if s.repeated {
+		m.removal = 0
+	}
+	if !s.deleted {
+		marker = m.removal
+		m.removal = 0
+	}
+	return marker
 }
 
 // deletion returns the mark that says that a record was deleted as a version of a key.
@@ -42,8 +68,7 @@ func (s *Store) deletion(key objectstore.Path, r stardust.Record) stardust.Versi
 func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) iter.Seq2[pathVersion, error] {
 	return func(yield func(pathVersion, error) bool) {
 		seen := make(map[string]bool)
-		next := int64(0)    // when the record after this one came
-		removal := int64(0) // whose marker waits for a version to be shown with
+		var markers markerFinder
 		for _, at := range slices.Backward(h.Versions()) {
 			if at.Record.Kind != stardust.KindFile {
 				continue
@@ -56,13 +81,7 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 				yield(v, err)
 				return
 			}
-			if at.Until != next {
-				removal = at.Until
-			}
-			next = at.Since
-			if seen[v.Version] {
-				removal = 0
-			}
+			removal := markers.next(stay{at.Since, at.Until, deleted, seen[v.Version]})
 			seen[v.Version] = true
 			if deleted {
 				continue
@@ -70,7 +89,6 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 			if removal != 0 && !yield(s.marker(now, key, removal)) {
 				return
 			}
-			removal = 0
 			if !yield(v, nil) {
 				return
 			}
@@ -88,8 +106,14 @@ func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at star
 	if v.ObjectMeta, err = s.meta(v.tree, key, at.Record); err != nil {
 		return v, false, err
 	}
-	marked, err := now.MarkedAt(s.deletion(key, at.Record))
-	return v, marked > at.Since, err // its directory may have brought it back since
+	deleted, err = s.isDeleted(now, key, at.Record, at.Since)
+	return v, deleted, err
+}
+
+// isDeleted reports whether a client has deleted a record after it came to a key.
+func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Record, since int64) (bool, error) {
+	marked, err := now.MarkedAt(s.deletion(key, r))
+	return marked > since, err // its directory may have brought it back since
 }
 
 // marker returns the delete marker of a revision.
@@ -109,7 +133,6 @@ func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.
 		i, listed := index[v.Version]
 		switch {
 		case listed && list[i].record != v.record: // else its directory came back, and that counts
-			list[i].earlier = append(list[i].earlier, v.record)
 			list[i].since = v.since
 		case !listed:
 			index[v.Version] = len(list)
@@ -163,9 +186,7 @@ func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore
 // version returns the version of an object that has an id, and a tree that has it.
 func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, id string) (stardust.Tree, stardust.Record, error) {
 	// Unless a directory above it was moved since, it is found without the history.
-	digits, _, _ := strings.Cut(id, ".")
-	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
-	if snapshot, err := s.db.KeptFrom(revision); err == nil {
+	if snapshot, err := s.db.KeptFrom(revisionOf(id)); err == nil {
 		then := snapshot.Tree().WithContext(ctx)
 		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
 			if marked, err := now.MarkedAt(s.deletion(path, record)); marked == 0 {

@@ -16,6 +16,15 @@ func versionOf(r stardust.Record) string {
 	return strconv.FormatInt(r.Revision, 10) + "." + strconv.FormatInt(r.Entity, 10)
 }
 
+func markerID(revision int64) string { return versionOf(stardust.Record{Revision: revision}) }
+
+// revisionOf returns the revision in a version's id.
+func revisionOf(id string) int64 {
+	digits, _, _ := strings.Cut(id, ".")
+	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
+	return revision
+}
+
 // isVersionID reports whether text has the form of what versionOf returns.
 func isVersionID(text string) bool { return strings.Trim(text, "0123456789") == "." }
 

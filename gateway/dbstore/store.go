@@ -32,6 +32,7 @@ type shared struct {
 	lanes patience.Lanes
 	// retiring is held while versions are deleted: one call could bring back what another deletes.
 	retiring sync.Mutex
+	ledgers  ledgers // guarded by retiring
 }
 
 // Options are the options of [New].

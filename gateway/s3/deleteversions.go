@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -57,7 +58,7 @@ func (x deletes) versions(named map[objectstore.Path][]namedVersion) (deleted []
 	}
 	ids := make(map[objectstore.Path][]string)
 	for _, path := range slices.Sorted(maps.Keys(named)) {
-		all, _, err := x.findVersion(string(path), "")
+		all, err := x.findNamed(path, named[path])
 		for _, n := range named[path] {
 			d := document.Deleted{Key: string(path), VersionID: n.id}
 			at := slices.IndexFunc(all, func(v objectstore.ObjectVersion) bool { return v.Version == n.id })
@@ -84,4 +85,23 @@ func (x deletes) versions(named map[objectstore.Path][]namedVersion) (deleted []
 		}
 	}
 	return slices.DeleteFunc(deleted, func(d document.Deleted) bool { return refused[objectstore.Path(d.Key)] != nil }), failures
+}
+
+// versionFinder is a store that finds some versions of a path without listing all.
+type versionFinder interface {
+	VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error)
+}
+
+// findNamed returns the named versions that a path has, and perhaps others.
+func (x deletes) findNamed(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
+	finder, ok := x.bucket.store.(versionFinder)
+	if !ok {
+		all, _, err := x.findVersion(string(path), "")
+		return all, err
+	}
+	var ids []string
+	for _, n := range named {
+		ids = append(ids, n.id)
+	}
+	return finder.VersionsToDelete(x.r.Context(), path, ids)
 }

@@ -45,6 +45,20 @@ func (v *View) History(entity int64, fn func(*Version) bool) error {
 		}, entity, v.at)
 }
 
+// RemovedFiles calls fn with the versions that ended after a revision, of the files that no longer
+// exist, until fn returns false or an error.
+func (v *View) RemovedFiles(after int64, fn func(*Version) (bool, error)) error {
+	return v.conn.query(`SELECT `+versionColumns+versionJoin+
+		`WHERE n.until > ? AND n.payload IS NOT NULL AND n.entity NOT IN (SELECT entity FROM node)`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			var old Version
+			if err := scanVersion(s, &old); err != nil {
+				return false, err
+			}
+			return fn(&old)
+		}, after)
+}
+
 // ChildVersions calls fn with every version that a directory's children have had,
 // starting at the name from, in name order, until fn returns false.
 func (v *View) ChildVersions(parent int64, from string, fn func(*Version) bool) error {
@@ -93,8 +107,7 @@ func (v *View) Attributes(entity int64, fn func(name string, value []byte) bool)
 			more, common = fn(commonName, common), nil
 		}
 	}
-	err := v.conn.query(`SELECT `+attributeColumns+` FROM attribute
-		WHERE entity = ?1 AND revision <= ?2 AND (until > ?2 OR until = 0) ORDER BY name`,
+	err := v.shownAttributes(entity,
 		func(s *sqlite3.Stmt) (bool, error) {
 			a, err := scanAttribute(s, entity)
 			switch {
@@ -108,7 +121,7 @@ func (v *View) Attributes(entity int64, fn func(name string, value []byte) bool)
 			}
 			more = more && fn(a.Name, a.Value)
 			return more, nil
-		}, entity, min(v.at, forever-1))
+		})
 	if err == nil {
 		yieldCommon()
 	}

@@ -11,6 +11,9 @@ import (
 // A note is an attribute of the root directory, which has no node. It says something about the
 // database, or about the commit that writes it.
 
+// AttributeAuthor is the note that names who made a commit.
+const AttributeAuthor = "stardust/author"
+
 // NoteID names one value that a note has had.
 type NoteID struct {
 	Name     string
@@ -25,8 +28,8 @@ func (id VersionID) NoteName(key string) string {
 	return fmt.Sprintf("%s%d.%d/%s", versionNotes, id.Entity, id.Revision, key)
 }
 
-// versionOfNote is the reverse of NoteName, and reports whether the name is of that kind.
-func versionOfNote(name string) (id VersionID, ok bool) {
+// VersionOfNote is the reverse of NoteName, and reports whether the name is of that kind.
+func VersionOfNote(name string) (id VersionID, ok bool) {
 	rest, ok := strings.CutPrefix(name, versionNotes)
 	if !ok {
 		return id, false
@@ -85,7 +88,7 @@ func (t *Tx) forgetNotes(f *Forgetting) error {
 	}
 	var next AttributeRow // the next kept note
 	for _, a := range slices.Backward(all) {
-		id, ofVersion := versionOfNote(a.Name)
+		id, ofVersion := VersionOfNote(a.Name)
 		if !f.keeps(a.Revision, a.Until) || ofVersion && f.removes(id) {
 			f.edit(Root, a.Revision, a.Until)
 			if err := t.dropAttribute(Root, &a); err != nil {

@@ -1,0 +1,253 @@
+package dbstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Deleting one version needs all records with its id, and the newest version that stays. Finding
+// those takes the key's whole history, which a client that deletes thousands of versions singly would
+// have read thousands of times.
+//
+// So a long history is remembered as a ledger. Invariant: a ledger has what reading the history at
+// its revision would give. Before each use it follows the commits since, whoever made them. It is read
+// anew after a forget, after its top has moved, or when that is less work.
+
+const (
+	shortLedger = 4       // records; a shorter one is not remembered
+	maxLedgers  = 1 << 16 // records in all, besides those of the last ledger
+)
+
+// ledgerKey has all that the history of a key depends on; see Store.history.
+type ledgerKey struct {
+	dir, top string
+	path     objectstore.Path
+	bounded  bool
+}
+
+// ledger is the records that files had at one key.
+type ledger struct {
+	store    *Store
+	path     objectstore.Path
+	at       *stardust.Snapshot
+	forgets  int64        // how many the database had made
+	records  []*keyRecord // the oldest first
+	byID     map[string][]*keyRecord
+	byRecord map[stardust.VersionMark][]*keyRecord // without a Key
+}
+
+// keyRecord is one stay of a record at a key.
+type keyRecord struct {
+	stay
+	pathVersion
+}
+
+// ledgers are those that are remembered.
+type ledgers struct {
+	byKey   map[ledgerKey]*ledger
+	records int
+}
+
+func (c *ledgers) take(key ledgerKey) *ledger {
+	l := c.byKey[key]
+	if l != nil {
+		delete(c.byKey, key)
+		c.records -= len(l.records)
+	}
+	return l
+}
+
+func (c *ledgers) put(key ledgerKey, l *ledger) {
+	if len(l.records) < shortLedger {
+		return
+	}
+	if c.byKey == nil || c.records > maxLedgers {
+		*c = ledgers{byKey: make(map[ledgerKey]*ledger)}
+	}
+	c.byKey[key] = l
+	c.records += len(l.records)
+}
+
+// ledger returns the present one of a key that is no folder's. The caller holds s.retiring.
+func (s *Store) ledger(ctx context.Context, path objectstore.Path) (*ledger, error) {
+	position, err := s.db.Replica().Position(ctx)
+	if err != nil {
+		return nil, err
+	}
+	key := ledgerKey{s.dir, s.top(ctx), path, grant.From(ctx).Bounded()}
+	l := s.ledgers.take(key)
+	if l == nil || l.forgets != position.Forgets || !l.catchUp(ctx, position.Transaction) {
+		l = &ledger{store: s, path: path, forgets: position.Forgets}
+		if err := l.read(ctx); err != nil {
+			return nil, err
+		}
+	}
+	s.ledgers.put(key, l)
+	return l, nil
+}
+
+// read fills the ledger from the history.
+func (l *ledger) read(ctx context.Context) (err error) {
+	l.byID = make(map[string][]*keyRecord)
+	l.byRecord = make(map[stardust.VersionMark][]*keyRecord)
+	l.at, err = l.store.db.Snapshot()
+	if err != nil {
+		return err
+	}
+	history, err := l.store.history(ctx, l.tree(ctx), l.path)
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
+		return nil // nothing was ever there
+	}
+	if err != nil {
+		return err
+	}
+	for _, at := range history.Versions() {
+		if at.Record.Kind != stardust.KindFile {
+			continue
+		}
+		err := l.add(ctx, at)
+		if err != nil && !errors.Is(err, stardust.StatusNotFound) { // or it was forgotten meanwhile
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *ledger) tree(ctx context.Context) stardust.Tree { return l.at.Tree().WithContext(ctx) }
+
+func (l *ledger) add(ctx context.Context, at stardust.PathVersion) error {
+	v, deleted, err := l.store.describeVersion(l.tree(ctx), l.path, at)
+	if err != nil {
+		return err
+	}
+	earlier := l.byID[v.Version]
+	if earlier != nil {
+		earlier[len(earlier)-1].repeated = true
+	}
+	r := &keyRecord{stay{from: at.Since, until: at.Until, deleted: deleted}, v}
+	mark := stardust.VersionMark{Entity: at.Record.Entity, Revision: at.Record.Revision}
+	l.records = append(l.records, r)
+	l.byID[v.Version] = append(earlier, r)
+	l.byRecord[mark] = append(l.byRecord[mark], r)
+	return nil
+}
+
+// catchUp follows the commits up to a revision, and reports whether it could. Reading the history
+// tells of any lasting failure.
+func (l *ledger) catchUp(ctx context.Context, revision int64) bool {
+	behind := revision - l.at.Revision()
+	if behind == 0 || behind > int64(len(l.records)) {
+		return behind == 0
+	}
+	for t, err := range l.store.db.Transactions(l.at.Revision() + 1) {
+		if err != nil || l.follow(ctx, &t) != nil {
+			return false
+		}
+		if t.ID >= revision {
+			return true
+		}
+	}
+	return false
+}
+
+var errTopMoved = errors.New("the top is another directory")
+
+// follow takes the ledger through the next commit.
+func (l *ledger) follow(ctx context.Context, t *stardust.Transaction) (err error) {
+	before := l.tree(ctx)
+	l.at, err = l.store.db.AsOf(t.ID)
+	if err != nil {
+		return err
+	}
+	for _, mark := range t.MarkedVersions() {
+		for _, r := range l.byRecord[mark] {
+			r.deleted, err = l.store.isDeleted(l.tree(ctx), l.path, r.record, r.from)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	if !slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 }) {
+		return nil
+	}
+	if !l.store.sameRoot(ctx, before, l.tree(ctx)) {
+		return errTopMoved
+	}
+	return l.followFile(ctx, t)
+}
+
+// followFile notes what a commit did to the file at the key.
+func (l *ledger) followFile(ctx context.Context, t *stardust.Transaction) error {
+	last := l.records[len(l.records)-1]
+	var now stardust.Record
+	if !onlyRemoves(t, last.record.Entity) { // to find nothing, a look at the past tries every version
+		found, err := l.store.find(l.tree(ctx), l.path)
+		switch {
+		case err == nil:
+			now = found
+		case !errors.Is(err, objectstore.ErrNotFound):
+			return err
+		}
+	}
+	if last.until == 0 {
+		if last.record == now {
+			return nil
+		}
+		last.until = t.ID
+	}
+	if now.Entity == 0 {
+		return nil
+	}
+	return l.add(ctx, stardust.PathVersion{Record: now, Since: t.ID})
+}
+
+// attributeNodeName is retracted only when its node is removed.
+const attributeNodeName = "stardust/object/name"
+
+// onlyRemoves reports whether a commit removes a node, and makes or moves none.
+func onlyRemoves(t *stardust.Transaction, entity int64) (removes bool) {
+	for _, f := range t.Facts {
+		if f.Entity != 0 && f.Value != nil {
+			return false
+		}
+		removes = removes || f.Entity == entity && f.Attribute == attributeNodeName
+	}
+	return removes
+}
+
+// shown yields the records that are not deleted, the latest first. Each comes with the revision of
+// the delete marker that follows it, or zero.
+func (l *ledger) shown(yield func(r *keyRecord, marker int64) bool) {
+	var markers markerFinder
+	for _, r := range slices.Backward(l.records) {
+		marker := markers.next(r.stay)
+		if !r.deleted && !yield(r, marker) {
+			return
+		}
+	}
+}
+
+// withID returns the records of a version that are not deleted, the oldest first.
+func (l *ledger) withID(id string) []*keyRecord {
+	return slices.DeleteFunc(slices.Clone(l.byID[id]), func(r *keyRecord) bool { return r.deleted })
+}
+
+// marker returns the delete marker with an id: the record before it, and its revision. The record
+// is nil if the key shows no such marker.
+func (l *ledger) marker(id string) (before *keyRecord, revision int64) {
+	revision = revisionOf(id)
+	if revision == 0 || id != markerID(revision) {
+		return nil, 0
+	}
+	for r, marker := range l.shown {
+		if marker == revision {
+			return r, revision
+		}
+	}
+	return nil, 0
+}
