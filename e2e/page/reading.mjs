@@ -51,6 +51,14 @@ await withPage(async ({ address, page, button, put, shoot }) => {
   };
   const cells = () => page.locator('.table tr').evaluateAll(rows => rows.map(row => [...row.cells].map(cell => cell.textContent).join('|').replace(/\|+$/, '')).join('/'));
 
+  // The browser has cached the shorter version by the second time.
+  for (const text of ['old', 'a longer version']) {
+    await put('read/grows.txt', text);
+    await page.goto(`${address}#/read/grows.txt`);
+    await page.reload();
+    await eventually(`the preview shows all of "${text}"`, async () => (await page.locator('.preview pre').textContent()).includes(text));
+  }
+
   // CSV.
   for (const [i, [name, text, want]] of tables.entries()) {
     await show(`${i}.csv`, text);

@@ -309,6 +309,8 @@ export class Stardust {
     if (options.offset !== undefined || options.length !== undefined) {
       const first = options.offset ?? 0;
       headers['Range'] = `bytes=${first}-${options.length === undefined ? '' : first + options.length - 1}`;
+      // Chromium would cut the range at the length of a version that it has cached.
+      return this.request(url, { headers, cache: 'no-store', ...signalOf(options) });
     }
     return this.request(url, { headers, ...signalOf(options) });
   }
