@@ -78,7 +78,8 @@ func (old Version) MarshalJSON() ([]byte, error) {
 type Transaction struct {
 	// ID is the revision of everything that the commit touched.
 	ID int64
-	// Time is what the clock said at the commit. Nothing is ordered by it.
+	// Time is what the clock said at the commit, or [RunOptions.Time]. Retention and reads by
+	// time go by it. A later commit may have an earlier time.
 	Time time.Time
 	// Facts are in the order in which they were written.
 	Facts []Fact

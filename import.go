@@ -87,6 +87,8 @@ type ImportOptions struct {
 	EndsRun bool
 	// Host is the [RunOptions.Host] of the run that the import makes by itself.
 	Host string
+	// Series is the [RunOptions.Series] of that run.
+	Series string
 }
 
 // Import copies a file system's files and directories into a directory of the tree. It

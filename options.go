@@ -55,8 +55,8 @@ type Options struct {
 	Guest bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
-	// Now is the clock for transactions' informational timestamps. Nil means time.Now.
-	// Nothing is ordered by it.
+	// Now is the clock for transactions' times and for retention. Nil means time.Now.
+	// Retention and reads by time go by it; the order of commits does not.
 	Now func() time.Time
 	// Upgraded, if not nil, is told when a commit has raised a format of a file that an
 	// earlier release made. That release refuses the file from then on. Nothing is raised

@@ -22,6 +22,8 @@ type PurgeReport struct {
 	Shared int64
 	// Remnants lists every payload that stays and has chunks of the purged files.
 	Remnants []Remnant
+	// Policies are the paths whose stored policies go with them.
+	Policies []string
 }
 
 // Remnant is content of purged files that stays, because another payload has it too.
@@ -41,8 +43,9 @@ type Remnant struct {
 // Purge is [DB.Forget] that also removes files and directories from every revision, the
 // latest and tagged ones included. Patterns are as in .gitignore, from the root. What ever had
 // a matching path goes with all of its versions, under whatever names, and with the parts that
-// it was uploaded in. Such paths also leave the marks of runs and the stored policies. Without
-// a Keep option every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
+// it was uploaded in. Such paths also leave the marks of runs and the stored policies, except for a
+// former path that a node which stays has had too. Without a
+// Keep option every revision stays. [DB.Compact] then erases the bytes. It makes one revision, and takes
 // a few hundred bytes of memory for each file that the history has.
 //
 // It changes nothing, and returns StatusNotFound, when nothing matches; and StatusInvalidArgument
@@ -66,12 +69,24 @@ func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptio
 	}
 	purged := &PurgeReport{
 		ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others,
-		Namesakes: report.Purge.Namesakes, Shared: report.Gone.Shared,
+		Namesakes: report.Purge.Namesakes, Shared: report.Gone.Shared, Policies: report.Purge.Policies,
 	}
 	for _, r := range report.Remnants {
 		purged.Remnants = append(purged.Remnants, Remnant(r))
 	}
 	return purged, nil
+}
+
+// Purged returns how many files and directories the commit of a purge removed from all revisions.
+// It is zero for other commits.
+func (t *Transaction) Purged() (nodes int64) {
+	for _, f := range t.Facts {
+		count, isDocument := f.Value.(*Document)
+		if isDocument && f.Entity == catalog.Root && f.Attribute == catalog.AttributePurge {
+			_ = count.Decode(&nodes) // what is no number counts as none
+		}
+	}
+	return nodes
 }
 
 // LastPurge returns the revision of the latest purge, or zero if there was none. A program that

@@ -44,7 +44,11 @@ type ForgetOptions struct {
 	Grace time.Duration
 	// Detach also makes the file forget its origin and the places that it was pushed to, so
 	// that nothing stays for their sake. A file with a part of the content keeps its origin.
+	// Without any of the rules above, every revision is kept.
 	Detach bool
+	// DetachFrom, if not empty, is Detach for only the [Place] with this name. An unknown one is
+	// StatusNotFound.
+	DetachFrom string
 	// DryRun only reports what would be forgotten. It works on a read-only database,
 	// too.
 	DryRun bool
@@ -108,11 +112,11 @@ type RetainedRevision struct {
 // Readers that have a payload open, in any process, can keep reading. The space is used again when the
 // database is opened next, or after Compact. Replicas forget the same with their next pull.
 //
-// It takes memory for each version and chunk it removes, and other writes wait until it
-// is done.
+// It first checks all tables, while other writes go on. Then they wait until it is done. It takes
+// memory for each version and chunk it removes.
 //
 // It returns StatusInvalidArgument when the options keep nothing;
-// StatusEvaluationFailed when the rows that track usage are damaged (nothing is changed
+// StatusEvaluationFailed when the tables are damaged (nothing is changed
 // in that case); StatusConflict while the database holds writes; StatusUnavailable on a
 // read-only database; StatusCanceled and StatusClosed.
 func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport, error) {
@@ -127,10 +131,12 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (report *engine.ForgetReport, err error) {
 	with.Policy, with.Stored, with.Zone = o.policy(), o.Stored, o.Zone
 	with.Unnamed, with.Grace, with.Detach, with.DryRun = o.Unnamed, o.Grace, o.Detach, o.DryRun
+	with.DetachFrom = o.DetachFrom
 	if o.Revision != 0 {
 		with.Revisions = []int64{o.Revision}
 	}
 	selects := !with.Policy.Empty() || o.Stored || o.Unnamed || o.Revision != 0 || with.Purge != nil || with.Versions != nil
+	selects = selects || o.Detach || o.DetachFrom != "" || with.EndSeries != nil
 	if !selects || o.KeepWithin < 0 {
 		return nil, withOp(op, errKeepsNothing())
 	}
@@ -167,6 +173,9 @@ func newForgetReport(from *engine.ForgetReport) *ForgetReport {
 		Versions: gone.Versions, Payloads: int64(len(gone.Payloads)), PayloadBytes: gone.PayloadBytes,
 		Chunks: int64(len(gone.Chunks)), ChunkBytes: gone.ChunkBytes,
 		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
+	}
+	for i, path := range from.Deleted {
+		r.Series[i].Deleted = path
 	}
 	for i, commit := range from.Commits {
 		r.Revisions = append(r.Revisions, RetainedRevision{commit.ID, commit.Time, from.Reasons[i]})

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -34,6 +35,9 @@ type RunOptions struct {
 	Stepwise bool
 	// Time, if not zero, is the time of its commits, as for a backup that was made earlier.
 	Time time.Time
+	// Series, if not empty, names the job: the runs with this name are one [Series], whatever their
+	// hosts and paths. It has at most 255 bytes, and looks like neither /PATH nor HOST:/PATH.
+	Series string
 }
 
 // Run is what a commit says about the run that it is part of.
@@ -55,6 +59,8 @@ type Run struct {
 	Failed  int64 `json:"failed,omitempty"`
 	// Stepwise is that of [RunOptions]. Each commit of such a run is Finished.
 	Stepwise bool `json:"stepwise,omitempty"`
+	// Series is that of [RunOptions].
+	Series string `json:"series,omitempty"`
 }
 
 // maxRunPaths bounds the sources and the destinations that a run records: each of its commits repeats them.
@@ -66,7 +72,7 @@ const maxRunPaths = 64
 // runs, and keeps only their last revisions. Imports make a run by themselves. Within another
 // run, Run only calls fn.
 //
-// It returns fn's error; StatusInvalidArgument for a destination that is no path; and
+// It returns fn's error; StatusInvalidArgument for a destination that is no path, or a bad Series; and
 // the errors of a commit. It is safe for concurrent use.
 func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Context) error) error {
 	const op = "run"
@@ -91,7 +97,12 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 	if run := db.engine.Queue.RunOf(ctx); run != nil {
 		return ctx, run, false, nil
 	}
-	mark := tree.RunMark{Command: o.Command, Host: o.Host, Stepwise: o.Stepwise}
+	if o.Series != "" {
+		if err := retain.CheckName(o.Series); err != nil {
+			return ctx, nil, false, invalid("Series: %v", err)
+		}
+	}
+	mark := tree.RunMark{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
 	if mark.Host == "" {
 		mark.Host, _ = os.Hostname() // a run without one belongs to every host's series
 	}
@@ -151,7 +162,7 @@ func (v Tree) importTarget(ctx context.Context, command string, into int64, o *I
 			return ctx, nil, err
 		}
 	}
-	options := RunOptions{Command: command, Host: o.Host, Destinations: []string{strings.Join(names, "/")}}
+	options := RunOptions{Command: command, Host: o.Host, Series: o.Series, Destinations: []string{strings.Join(names, "/")}}
 	if o.Source != "" {
 		options.Sources = []string{o.Source}
 	}
@@ -169,7 +180,7 @@ func (t *Transaction) Run() *Run {
 		text, err := d.JSON()
 		m, bad := tree.ParseRunMark(text)
 		if cmp.Or(err, bad) == nil {
-			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise}
+			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise, m.Series}
 		}
 	}
 	return nil

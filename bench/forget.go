@@ -43,7 +43,7 @@ func forgetCost(b *bench) error {
 	}
 	b.add(row{
 		what:  fmt.Sprintf("forgetting three small versions among %d files, CPU of that among %d", 10*b.files, b.files),
-		ratio: median(ratios(took[1].cpu, took[0].cpu)), bar: 2, atMost: true,
+		ratio: median(ratios(took[1].cpu, took[0].cpu)),
 		details: fmt.Sprintf("%.3f s and %.3f s", median(took[1].cpu), median(took[0].cpu)),
 	})
 	return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -124,11 +123,11 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	if err := cmp.Or(errTarget, errSource); err != nil {
 		return false, err
 	}
-	pushed, err := lineage.Relate(ctx, c.from, target, placeOfFile(c.path))
+	pushed, err := lineage.Relate(ctx, c.from, target, replica.PlaceOfFile(c.path))
 	if err != nil || pushed.Order == lineage.Ahead && !pushed.Unfinished {
 		return false, err
 	}
-	pulled, err := lineage.Relate(ctx, c.db, source, placeOfFile(c.from.Path()))
+	pulled, err := lineage.Relate(ctx, c.db, source, replica.PlaceOfFile(c.from.Path()))
 	switch {
 	case err != nil:
 		return false, err
@@ -137,7 +136,7 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	case pulled.Order == lineage.Ahead, pushed.Order == lineage.Behind:
 		return false, behind("the other file", at, c.local)
 	}
-	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, placeOfFile(c.from.Path())), lineage.BookmarkOf(c.from, placeOfFile(c.path)))
+	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.PlaceOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.PlaceOfFile(c.path)))
 	return false, cmp.Or(err, divergence(pulled))
 }
 
@@ -212,24 +211,11 @@ func (c *copier) bookmark(ctx context.Context) {
 	}
 	of := func(path string) replica.Bookmark {
 		head := target.Head()
-		return replica.Bookmark{Place: placeOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
+		return replica.Bookmark{Place: replica.PlaceOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
 	}
 	_ = c.db.SetBookmark(of(c.from.Path()))
 	places, _ := c.from.Pushes().Pushes()
-	if slices.ContainsFunc(places, func(place string) bool { return resolved(place) == resolved(c.path) }) {
+	if slices.ContainsFunc(places, func(place string) bool { return replica.PlaceOfFile(place) == replica.PlaceOfFile(c.path) }) {
 		_ = c.from.SetBookmark(of(c.path))
 	}
-}
-
-func placeOfFile(path string) uint64 { return lineage.PlaceOf([]byte(resolved(path))) }
-
-// resolved returns a path in the one form that its directory has.
-func resolved(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil {
-		path = absolute
-	}
-	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
-		return filepath.Join(dir, filepath.Base(path))
-	}
-	return path
 }

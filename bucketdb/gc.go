@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/objectstore"
@@ -44,6 +45,8 @@ type GCOptions struct {
 	// Planned is called with what a dry run would report, before anything is changed. It is called
 	// again if another GC comes in between.
 	Planned func(GCReport)
+	// Final is called before Planned, once with each forget that cannot be undone after this GC.
+	Final func(Forget)
 	// Progress is called with the bytes written so far, one call at a time.
 	Progress func(written int64)
 	// Problem is as in PullOptions.
@@ -64,6 +67,13 @@ func (o *GCOptions) normalize() *collect.Options {
 	}
 	if o.Planned != nil {
 		n.Planned = func(plan collect.Report) { o.Planned(GCReport(plan)) }
+	}
+	told := int64(0) // the last batch; a second plan meets the same ones again
+	n.Final = func(l *batchlog.Batch) {
+		if o.Final != nil && l.Number > told {
+			told = l.Number
+			o.Final(newForget(l))
+		}
 	}
 	return n
 }

@@ -181,7 +181,7 @@ func (db *DB) Audit(ctx context.Context) error {
 	head := l.shared.Load()
 	seen, err := audit(limited, l.file, l.bucket, head)
 	if err == nil {
-		setBookmark(l.file, l.bucket, head, seen)
+		setBookmark(l.file, l.bucket, head, seen, "")
 	}
 	return advise(err, pullRights)
 }
@@ -193,7 +193,7 @@ func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
 	db.live.content.Close()
-	setBookmark(db.live.file, db.live.bucket, db.live.shared.Load(), check.Inventory{})
+	setBookmark(db.live.file, db.live.bucket, db.live.shared.Load(), check.Inventory{}, "")
 	return db.DB.Close()
 }
 

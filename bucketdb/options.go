@@ -51,6 +51,9 @@ type PushOptions struct {
 	// Plain lets an encrypted file be pushed to an unencrypted database. Otherwise a
 	// new database gets the file's keys; see [Encrypt].
 	Plain bool
+	// Place is the name that [RecordPush] was given for the store, if any. The file can then tell
+	// which revision it keeps for that place.
+	Place string
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
 	// Problem is called for nonfatal problems, such as a bundle of batches that is

@@ -100,7 +100,7 @@ func (p *puller) rows(ctx context.Context, store objectstore.Store) (err error) 
 	}
 	p.report.ForgottenSince = p.options.At != 0 && p.head != nil && p.head.After.Forgets > p.local.Forgets
 	if p.head != nil && p.head.After == p.local {
-		setBookmark(p.db, p.bucket, p.head, check.Inventory{})
+		setBookmark(p.db, p.bucket, p.head, check.Inventory{}, "")
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 		return err
 	}
 	if p.goal.Reaches(p.log.End()) {
-		setBookmark(p.db, b, p.log.Last, p.seen)
+		setBookmark(p.db, b, p.log.Last, p.seen, p.options.Place)
 	}
 	return p.bundles(ctx)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
@@ -23,7 +22,10 @@ import (
 // forget holds the flags of the command.
 type forget struct {
 	stardust.ForgetOptions
+	file        string           // without credentials
+	places      []stardust.Place // as they were before
 	paths       []string
+	endSeries   []string
 	revision    revision
 	save, clear bool
 	compact     bool
@@ -37,14 +39,16 @@ type forget struct {
 func newForgetCommand(e *env) *cobra.Command {
 	var f forget
 	cmd := &cobra.Command{
-		Use:   "forget FILE",
+		Use:   "forget FILE [PLACE]",
 		Short: "Forget old revisions, and free the space that only they used",
 		Long: `Permanently drop all revisions that no rule keeps, and free the content that only
 they used.
 
 Rules count runs. A run is one command, such as an import. The runs of one job are
-a series: the imports with the same host and destination, or the puts to one path.
-The rules apply to each series by itself, and also to all runs together.
+a series: the imports with the same host and destination, the puts to one path, or
+the runs with one --series. The rules apply to each series by itself, and also to
+all runs together. So a job that has stopped keeps its last runs, until --end-series
+ends its series. That takes its name, HOST:PATH, or PATH for all hosts.
 
 --keep-daily 7 keeps the newest run from each of the last seven days that have one,
 in the local time zone. Hours, weeks, months and years work the same way, and -1
@@ -52,14 +56,16 @@ means no limit. --keep-within 30d keeps every state that was current in the last
 days. It takes a duration such as 90min, 36h, 30d, 8w, 6mo or 2y.
 
 The latest revision always stays. So do tagged ones, those that a reader or a share
-link needs, and the last one that the file shared with each replica.
+link needs, and the last one that the file shared with each replica. --detach makes
+the file forget all of those places, or only PLACE; stardust info names them.
 
 --in PATH drops only runs that import or put to PATH, or beneath it. --save stores
 the rules in the database: forget without rules then applies them, and so do serve,
 mount and watch. A rule saved with --in holds there in place of any general one.
 
 --path removes matching files from every revision, the latest included. --revision
-drops one revision. Both leave everything else, unless rules are given too.
+drops one revision. These and --end-series leave everything else, unless rules are
+given too.
 
 Content that no file ever referenced is kept unless --unnamed is given. Don't use it
 if a program looks up content by digest alone.
@@ -71,11 +77,16 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
   stardust forget photos.stardust --keep-within 90d --keep-monthly -1 --save
   stardust forget homes.stardust --in /laptop2 --keep-daily 30 --save
   stardust forget s3://backups/home --in /laptop2 --keep-daily 7 --compact
+  stardust forget homes.stardust --end-series laptop1:/home --keep-daily 7
+  stardust forget photos.stardust --detach /mnt/usb/photos.stardust
   stardust forget photos.stardust --path /secrets.env`,
-		Args:    arguments(1, 1),
+		Args:    arguments(1, 2),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
+			if err := f.parseArguments(args); err != nil {
+				return err
+			}
 			if err := f.parse(cmd.Flags()); err != nil {
 				return err
 			}
@@ -104,7 +115,8 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	flags.StringVar(&f.In, "in", "", "drop only runs that import or put to this `path`, or beneath it")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
-	flags.BoolVar(&f.Detach, "detach", false, "also forget the file's origin and the places that it was pushed to")
+	flags.BoolVar(&f.Detach, "detach", false, "forget PLACE, or else the file's origin and all places that it was pushed to")
+	flags.StringArrayVar(&f.endSeries, "end-series", nil, "end this `series`, so that its runs count only among all runs; may be repeated")
 	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
@@ -115,10 +127,22 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	return cmd
 }
 
+func (f *forget) parseArguments(args []string) error {
+	f.file = open.Redacted(args[0])
+	f.DetachFrom = argument(args, 1)
+	switch {
+	case len(args) == 2 && !f.Detach:
+		return ui.Usagef("a second argument is the PLACE of --detach; --path removes files from the history")
+	case len(args) == 2 && f.DetachFrom == "": // as from a variable that is not set
+		return ui.Usagef("PLACE is empty; stardust info names the places")
+	}
+	return nil
+}
+
 // parse completes the options.
 func (f *forget) parse(flags *pflag.FlagSet) error {
 	flags.Visit(func(flag *pflag.Flag) {
-		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "revision"}, flag.Name)
+		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "revision", "end-series"}, flag.Name)
 	})
 	f.oneRevision = flags.Changed("revision")
 	for _, rule := range []struct {
@@ -143,6 +167,8 @@ func (f *forget) parse(flags *pflag.FlagSet) error {
 		return ui.Usagef("--in limits the --keep rules; it does not go with --path, --revision or --unnamed")
 	case f.clear && (f.hasRules() || f.Unnamed || f.save || f.paths != nil || f.oneRevision):
 		return ui.Usagef("--clear forgets nothing, so it takes no rules")
+	case f.endSeries != nil && (f.paths != nil || f.clear):
+		return ui.Usagef("--end-series does not go with --path or --clear")
 	case f.save && !f.hasRules():
 		return ui.Usagef("--save needs rules, such as --keep-daily 7; --clear removes the stored ones")
 	}
@@ -154,14 +180,14 @@ func (f *forget) parse(flags *pflag.FlagSet) error {
 
 // hasRules reports whether a --keep flag keeps anything.
 func (f *forget) hasRules() bool {
-	return f.ForgetOptions != stardust.ForgetOptions{In: f.In, Unnamed: f.Unnamed, Detach: f.Detach, DryRun: f.DryRun}
+	return f.ForgetOptions != stardust.ForgetOptions{In: f.In, Unnamed: f.Unnamed, Detach: f.Detach, DetachFrom: f.DetachFrom, DryRun: f.DryRun}
 }
 
 // options returns those of the flags, which stand for the stored policies if they ask for nothing.
 func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 	o := new(f.ForgetOptions)
 	o.Zone = time.Local
-	selects := f.hasRules() || f.Unnamed || f.paths != nil || f.oneRevision
+	selects := f.hasRules() || f.Unnamed || f.paths != nil || f.oneRevision || f.endSeries != nil
 	if !f.given {
 		stored, err := db.Retentions()
 		if err != nil {
@@ -170,6 +196,7 @@ func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 		selects = len(stored) > 0
 		o.Stored = true
 		o.Unnamed = selects && f.In == "" && stored[0].Unnamed
+		selects = selects || f.Detach
 	}
 	if !selects {
 		return nil, ui.Usagef("say what to keep, such as --keep-last 10 or --keep-within 90d; --keep-last 1 keeps only the latest run of each series")
@@ -188,6 +215,9 @@ func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 // apply forgets or purges.
 func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
 	if f.save && !f.DryRun {
+		if err := f.checkNames(ctx, db); err != nil {
+			return nil, err
+		}
 		if err := db.SetRetention(ctx, o); err != nil {
 			return nil, err
 		}
@@ -201,11 +231,27 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 		}
 		return report, err
 	}
-	report, err := db.Forget(ctx, o)
+	report, err := f.forgetOrEnd(ctx, db, o)
 	if err != nil {
 		return nil, err
 	}
 	return &stardust.PurgeReport{ForgetReport: *report}, nil
+}
+
+func (f *forget) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.ForgetReport, error) {
+	if f.endSeries != nil {
+		return db.EndSeries(ctx, f.endSeries, o)
+	}
+	return db.Forget(ctx, o)
+}
+
+// checkNames refuses an unknown series or place, before a policy is saved.
+func (f *forget) checkNames(ctx context.Context, db *stardust.DB) error {
+	if f.endSeries == nil && f.DetachFrom == "" {
+		return nil
+	}
+	_, err := f.forgetOrEnd(ctx, db, &stardust.ForgetOptions{DetachFrom: f.DetachFrom, DryRun: true})
+	return err
 }
 
 // checkOthers refuses "--in /" in a bucket whose machines have directories of their own. That is what a
@@ -247,6 +293,9 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if err := f.checkOthers(ctx, s.DB); err != nil {
 		return err
 	}
+	if err := f.readPlaces(ctx, s.DB); err != nil {
+		return err
+	}
 	options, err := f.options(s.DB)
 	if err != nil {
 		return err
@@ -255,11 +304,7 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	if err != nil {
 		return ui.Stopped(ctx, err, "nothing was forgotten")
 	}
-	if f.Detach {
-		if keep, err := bucketdb.Kept(ctx, s.DB); err == nil && keep != bucketdb.KeepAll {
-			e.Notice("the file keeps its origin, which has a part of its content; stardust pull --keep all fetches that")
-		}
-	}
+	f.noticeOrigin(ctx, e, s.DB)
 	if f.inBucket { // these count what the cache has
 		report.ChunkBytes, report.LeftBytes = 0, 0
 	}

@@ -30,6 +30,8 @@ type collected struct {
 	Stay      int64 `json:"stay,omitempty"`
 	Spared    int64 `json:"spared,omitempty"`
 	Locked    int64 `json:"locked,omitempty"`
+	// Final are the forgets that cannot be undone any more.
+	Final []bucketdb.Forget `json:"final,omitempty"`
 }
 
 // collecting holds the flags of gc, which compact has too.
@@ -72,8 +74,8 @@ func newGCCommand(e *env) *cobra.Command {
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
 		Long: `Delete the packs that no kept revision needs. Once something has been forgotten, also
 rewrite thin and tiny packs, and replace the old part of the log with a snapshot.
-gc prints what it will free before it begins. It is safe to interrupt gc, and to run
-it on any machine alongside pushes, pulls and other gc runs.
+gc first prints the forgets that it makes final, and what it will free. It is safe to
+interrupt gc, and to run it on any machine alongside pushes, pulls and other gc runs.
 
 What was forgotten less than --keep ago stays, and clone --at can still get it. A push
 that takes longer than --keep must resend its data; nothing else is lost.
@@ -113,6 +115,17 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Durat
 	}
 	b := e.NewBar("gc", 0)
 	options := &bucketdb.GCOptions{Grace: keep, Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set}
+	var final []bucketdb.Forget
+	options.Final = func(f bucketdb.Forget) {
+		switch {
+		case asJSON:
+			final = append(final, f)
+		case dryRun:
+			e.Println("Would make final the forget of " + describeForget(&f) + ".")
+		default:
+			e.Println("Will make final the forget of " + describeForget(&f) + ".")
+		}
+	}
 	options.Planned = func(plan bucketdb.GCReport) {
 		if b.SetTotal(plan.Written); !dryRun && !asJSON && frees(&plan) {
 			e.Println("Will free " + ui.Size(freed(&plan)) + ".")
@@ -125,7 +138,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Durat
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked})
+		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, final})
 	}
 	e.Println(gcText(r, dryRun))
 	return nil

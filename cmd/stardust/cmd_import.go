@@ -31,7 +31,7 @@ type importing struct {
 	readAll    bool
 	message    string
 	tag        string
-	host       string
+	job        jobFlags
 	preserve   preserve
 	time       time.Time // of the commits; zero means the present
 	detailed   bool      // exit with ui.ExitPartial
@@ -95,7 +95,7 @@ extended attributes, such as access lists).`,
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
 	im.addFlags(cmd)
-	hostFlag(cmd, &im.host)
+	im.job.addFlags(cmd)
 	im.addSelection(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&im.delete, "delete", false, "remove anything in PATH that is not in DIR")

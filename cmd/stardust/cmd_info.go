@@ -33,6 +33,9 @@ func newInfoCommand(e *env) *cobra.Command {
 					info.Compression, info.StoredBytes, info.MissingChunks, info.MissingBytes = "", 0, 0, 0
 				}
 				kept := readRetention(cmd.Context(), e, s.DB)
+				if e.UsesBucket(args[0]) {
+					kept.Places = nil
+				}
 				if asJSON {
 					return e.PrintJSON(struct {
 						stardust.Info
@@ -51,10 +54,11 @@ func newInfoCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// retentionInfo is what info says about the stored policies, and about the jobs that they apply to.
+// retentionInfo is what info says about the stored policies, the jobs that they apply to, and the places.
 type retentionInfo struct {
 	Policies []policyInfo      `json:"policies,omitempty"`
 	Series   []stardust.Series `json:"series,omitempty"`
+	Places   []stardust.Place  `json:"places,omitempty"`
 }
 
 type policyInfo struct {
@@ -73,6 +77,13 @@ func readRetention(ctx context.Context, e *env, db *stardust.DB) (r retentionInf
 	if err != nil {
 		e.Notice("cannot list the policies and series: %s", ui.Explain(err))
 	}
+	r.Places, err = db.Places(ctx)
+	if err != nil {
+		e.Notice("cannot list the places: %s", ui.Explain(err))
+	}
+	for i := range r.Places {
+		r.Places[i].Name = open.Redacted(r.Places[i].Name)
+	}
 	for _, p := range policies {
 		r.Policies = append(r.Policies, policyInfo{p.In, p.Rule(), p.Unnamed, describePolicy(e, &p)})
 	}
@@ -85,6 +96,9 @@ func (r *retentionInfo) print(e *env) {
 	}
 	for i := range r.Series {
 		e.Printf("%-14s %s\n", "series", describeSeries(e, &r.Series[i]))
+	}
+	for _, place := range r.Places {
+		e.Printf("%-14s %s\n", "place", describePlace(e, place))
 	}
 }
 

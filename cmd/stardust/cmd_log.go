@@ -39,7 +39,8 @@ func newLogCommand(e *env) *cobra.Command {
 		Use:   "log FILE [PATH]",
 		Short: "Show the history of the database, or of one file or directory",
 		Long: `Show the database's runs and other commits, oldest first, and what each did: + created,
-- removed, > moved, ~ changed content, = patched.
+- removed, > moved, ~ changed content, = patched. A bucket's log ends with the forgets
+that compact has not made final yet.
 
 With PATH, show every version that the path had, also if programs saved it by renaming,
 or it was removed. --entity follows the one file or directory that has the path (at the
@@ -63,7 +64,11 @@ revision of --at) through all of its names instead.`,
 				if len(args) == 2 {
 					return h.versions(ctx, e, s, cleanPath(args[1]), at.set)
 				}
-				return h.transactions(ctx, e, s, &at)
+				err := h.transactions(ctx, e, s, &at)
+				if err != nil || h.json || at.set {
+					return err
+				}
+				return h.forgets(ctx, e, s.DB, args[0])
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
@@ -123,7 +128,8 @@ func (h *logFlags) entry(e *env, entry *history.Entry) error {
 			Changes  []change      `json:"changes"`
 			Gone     bool          `json:"forgotten,omitempty"`
 			Run      *stardust.Run `json:"run,omitempty"`
-		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten, entry.Run})
+			Purged   int64         `json:"purged,omitempty"`
+		}{t.ID, t.Time, t.Message(), h.tags[t.ID], show, t.Forgotten, entry.Run, t.Purged()})
 	}
 	e.Printf("revision %-8d %s  %s\n", t.ID, parse.FormatTime(t.Time.Local(), entry.Next), h.headline(e, entry))
 	for line := range strings.Lines(t.Message()) {
@@ -148,6 +154,9 @@ func (h *logFlags) headline(e *env, entry *history.Entry) string {
 	if text := summarize(entry.Changes.Counts); text != "" {
 		parts = append(parts, text)
 	}
+	if t.Purged() > 0 {
+		parts = append(parts, "purged "+ui.Plural(t.Purged(), "file or directory", "files and directories")+" from all revisions")
+	}
 	for _, name := range t.TagNames() {
 		parts = append(parts, "tag "+name)
 	}
@@ -169,6 +178,9 @@ func (h *logFlags) describeRun(e *env, run *stardust.Run, forgotten bool) string
 	text := e.Name(cmp.Or(run.Command, "run"))
 	if len(run.Sources) > 0 {
 		text += " of " + e.Name(strings.Join(run.Sources, ", "))
+	}
+	if run.Series != "" {
+		text += ", series " + e.Name(run.Series)
 	}
 	text += ", " + h.phrase(run.Bytes) + " added"
 	if run.Failed > 0 {

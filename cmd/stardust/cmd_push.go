@@ -116,6 +116,8 @@ type pushing struct {
 	plain   bool
 	// toOrigin says that nobody named the place, so it must have the database already.
 	toOrigin bool
+	// place is the name under which the file records it.
+	place string
 	// record notes the place in the file, once.
 	record func()
 }
@@ -135,6 +137,7 @@ func (p *pushing) carry(to open.Place, push func(progress func(bucketdb.Progress
 }
 
 func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open.Place) error {
+	p.place, _ = to.Absolute() // RecordPush tells of a failure
 	p.record = sync.OnceFunc(func() { p.env.RecordPush(db, to) })
 	if to.File != "" {
 		if p.env.Keys.Encrypt {
@@ -164,7 +167,7 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open
 			return p.following(ctx, db, store, to)
 		}
 		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
-			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
+			return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.place, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 		})
 	})
 }

@@ -24,7 +24,7 @@ type putting struct {
 	parents  bool
 	keep     bool
 	json     bool
-	host     string
+	job      jobFlags
 	preserve preserve
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
@@ -73,7 +73,7 @@ is stored if the command fails.`,
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
 	preserveFlag(cmd, &p.preserve, "store")
-	hostFlag(cmd, &p.host)
+	p.job.addFlags(cmd)
 	jsonFlag(cmd, &p.json)
 	return cmd
 }
@@ -134,7 +134,7 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 }
 
 func (p *putting) runOptions() stardust.RunOptions {
-	return stardust.RunOptions{Command: "put", Host: p.host}
+	return *p.job.runOptions("put")
 }
 
 // makeParents makes the directories on the way to the destination.

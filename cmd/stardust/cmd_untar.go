@@ -16,7 +16,7 @@ import (
 func newUntarCommand(e *env) *cobra.Command {
 	var flags transferFlags
 	keep := preserve{Preserve: stardust.PreserveAll()}
-	var host string
+	var job jobFlags
 	cmd := &cobra.Command{
 		Use:   "untar FILE [PATH]",
 		Short: "Import a tar archive from standard input",
@@ -34,17 +34,17 @@ the metadata selected by its own --preserve.`,
 			if err := flags.check(); err != nil {
 				return err
 			}
-			return flags.untar(cmd.Context(), e, args[0], cleanPath(argument(args, 1)), keep, host)
+			return flags.untar(cmd.Context(), e, args[0], cleanPath(argument(args, 1)), keep, job)
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	flags.addFlags(cmd)
 	preserveFlag(cmd, &keep, "keep")
-	hostFlag(cmd, &host)
+	job.addFlags(cmd)
 	return cmd
 }
 
-func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserve, host string) error {
+func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserve, job jobFlags) error {
 	t.quiet = e.Quiet
 	if f, ok := e.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return ui.Usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
@@ -55,7 +55,7 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")
 	}
 	err = e.Write(ctx, file, true, func(s *open.Session) error {
-		return inRun(ctx, s, &stardust.RunOptions{Command: "untar", Host: host, Destinations: []string{into}}, func(ctx context.Context, s *open.Session) error {
+		return inRun(ctx, s, job.runOptions("untar", into), func(ctx context.Context, s *open.Session) error {
 			entity, err := makeDirectories(s, into)
 			if err != nil {
 				return err

@@ -82,7 +82,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 	w.addFlags(cmd)
 	flags.BoolVar(&w.delete, "delete", false, "remove files from PATH when they are removed from DIR")
 	w.addSelection(cmd)
-	hostFlag(cmd, &w.host)
+	w.job.addFlags(cmd)
 	flags.DurationVar(&w.quietTime, "settle", 500*time.Millisecond, "end a batch after this long without changes")
 	return cmd
 }
@@ -262,7 +262,7 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 		}
 		show(p)
 	}
-	err = inRun(ctx, s, w.list.runOptions(w.host), func(ctx context.Context, s *open.Session) error {
+	err = inRun(ctx, s, w.list.runOptions(&w.job), func(ctx context.Context, s *open.Session) error {
 		report, err := importSources(ctx, s, w.list, options)
 		w.revision = max(report.Revision, before.Revision())
 		if err == nil && (all || report.Revision != before.Revision()) {

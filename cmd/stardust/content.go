@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spf13/cobra"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -32,9 +30,4 @@ func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, f
 func writeAsOneRun(ctx context.Context, e *env, file string, create bool, run stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
 	run.Stepwise = true
 	return e.Write(ctx, file, create, func(s *open.Session) error { return inRun(ctx, s, &run, fn) })
-}
-
-// hostFlag adds --host to a command whose runs make a series.
-func hostFlag(cmd *cobra.Command, host *string) {
-	cmd.Flags().StringVar(host, "host", "", "record this `name` as the machine's, by which forget tells jobs apart (default: its host name)")
 }

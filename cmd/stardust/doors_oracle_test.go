@@ -26,6 +26,7 @@ type model struct {
 	contents int                        // counts them: each is written once
 	everIn   map[string]map[string]bool // by account, the contents that its root has had
 	looks    map[string]look            // by path, as the doors last showed it
+	puts     map[string]int             // by path, the forgotten ones too
 
 	policy  rules
 	tagged  int64
@@ -74,7 +75,7 @@ type look struct {
 }
 
 func newModel(w *world, random *rand.Rand) *model {
-	m := &model{world: w, random: random, everIn: make(map[string]map[string]bool), looks: make(map[string]look), unpin: func() {}}
+	m := &model{world: w, random: random, everIn: make(map[string]map[string]bool), looks: make(map[string]look), puts: make(map[string]int), unpin: func() {}}
 	for _, a := range w.accounts {
 		m.everIn[a.name] = make(map[string]bool)
 	}
@@ -148,8 +149,7 @@ func (m *model) mustStay(r rules, window time.Duration) map[int64]string {
 	count("all", m.byTime(func(s *state) bool { return s.endsRun }))
 	for _, one := range m.states {
 		runs := m.byTime(func(s *state) bool { return s.series == one.series })
-		_, exists := m.present()[one.putPath]
-		if one.series != "" && (one.putPath == "" || exists && len(runs) > 1) {
+		if one.series != "" && (one.putPath == "" || m.puts[one.putPath] > 1) {
 			count(one.series, runs)
 		}
 	}

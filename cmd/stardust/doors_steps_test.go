@@ -104,6 +104,7 @@ func (m *model) putFile() {
 	m.write(job{oneRun: true, series: "puts to " + to, putPath: to}, []string{to}, func() {
 		m.succeeds("put", m.file, filepath.Join(m.local(files{"f": content}), "f"), to, "-p", "--host", "one")
 	})
+	m.puts[to]++
 	m.wrote(true, to, content)
 }
 
@@ -342,6 +343,9 @@ func (m *model) purge() {
 		if slices.Contains(report.Paths, s.putPath) || strings.HasSuffix(s.series, target) && code == 0 {
 			s.series, s.putPath = "", ""
 		}
+	}
+	for _, path := range report.Paths {
+		delete(m.puts, path)
 	}
 	m.record(job{})
 	m.checkPast(nil)

@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -24,15 +22,8 @@ const doorSteps = 40
 func TestHistoryHoldsAcrossTheDoors(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
-	first, seeds := uint64(0), uint64(12)
-	if os.Getenv(need.LongVariable) != "" {
-		seeds = 2000
-	}
-	if seed, err := strconv.ParseUint(os.Getenv("STARDUST_SEED"), 10, 64); err == nil {
-		first, seeds = seed, 1
-	}
 	var failed atomic.Bool
-	for seed := first; seed < first+seeds; seed++ {
+	for _, seed := range need.Seeds(t, 12, 2000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			if failed.Load() {
@@ -68,10 +59,10 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/tree/attributes.go", Right: "return attributes.IsBucketSetting(m.Name)", Wrong: "return false",
 		},
 		"hosts share a series": {
-			File: root + "internal/engine/choose.go", Right: "Host: row.Host, ", Wrong: "",
+			File: root + "internal/engine/runs.go", Right: "Host: row.Host, ", Wrong: "",
 		},
 		"puts are no series": {
-			File: root + "internal/engine/choose.go", Right: ", Files: row.Files", Wrong: "",
+			File: root + "internal/engine/runs.go", Right: ", Files: row.Files", Wrong: "",
 		},
 		"each commit of a command is a run": {
 			File: root + "internal/retain/decide.go", Right: "ended[run.ID] = true", Wrong: "",
@@ -92,13 +83,13 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
 		},
 		"the state shared with a replica goes": {
-			File: root + "internal/engine/pins.go", Right: "if !detach {", Wrong: "if false {",
+			File: root + "internal/engine/pins.go", Right: "if !detaching.takes(b) {", Wrong: "if false {",
 		},
 		"a purge leaves upload parts": {
 			File: root + "internal/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
 		},
 		"a purge leaves names in runs": {
-			File: root + "internal/engine/forget.go", Right: "r.Purge.Entities, r.Purge.Notes", Wrong: "r.Purge.Entities, nil",
+			File: root + "internal/engine/forget.go", Right: "r.Purge.Entities, r.Purge.Notes", Wrong: "r.Purge.Entities, f.also.Notes",
 		},
 		"expiry is silent": {
 			File: root + "maintain.go", Right: "		m.report(&x)\n", Wrong: "",

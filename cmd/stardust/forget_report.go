@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +22,10 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 	}
 	for _, reason := range report.Overridden {
 		e.Warn("warning: --revision overrides a reason to keep it: %s", reason)
+	}
+	f.noticeSeries(e, report.Series)
+	for _, path := range report.Policies {
+		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.tense("went", "would go"))
 	}
 	for _, path := range report.Namesakes {
 		e.Warn("warning: another file had the name %s too, and stays; if that is an earlier version, purge this path as well", ui.Quote(path))
@@ -62,14 +65,12 @@ func describePolicy(e *env, o *stardust.ForgetOptions) string {
 	return text
 }
 
-// describeSeries says in one line what a job has left, so that one that has stopped is noticed.
-func describeSeries(e *env, s *stardust.Series) string {
-	kind := "imports into"
-	if s.File {
-		kind = "puts to"
+// tense returns what the command did, or in a dry run what it would do.
+func (f *forget) tense(did, would string) string {
+	if f.DryRun {
+		return would
 	}
-	return fmt.Sprintf("%s %s from %s (%s): %d of %s kept, the newest at %s", kind, e.Name(s.Destination), e.Name(cmp.Or(s.Host, "any host")),
-		s.Rule, s.Kept, ui.Plural(int64(s.Runs), "run", "runs"), s.NewestTime.Local().Format(time.DateTime))
+	return did
 }
 
 func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
@@ -90,6 +91,10 @@ func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 		}
 	}
 	f.printTotals(e, report)
+	for _, id := range f.endSeries {
+		e.Printf("%s the series %s; from now on, rules count its runs only among all runs.\n", f.tense("Ended", "Would end"), e.Name(id))
+	}
+	f.printPlaces(e)
 	if f.hasRules() || !f.given {
 		for i := range report.Series {
 			e.Println("Series: " + describeSeries(e, &report.Series[i]) + ".")
@@ -139,9 +144,10 @@ func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
 		Series       []stardust.Series  `json:"series,omitempty"`
 		Remnants     []stardust.Remnant `json:"remnants,omitempty"`
 		Namesakes    []string           `json:"namesakes,omitempty"`
+		Policies     []string           `json:"policies,omitempty"`
 	}{
 		f.DryRun, report.Kept, report.Forgotten, report.Versions, report.Payloads, report.PayloadBytes,
-		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants, report.Namesakes,
+		report.Chunks, report.ChunkBytes, report.LeftBytes, nil, report.Paths, report.Series, report.Remnants, report.Namesakes, report.Policies,
 	}
 	for _, r := range report.Revisions {
 		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})

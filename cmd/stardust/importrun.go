@@ -21,7 +21,7 @@ func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *s
 	if err := im.checkSources(s, list); err != nil {
 		return report, err
 	}
-	run := list.runOptions(im.host)
+	run := list.runOptions(&im.job)
 	run.Time = im.time
 	err := inRun(ctx, s, run, func(ctx context.Context, s *open.Session) error {
 		before, err := s.DB.Snapshot()
@@ -110,7 +110,8 @@ func (im *importing) checkOthers(ctx context.Context, s *open.Session, list *sou
 	ownHost, _ := os.Hostname() // a run then records none
 	for _, series := range all {
 		path := cleanPath(series.Destination)
-		if series.File || series.Host == cmp.Or(im.host, ownHost) || !list.lacks(path) {
+		own := series.Host == cmp.Or(im.job.host, ownHost) || series.ID == string(im.job.series)
+		if series.File || own || !list.lacks(path) {
 			continue
 		}
 		if _, err := s.Tree.Resolve(path); err == nil {

@@ -28,7 +28,7 @@ func (p *pushing) following(ctx context.Context, db *stardust.DB, store objectst
 	defer stop()
 	name := p.env.Name(open.Redacted(to.Text))
 	err = bucketdb.Follow(ctx, db, store, &bucketdb.FollowOptions{
-		PushOptions: bucketdb.PushOptions{Plain: p.plain, Now: p.env.Now, Problem: p.env.Problem}, Every: p.every,
+		PushOptions: bucketdb.PushOptions{Place: p.place, Plain: p.plain, Now: p.env.Now, Problem: p.env.Problem}, Every: p.every,
 		Status: func(s bucketdb.Status) {
 			collector.Listen(s)
 			switch {

@@ -169,8 +169,8 @@ func (s *importSource) destination() string {
 
 // runOptions describe the import. A source that is left out is no part of it, so its series keeps
 // the runs that had it.
-func (l *sourceList) runOptions(host string) *stardust.RunOptions {
-	o := &stardust.RunOptions{Command: "import", Host: host}
+func (l *sourceList) runOptions(job *jobFlags) *stardust.RunOptions {
+	o := job.runOptions("import")
 	for _, s := range l.sources {
 		if s.err == nil && !s.excluded {
 			o.Sources = append(o.Sources, s.absolute)

@@ -145,7 +145,7 @@ var errUnfinished = errors.New("the run was cut short")
 func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
 	was := last.Run()
 	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
-	options.Host, options.Stepwise = was.Host, was.Stepwise
+	options.Host, options.Stepwise, options.Series = was.Host, was.Stepwise, was.Series
 	if err := r.dropPurgedNames(options); err != nil {
 		return err
 	}

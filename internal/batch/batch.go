@@ -98,6 +98,11 @@ func (b *Batch) Next() *Batch {
 	return &Batch{Number: b.Number + 1, Before: b.After, After: b.After, Tip: b.Tip, Horizon: b.Horizon, Expiring: b.Expiring, Base: b.Base}
 }
 
+// Forgets reports whether the batch may take away history that the log had.
+func (b *Batch) Forgets() bool {
+	return b.Before.Transaction > 0 && (b.Rows.Removal != nil || b.Snapshot != digest.Digest{})
+}
+
 // Removes reports whether rows that were there before the batch may be gone after it.
 func (b *Batch) Removes() bool {
 	return b.Rows.Removal != nil || b.Abandons || b.Snapshot != digest.Digest{}

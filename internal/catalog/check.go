@@ -38,8 +38,8 @@ func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, erro
 		problem(err)
 	}}
 	err := c.run(ctx, c.payloads, c.nodes, c.tree, c.versions, c.attributes, c.log, c.forgotten, c.journal, c.settings, c.places)
-	if err == nil && sound { // or the totals would only tell of the same damage again
-		err = c.run(ctx, c.totals)
+	if err == nil && sound { // or these would only tell of the same damage again
+		err = c.run(ctx, c.totals, c.logged)
 	}
 	return c.counts, err
 }
@@ -292,7 +292,11 @@ func (c *checker) log() error {
 				return c.note(corrupt("transaction %d: its record says %d, after %d", id, t.ID, last))
 			}
 			last = id
-			return true, nil
+			err = c.notes(t)
+			if errors.Is(err, ErrCorrupt) {
+				return c.note(err)
+			}
+			return true, err
 		})
 }
 

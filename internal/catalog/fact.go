@@ -53,7 +53,7 @@ type Fact struct {
 // Transaction is what one commit writes. Facts of one entity are adjacent.
 type Transaction struct {
 	ID    int64
-	Time  time.Time // informative: nothing is ordered by it
+	Time  time.Time // retention goes by it; the log is ordered by ID
 	Facts []Fact
 }
 

@@ -149,6 +149,8 @@ type Revision struct {
 	// transactions since only said something about the database, such as a name of a
 	// revision. It is false for the oldest.
 	Same bool
+	// Emptied says that besides, nothing is left of what the transaction did, as after a purge.
+	Emptied bool
 }
 
 // Revisions returns the transactions whose trees can be read, the last one first.
@@ -157,7 +159,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = v.readableHeads(all, func(h *recordHead) { list = append(list, Revision{h.id, h.at, h.about}) })
+	err = v.readableHeads(all, func(h *recordHead) { list = append(list, Revision{ID: h.id, Time: h.at, Same: h.about}) })
 	for i := range list {
 		r := &list[i] // so far at most its first fact is known
 		if r.Same = r.Same && i+1 < len(list); err != nil || !r.Same {
@@ -173,6 +175,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 		// transactions before it hold the changes that only this revision shows.
 		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {
 			r.Same = !t.ofNodes()
+			r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root || f.Attribute != AttributeAuthor })
 			return r.Same && t.ID < r.ID
 		})
 	}

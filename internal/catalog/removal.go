@@ -22,6 +22,17 @@ type Removal struct {
 	Gaps             Gaps // all that there are afterward
 }
 
+// Ranges returns the first and the last revision of each gap in which a transaction was edited.
+func (r *Removal) Ranges() (ranges [][2]int64) {
+	for _, g := range r.Gaps {
+		i, _ := slices.BinarySearchFunc(r.Edits, g.first, func(e Edit, id int64) int { return cmp.Compare(e.Transaction, id) })
+		if i < len(r.Edits) && r.Edits[i].Transaction <= g.last {
+			ranges = append(ranges, [2]int64{g.first, g.last})
+		}
+	}
+	return ranges
+}
+
 // Edit replaces what a transaction says about some entities.
 type Edit struct {
 	Transaction int64

@@ -1,11 +1,17 @@
 package container
 
-import "slices"
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"path/filepath"
+	"slices"
+)
 
 // Bookmark is the last state that a file is known to have shared with a place. It outlasts the
 // rows of that state, which may be forgotten.
 type Bookmark struct {
 	Place uint64 // a hash of what identifies it
+	Name  uint64 // a hash of its name in the list of pushes, or zero
 	State uint64 // a hash of the position and the last rows
 	// Batch is the last batch of a bucket's log then.
 	Batch int64
@@ -16,6 +22,30 @@ type Bookmark struct {
 	// none was missing. Both are zero if that was not looked at.
 	PackTime int64
 	PackSum  uint64
+}
+
+// PlaceOf returns the hash that stands for a place in a bookmark.
+func PlaceOf(name []byte) uint64 {
+	sum := sha256.Sum256(name)
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// PlaceOfFile is PlaceOf a path, in the one form that its directory has.
+func PlaceOfFile(path string) uint64 {
+	absolute, err := filepath.Abs(path)
+	if err == nil {
+		path = absolute
+	}
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if err == nil {
+		path = filepath.Join(dir, filepath.Base(path))
+	}
+	return PlaceOf([]byte(path))
+}
+
+// IsOf reports whether the bookmark is known to be that of a name in the list of pushes.
+func (b Bookmark) IsOf(name string) bool {
+	return b.Name == PlaceOf([]byte(name)) || filepath.IsAbs(name) && b.Place == PlaceOfFile(name)
 }
 
 // Bookmarks returns the file's bookmarks, the latest last.
@@ -47,9 +77,17 @@ func (c *Container) ClearPlaces() error {
 	return c.changePushes(func(list *pushList) { *list = pushList{} })
 }
 
+// RemovePlace removes one name from the list of pushes, and the bookmark of one place.
+func (c *Container) RemovePlace(name string, place uint64) error {
+	return c.changePushes(func(list *pushList) {
+		list.places = slices.DeleteFunc(list.places, func(other string) bool { return other == name })
+		list.bookmarks = slices.DeleteFunc(list.bookmarks, func(b Bookmark) bool { return b.Place == place })
+	})
+}
+
 // storedBookmark is a bookmark as the file has it. Release 812e4774 reads records of just this
 // size, so a revision takes a second record. That has the bits of Place inverted, the same State,
-// and the revision as its Batch.
+// the revision as its Batch, and the name as its PackSum.
 type storedBookmark struct {
 	Place, State    uint64
 	Batch, PackTime int64
@@ -60,7 +98,7 @@ func storeBookmarks(bookmarks []Bookmark) (stored []storedBookmark) {
 	for _, b := range bookmarks {
 		stored = append(stored, storedBookmark{b.Place, b.State, b.Batch, b.PackTime, b.PackSum})
 		if b.Revision != 0 {
-			stored = append(stored, storedBookmark{Place: ^b.Place, State: b.State, Batch: b.Revision, PackTime: revisionRecord})
+			stored = append(stored, storedBookmark{Place: ^b.Place, State: b.State, Batch: b.Revision, PackTime: revisionRecord, PackSum: b.Name})
 		}
 	}
 	return stored
@@ -77,7 +115,7 @@ func loadBookmarks(stored []storedBookmark) (bookmarks []Bookmark) {
 		b := Bookmark{Place: s.Place, State: s.State, Batch: s.Batch, PackTime: s.PackTime, PackSum: s.PackSum}
 		for _, second := range stored {
 			if second.PackTime == revisionRecord && second.Place == ^s.Place && second.State == s.State {
-				b.Revision = second.Batch
+				b.Revision, b.Name = second.Batch, second.PackSum
 			}
 		}
 		bookmarks = append(bookmarks, b)

@@ -40,6 +40,10 @@ type ForgetOptions struct {
 	Grace time.Duration
 	// Detach also makes the file forget its replicas, and so keeps nothing for them.
 	Detach bool
+	// DetachFrom, if not empty, is Detach for the one place with this name.
+	DetachFrom string
+	// EndSeries has the ids of series that end.
+	EndSeries []string
 
 	unattended bool         // see Expire
 	pins       []retain.Pin // besides those that the file tells of
@@ -54,6 +58,8 @@ type ForgetReport struct {
 	// Purge is nil unless paths were purged. Remnants is what then stays of their content.
 	Purge    *tree.Purge
 	Remnants []Remnant
+	// Deleted has what findDeleted returns for the Series. Expire leaves it nil.
+	Deleted []string
 	// LeftChunks and LeftBytes count the chunks still stored. Expire leaves them zero.
 	LeftChunks, LeftBytes int64
 }
@@ -66,8 +72,8 @@ func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, er
 		return &f.report, e.Catalog.Read(ctx, catalog.Live, f.look)
 	}
 	err := f.run(ctx)
-	if err == nil && o.Detach {
-		err = e.Container.ClearPlaces()
+	if err == nil {
+		err = f.report.detaching.clear(e.Container)
 	}
 	return &f.report, err
 }
@@ -80,6 +86,7 @@ type forgetting struct {
 	keep    []int64 // the revisions that stay
 	also    catalog.Also
 	unnamed bool
+	origin  bool // the file forgets its origin
 	// spared has the rows of payloads that the clients of a guest's holder need.
 	spared map[int64]digest.Digest
 	// temporary has the payloads whose mark changes.
@@ -88,7 +95,8 @@ type forgetting struct {
 
 func (f *forgetting) run(ctx context.Context) error {
 	e := f.engine
-	if err := f.checkTables(ctx); err != nil {
+	// With one page out of date, a tag could seem absent, and content in use could pass for free.
+	if err := e.Catalog.Sound(ctx); err != nil {
 		return err
 	}
 	if err := e.UpdateNeeds(ctx); err != nil {
@@ -105,16 +113,6 @@ func (f *forgetting) run(ctx context.Context) error {
 		return f.remove(p.Tx())
 	}})
 	return err
-}
-
-// checkTables checks all tables for a forget that goes by all of them: with one page out of date,
-// a purge could miss a file, and content in use could pass for unnamed. Other forgets check the
-// rows that decide as they read them.
-func (f *forgetting) checkTables(ctx context.Context) error {
-	if !f.options.Unnamed && f.options.Purge == nil {
-		return nil
-	}
-	return f.engine.Catalog.Sound(ctx)
 }
 
 // plan determines what to remove, and plans the revision of a purge.
@@ -142,7 +140,7 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 			return err
 		}
 	}
-	if f.options.Detach {
+	if f.origin {
 		if err := tx.RemoveOrigin(); err != nil {
 			return err
 		}
@@ -158,12 +156,16 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 		return err
 	}
 	f.keep, f.unnamed = r.kept(), f.options.Unnamed
-	f.also = catalog.Also{Versions: f.options.Versions}
+	f.origin = r.detaching.takesOrigin()
+	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
 	if f.options.Purge != nil {
 		if r.Purge, err = tree.FindPurge(v, f.options.Purge); err != nil {
 			return err
 		}
 		f.also.Entities, f.also.Notes = r.Purge.Entities, r.Purge.Notes
+	}
+	if err := r.remark(v, f.also.Notes); err != nil {
+		return err
 	}
 	if len(f.also.Versions) > 0 {
 		if err := tree.CheckDrop(v, f.also.Versions); err != nil {
@@ -174,6 +176,10 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 		return err
 	}
 	if r.Remnants, err = findRemnants(v, r.Gone, f.keep); err != nil {
+		return err
+	}
+	r.Deleted, err = findDeleted(v, r.Series, f.also.Entities)
+	if err != nil {
 		return err
 	}
 	totals, err := v.Totals()

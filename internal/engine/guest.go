@@ -169,7 +169,7 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 			f.options.pins = append(f.options.pins, readerPin(revision, revision))
 		}
 		err := f.plan(p)
-		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.options.Detach}
+		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.origin}
 		return err
 	}})
 	return err

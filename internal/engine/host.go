@@ -163,7 +163,7 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Wri
 			return nil
 		}
 		f.keep, f.also, f.unnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
-		f.options.Detach = w.Forget.Detach
+		f.origin = w.Forget.Detach
 		if err := f.findGone(&p.Tx().View); err != nil {
 			return err
 		}

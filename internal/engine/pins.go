@@ -88,7 +88,7 @@ func (e *Engine) awaitForgets(ctx context.Context) error {
 
 // pins returns all that somebody needs: needs, tags, the states shared with replicas unless the
 // file is being detached, and what readers in any process have pinned.
-func (e *Engine) pins(v *catalog.View, now time.Time, detach bool) ([]retain.Pin, error) {
+func (e *Engine) pins(v *catalog.View, now time.Time, detaching *detaching) ([]retain.Pin, error) {
 	pins, err := storedNeeds(v, now)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (e *Engine) pins(v *catalog.View, now time.Time, detach bool) ([]retain.Pin
 		return nil, err
 	}
 	for _, b := range bookmarks {
-		if !detach {
+		if !detaching.takes(b) {
 			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
 		}
 	}

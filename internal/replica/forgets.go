@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // ask returns what a function of the tables does.
@@ -41,6 +42,12 @@ func (d *DB) Gaps(ctx context.Context) (catalog.Gaps, error) {
 func (d *DB) LastNamed(ctx context.Context) (int64, error) {
 	return ask(ctx, d, (*catalog.View).LastNamed)
 }
+
+// PlaceOf returns what stands for a bucket's identity, or for a name, in a bookmark.
+func PlaceOf(name []byte) uint64 { return container.PlaceOf(name) }
+
+// PlaceOfFile returns what stands for a file in a bookmark, however its path is spelled.
+func PlaceOfFile(path string) uint64 { return container.PlaceOfFile(path) }
 
 // Bookmarks returns the file's bookmarks.
 func (d *DB) Bookmarks() ([]Bookmark, error) { return d.parts.Pushes.Bookmarks() }

@@ -11,8 +11,10 @@ import (
 type History struct {
 	// Commits are the readable revisions, in the order in which they were committed.
 	Commits []Commit
-	// Files has an entry for each path among the runs' Files that is a file now.
-	Files map[string]File
+	// Replaced has, by path, what the first readable puts replaced.
+	Replaced map[string]Replaced
+	// PutBefore is that of the last Decision that was carried out.
+	PutBefore []Key
 }
 
 // Commit is a readable revision.
@@ -21,6 +23,10 @@ type Commit struct {
 	Time time.Time
 	// Same says that the tree is as in the commit before, as when only a tag was set.
 	Same bool
+	// Emptied says that nothing is left of what the commit did, as after a purge.
+	Emptied bool
+	// Changed has the scopes of paths in which it changed something; see [Rules.AddChange].
+	Changed []string
 	// Run is nil for a commit that stands alone.
 	Run *Run
 }
@@ -31,18 +37,13 @@ type Run struct {
 	// Finished says that the run was complete with this commit. If several of its commits say
 	// so, the last of them counts.
 	Finished bool
-	Host     string
+	// Series, if not empty, names its job in place of its host and paths.
+	Series string
+	// Ended has the series that it has left, since the owner ended them.
+	Ended []Key
+	Host  string
 	// Destinations are the directories that it imports into, and Files the paths that it puts to.
 	Destinations, Files []string
-}
-
-// File describes a path that runs put to.
-type File struct {
-	// Earlier is not zero if the first readable put replaced a version from a forgotten
-	// revision. It is then a readable revision that shows that version, which was made at
-	// EarlierTime.
-	Earlier     int64
-	EarlierTime time.Time
 }
 
 // Pin keeps the revisions from First to Last, whatever the rules say. An id that is no commit's
@@ -70,6 +71,8 @@ type Request struct {
 	Pins  []Pin
 	// Drop has revisions that go whatever the rules say, with the other commits of their runs.
 	Drop []int64
+	// End has the ids of series that end. A path alone stands for those of all hosts.
+	End []string
 }
 
 // Decision says what stays, and why.
@@ -83,6 +86,11 @@ type Decision struct {
 	Held int
 	// Overridden has the reasons of the pins that Request.Drop has overridden, each once.
 	Overridden []string
+	// Ended has what to add to Run.Ended, by the id of the run. It and PutBefore must be stored when
+	// the decision is carried out.
+	Ended map[string][]Key
+	// PutBefore has the jobs of which a single put is a series, since there was another.
+	PutBefore []Key
 }
 
 // RefusedError says that a revision of Request.Drop cannot go.
@@ -107,19 +115,18 @@ func (e *RefusedError) Error() string {
 
 const reasonLatest = "latest"
 
-// Decide returns which commits of a history stay. Its only error is a [*RefusedError]. It changes
-// neither argument, and takes time in proportion to the commits.
+// Decide returns which commits of a history stay. Its errors are [*RefusedError] and
+// [*UnknownSeriesError]. It changes neither argument, and takes time in proportion to the commits.
 func Decide(history History, request Request) (Decision, error) {
-	if len(history.Commits) == 0 {
-		return Decision{}, nil
+	d := newDecider(history, request)
+	err := d.endSeries()
+	if err != nil || len(history.Commits) == 0 {
+		return Decision{}, err
 	}
-	d := decider{History: history, Request: request, endsRun: findRunEnds(history.Commits)}
-	d.decision.Reasons = make([][]string, len(history.Commits))
-	scopes := d.findScopes()
-	for _, scope := range sortedKeys(scopes) {
-		d.keepScope(d.Rules.policyOf(scope), scopes[scope])
-	}
-	series := d.findSeries()
+	d.keepScopes()
+	d.noteKeptAnyway()
+	jobs := d.findJobs()
+	series := d.findSeries(jobs)
 	d.keepSeries(series)
 	d.keepUnlessKept(len(d.Commits)-1, reasonLatest)
 	d.keepPinned()
@@ -131,6 +138,7 @@ func Decide(history History, request Request) (Decision, error) {
 	d.keepMakers()
 	d.keepUnchanged()
 	d.decision.Series = d.describe(series)
+	d.decision.PutBefore = d.nextPutBefore(jobs, series)
 	return d.decision, nil
 }
 
@@ -138,8 +146,28 @@ func Decide(history History, request Request) (Decision, error) {
 type decider struct {
 	History
 	Request
-	endsRun  []bool // by commit
-	decision Decision
+	endsRun    []bool // by commit
+	keptAnyway []bool // by commit: it would stay without any series
+	putBefore  map[Key]bool
+	ending     map[job]bool
+	decision   Decision
+}
+
+func newDecider(history History, request Request) *decider {
+	d := &decider{History: history, Request: request, endsRun: findRunEnds(history.Commits), putBefore: make(map[Key]bool)}
+	d.keptAnyway = make([]bool, len(history.Commits))
+	d.decision.Reasons = make([][]string, len(history.Commits))
+	for _, key := range history.PutBefore {
+		d.putBefore[key] = true
+	}
+	return d
+}
+
+// noteKeptAnyway is called before the series keep anything.
+func (d *decider) noteKeptAnyway() {
+	for i := range d.Commits {
+		d.keptAnyway[i] = d.stays(i) || i == len(d.Commits)-1
+	}
 }
 
 func (d *decider) entry(index int) entry { return entry{index, d.Commits[index].Time} }
@@ -189,45 +217,6 @@ func findRunEnds(commits []Commit) []bool {
 		}
 	}
 	return ends
-}
-
-// findScopes returns the commits of each scope, in order. A run with several destinations may be
-// in several scopes, and stays if one of them keeps it.
-func (d *decider) findScopes() map[string][]entry {
-	paths := make(map[string][]string) // by run; its last commit knows all of them
-	for _, commit := range d.Commits {
-		if run := commit.Run; run != nil {
-			paths[run.ID] = slices.Concat(run.Destinations, run.Files)
-		}
-	}
-	scopes := make(map[string][]entry)
-	for i, commit := range d.Commits {
-		if commit.Run == nil || len(paths[commit.Run.ID]) == 0 {
-			scopes[generalScope] = append(scopes[generalScope], d.entry(i))
-			continue
-		}
-		for _, path := range paths[commit.Run.ID] {
-			scope := d.Rules.scopeOf(path)
-			if own := scopes[scope]; len(own) == 0 || own[len(own)-1].index != i {
-				scopes[scope] = append(own, d.entry(i))
-			}
-		}
-	}
-	return scopes
-}
-
-// keepScope applies a policy to all commits of its scope together.
-func (d *decider) keepScope(policy Policy, commits []entry) {
-	if policy.Empty() {
-		d.keepAll(commits)
-		return
-	}
-	runs := slices.DeleteFunc(slices.Clone(commits), func(e entry) bool { return !d.endsRun[e.index] })
-	d.count(policy, runs)
-	d.keepCurrent(commits, policy.Window(d.Unattended))
-	if !d.Unattended {
-		d.keepRecent(runs, policy.Within)
-	}
 }
 
 // keepPinned keeps what is pinned, and what was the latest state a moment ago and so may still

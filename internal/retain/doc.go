@@ -11,8 +11,8 @@
 //
 //   - A run is one command, however many commits it takes. A commit without a run is one by
 //     itself. A run is represented by its last commit, and only once it has finished.
-//   - A series is the runs of one job: the imports with the same host and destination, or the
-//     puts of one host to one path, while that path exists.
+//   - A series is the runs of one job: those with one name, the imports with the same host and
+//     destination, or two or more puts to one path. Puts count by host, and again all together.
 //   - A [Policy] says how much to keep. [Rules] are a general policy, and others that
 //     override it for some destinations. The commits under one policy are its scope.
 //   - A state is the tree after a commit. It is current until the next commit.
@@ -20,7 +20,8 @@
 // # Invariants
 //
 //  1. The latest state stays, and so does every pinned one.
-//  2. What a policy keeps of a series depends on that series alone.
+//  2. What a policy keeps of a series depends on that series alone. A run stays in its series
+//     until the owner ends that, whatever the tree holds and whatever else is forgotten.
 //  3. With a window, every state that was current at some moment of the window stays.
 //  4. A running process leaves a window of a day, unless the policy has its own.
 //  5. In doubt, a revision stays: no wrong clock takes the last good state.
@@ -32,4 +33,5 @@
 //  3. Apply the policy again to each series by itself.
 //  4. Add the latest state and the pins, and take away the revisions that were named to go.
 //  5. Keep the commits that changed nothing in a state that stays.
+//  6. Say what the next decision must know of the runs that go.
 package retain

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 )
@@ -138,6 +139,45 @@ func (r Rules) scopeOf(destination string) string {
 		}
 	}
 	return scope
+}
+
+// scopesOf returns the scopes of a run with these paths: at least one, and each once.
+func (r Rules) scopesOf(paths []string) (scopes []string) {
+	for _, path := range paths {
+		scopes = append(scopes, r.scopeOf(path))
+	}
+	if scopes == nil {
+		return []string{generalScope}
+	}
+	return union(scopes, nil)
+}
+
+// Confines reports whether a run, which may be nil, changes nothing outside of its own scopes.
+// Its commits then need no Changed.
+func (r Rules) Confines(run *Run) bool {
+	if run == nil || len(run.Destinations) == 0 {
+		return false
+	}
+	for path := range r.In {
+		if slices.ContainsFunc(run.Destinations, func(top string) bool { return path != top && isAtOrBeneath(path, top) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// AddChange adds to a commit's Changed the scopes of one node, given its paths before and after.
+// A path is empty where the node did not exist. A move takes along all that is beneath it.
+func (r Rules) AddChange(changed []string, was, is string) []string {
+	moved := was != "" && is != "" && was != is
+	left, entered := r.scopeOf(was), r.scopeOf(is)
+	for scope := range r.In {
+		touched := scope == left || scope == entered || moved && (isAtOrBeneath(scope, was) || isAtOrBeneath(scope, is))
+		if touched && !slices.Contains(changed, scope) {
+			changed = append(changed, scope)
+		}
+	}
+	return changed
 }
 
 func (r Rules) policyOf(scope string) Policy {

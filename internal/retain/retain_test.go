@@ -33,12 +33,7 @@ func (h *history) imports(ago time.Duration, host string, into ...string) int64 
 	return h.commit(ago, &retain.Run{Finished: true, Host: host, Destinations: into})
 }
 
-// puts adds a put to a path that exists now.
 func (h *history) puts(ago time.Duration, path string) int64 {
-	if h.Files == nil {
-		h.Files = make(map[string]retain.File)
-	}
-	h.Files[path] = retain.File{}
 	return h.commit(ago, &retain.Run{Finished: true, Host: "a", Files: []string{path}})
 }
 
@@ -158,16 +153,42 @@ func TestRunsWithoutAHostBelongToEveryHostsSeries(t *testing.T) {
 	}
 }
 
-func TestPutsAreASeriesFromTheSecondWhileTheirPathExists(t *testing.T) {
+func TestPutsAreASeriesFromTheSecond(t *testing.T) {
 	var h history
 	h.puts(6*day, "/once")
-	h.puts(5*day, "/removed")
-	h.puts(4*day, "/removed")
+	h.puts(5*day, "/twice")
+	h.puts(4*day, "/twice")
 	h.puts(3*day, "/again")
 	h.puts(2*day, "/again")
 	h.commit(day, nil)
-	delete(h.Files, "/removed")
-	h.check(t, by(retain.Policy{Last: 1}), 5, 6)
+	h.check(t, by(retain.Policy{Last: 1}), 3, 5, 6)
+}
+
+func TestPutsOfOneHostPushOutNoneOfAnothers(t *testing.T) {
+	var h history
+	for _, host := range []string{"a", "a", "lone", "b", "b", "b"} {
+		h.commit(day, &retain.Run{Finished: true, Host: host, Files: []string{"/dump"}})
+	}
+	request := by(retain.Policy{Last: 2})
+	h.check(t, request, 1, 2, 5, 6)
+	request.End = []string{"a:/dump"}
+	h.check(t, request, 5, 6)
+}
+
+func TestDatedNamesNeitherPileUpNorPushOutASeries(t *testing.T) {
+	var h history
+	h.puts(day, "/dump")
+	h.puts(day, "/dump")
+	for i := range 2000 {
+		h.puts(day, fmt.Sprint("/dump-", i))
+	}
+	request := by(retain.Policy{Last: 1})
+	h.PutBefore = h.decide(t, request).PutBefore
+	if len(h.PutBefore) > 1100 {
+		t.Errorf("%d keys are remembered", len(h.PutBefore))
+	}
+	h.Commits = []retain.Commit{h.Commits[1], h.Commits[2001]}
+	h.check(t, request, 2, 2002)
 }
 
 func TestAForgottenFirstPutStillCounts(t *testing.T) {
@@ -176,7 +197,7 @@ func TestAForgottenFirstPutStillCounts(t *testing.T) {
 	h.puts(2*day, "/dump")
 	h.commit(day, nil)
 	h.commit(time.Hour, nil)
-	h.Files["/dump"] = retain.File{Earlier: shows, EarlierTime: now.Add(-9 * day)}
+	h.Replaced = map[string]retain.Replaced{"/dump": {Revision: shows, Time: now.Add(-9 * day)}}
 	h.check(t, by(retain.Policy{Last: 2}), 1, 2, 3, 4)
 }
 

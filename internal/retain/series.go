@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
 // Series describes the runs of one job.
 type Series struct {
-	// Host is empty if none of the runs recorded one.
+	// ID is what Request.End takes. Name is empty unless the job gave itself one.
+	ID, Name string
+	// Host is empty if the runs have none in common. Of a named series, it and Paths are those of
+	// the newest run.
 	Host string
-	// Destination is the path that the job imports into, or puts to.
-	Destination string
-	// Put says that the destination is a file.
+	// Paths are what the job imports into, or puts to. Only a named series has more or less than one.
+	Paths []string
+	// Put says that they are files.
 	Put    bool
 	Policy Policy
 	// Runs counts its readable runs, and Kept those of them that stay.
@@ -22,116 +24,152 @@ type Series struct {
 	// Newest is the revision of the run with the latest time, and NewestTime that time.
 	Newest     int64
 	NewestTime time.Time
+	// Alone says that the rules keep that revision only for a series.
+	Alone bool
+	// Idle says that besides, the job has only one run, or none for idleTime.
+	Idle bool
 }
 
-// seriesKey tells series apart.
-type seriesKey struct {
-	destination, host string
-	put               bool
+// Covers reports whether a path is one of the series' own, or beneath one.
+func (s *Series) Covers(path string) bool {
+	return slices.ContainsFunc(s.Paths, func(top string) bool { return isAtOrBeneath(path, top) })
 }
 
-func (k seriesKey) compare(other seriesKey) int {
-	order := cmp.Or(strings.Compare(k.destination, other.destination), strings.Compare(k.host, other.host))
-	switch {
-	case order != 0 || k.put == other.put:
-		return order
-	case k.put:
-		return 1
-	}
-	return -1
-}
+const idleTime = 35 * 24 * time.Hour // longer than a monthly job rests
 
-// findSeries returns the runs of each series, in the order of their commits.
-func (d *decider) findSeries() map[seriesKey][]entry {
-	series := make(map[seriesKey][]entry)
+// runsByJob has the runs of jobs, in the order of their commits.
+type runsByJob map[job][]entry
+
+func (r runsByJob) sorted() []job { return slices.SortedFunc(maps.Keys(r), job.compare) }
+
+// findJobs returns the runs of each job, also of one that is no series yet.
+func (d *decider) findJobs() runsByJob {
+	jobs := make(runsByJob)
 	for i, commit := range d.Commits {
 		if commit.Run == nil || !d.endsRun[i] {
 			continue
 		}
-		for _, path := range commit.Run.Destinations {
-			key := seriesKey{destination: path, host: commit.Run.Host}
-			series[key] = append(series[key], d.entry(i))
-		}
-		for _, path := range commit.Run.Files {
-			key := seriesKey{destination: path, host: commit.Run.Host, put: true}
-			series[key] = append(series[key], d.entry(i))
+		for _, j := range commit.Run.jobs() {
+			if d.ending[j] {
+				continue
+			}
+			jobs[j] = append(jobs[j], d.entry(i))
+			if j.puts() {
+				jobs[j.ofAllHosts()] = append(jobs[j.ofAllHosts()], d.entry(i))
+			}
 		}
 	}
-	shareHostless(series)
-	for key, runs := range series {
-		if !key.put {
+	shareHostless(jobs)
+	return jobs
+}
+
+// shareHostless adds the runs that recorded no host to every host's job of their path. They stay a
+// job of their own only if there is no other.
+func shareHostless(jobs runsByJob) {
+	var shared []job
+	for j, runs := range jobs {
+		hostless := j
+		hostless.host = ""
+		if j == hostless || jobs[hostless] == nil {
 			continue
 		}
-		file, exists := d.Files[key.destination]
-		series[key] = d.withEarlier(runs, file)
-		if !exists || len(series[key]) < 2 {
-			delete(series, key)
+		runs = slices.Concat(runs, jobs[hostless])
+		slices.SortFunc(runs, func(a, b entry) int { return cmp.Compare(a.index, b.index) })
+		jobs[j] = runs
+		shared = append(shared, hostless)
+	}
+	for _, j := range shared {
+		delete(jobs, j)
+	}
+}
+
+// findSeries returns the jobs that are series: all but the lone puts.
+func (d *decider) findSeries(jobs runsByJob) runsByJob {
+	series := make(runsByJob)
+	for j, runs := range jobs {
+		switch {
+		case !j.puts():
+			series[j] = runs
+		case len(runs) > 1 || d.hasPutBefore(j):
+			series[j] = d.withReplaced(j, runs)
 		}
 	}
 	return series
 }
 
-// shareHostless adds the runs that recorded no host to every host's series of their destination.
-// They stay a series of their own only if there is no other.
-func shareHostless(series map[seriesKey][]entry) {
-	var shared []seriesKey
-	for key, runs := range series {
-		hostless := seriesKey{destination: key.destination, put: key.put}
-		if key == hostless || series[hostless] == nil {
-			continue
-		}
-		runs = slices.Concat(runs, series[hostless])
-		slices.SortFunc(runs, func(a, b entry) int { return cmp.Compare(a.index, b.index) })
-		series[key] = runs
-		shared = append(shared, hostless)
-	}
-	for _, key := range shared {
-		delete(series, key)
-	}
-}
-
-// withEarlier puts the file's earlier version before its runs. A first put makes no series, so
-// its run may be forgotten by the time of the second. Its content must count all the same.
-func (d *decider) withEarlier(runs []entry, file File) []entry {
-	if file.Earlier == 0 {
-		return runs
-	}
-	return slices.Concat([]entry{{d.find(file.Earlier), file.EarlierTime}}, runs)
-}
-
 // keepSeries applies to each series its policy.
-func (d *decider) keepSeries(series map[seriesKey][]entry) {
-	for _, key := range slices.SortedFunc(maps.Keys(series), seriesKey.compare) {
-		runs := series[key]
-		policy := d.Rules.For(key.destination)
-		d.count(policy, runs)
-		d.keepCurrent(runs, policy.Window(d.Unattended))
-		if !key.put {
-			d.keepRecent(runs, policy.Within)
-		}
-		if policy.Empty() {
-			d.keepAll(runs)
-		}
-	}
-}
-
-// describe returns the series with what stays of them, in the order of destinations and hosts.
-func (d *decider) describe(series map[seriesKey][]entry) (list []Series) {
-	for _, key := range slices.SortedFunc(maps.Keys(series), seriesKey.compare) {
-		runs := byTime(series[key])
-		newest := runs[len(runs)-1]
-		one := Series{
-			Host: key.host, Destination: key.destination, Put: key.put, Policy: d.Rules.For(key.destination),
-			Runs: len(runs), Newest: d.Commits[newest.index].ID, NewestTime: newest.time,
-		}
-		for _, run := range runs {
-			if d.stays(run.index) {
-				one.Kept++
+func (d *decider) keepSeries(series runsByJob) {
+	for _, j := range series.sorted() {
+		scopes := d.divide(j, series[j])
+		for _, scope := range sortedKeys(scopes) {
+			runs, policy := scopes[scope], d.Rules.policyOf(scope)
+			d.count(policy, runs)
+			if j.puts() && d.Replaced[j.path].Revision != 0 {
+				d.count(policy, runs[1:]) // that version may be somebody else's, and must take no run's place
+			}
+			d.keepCurrent(runs, policy.Window(d.Unattended))
+			if !j.puts() {
+				d.keepRecent(runs, policy.Within)
+			}
+			if policy.Empty() {
+				d.keepAll(runs)
 			}
 		}
-		list = append(list, one)
+	}
+}
+
+// divide returns the runs of a series by scope. Only those of a named one can be in several.
+func (d *decider) divide(j job, runs []entry) map[string][]entry {
+	if j.kind != namedRuns {
+		return map[string][]entry{d.Rules.scopeOf(j.path): runs}
+	}
+	scopes := make(map[string][]entry)
+	for _, run := range runs {
+		for _, scope := range d.Rules.scopesOf(d.Commits[run.index].Run.paths()) {
+			scopes[scope] = append(scopes[scope], run)
+		}
+	}
+	return scopes
+}
+
+// describe returns the series with what stays of them, in the order of names, paths and hosts. The
+// puts of all hosts are left out where they are just those of one.
+func (d *decider) describe(series runsByJob) (list []Series) {
+	repeats := make(map[job]bool)
+	for j, runs := range series {
+		if j.kind == putsOfHost && len(runs) == len(series[j.ofAllHosts()]) {
+			repeats[j.ofAllHosts()] = true
+		}
+	}
+	for _, j := range series.sorted() {
+		if !repeats[j] {
+			list = append(list, d.describeOne(j, byTime(series[j])))
+		}
 	}
 	return list
+}
+
+func (d *decider) describeOne(j job, runs []entry) Series {
+	newest := runs[len(runs)-1]
+	commit := d.Commits[newest.index]
+	s := Series{
+		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Put: j.puts(),
+		Runs: len(runs), Newest: commit.ID, NewestTime: newest.time,
+		Alone: d.stays(newest.index) && !d.keptAnyway[newest.index],
+	}
+	if j.kind == namedRuns {
+		s.Host = commit.Run.Host
+		s.Paths = commit.Run.paths()
+		s.Put = len(commit.Run.Files) > 0
+	}
+	s.Policy = d.Rules.policyOf(d.Rules.scopesOf(s.Paths)[0])
+	s.Idle = s.Alone && (s.Runs == 1 || d.Now.Sub(s.NewestTime) > idleTime)
+	for _, run := range runs {
+		if d.stays(run.index) {
+			s.Kept++
+		}
+	}
+	return s
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

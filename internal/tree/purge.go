@@ -13,17 +13,19 @@ type Purge struct {
 	Entities map[int64]bool
 	// Paths are all that those nodes had, sorted; Others are the ones that do not match.
 	Paths, Others []string
-	// Namesakes are those of Others that a node which stays has had too.
+	// Namesakes are those of Others that a node which stays has had too, and may be another version.
 	Namesakes []string
+	// Policies are the paths whose stored policies go, sorted.
+	Policies []string
 	// Notes are the new values of the notes that name such a path.
 	Notes map[catalog.NoteID][]byte
 }
 
 // occupant is a node that had a path.
 type occupant struct {
-	path          string
-	parent        int64
-	matches, live bool
+	path                string
+	parent              int64
+	file, matches, live bool
 }
 
 // FindPurge finds the nodes whose path ever matched. Paths have no slash in front, and what is
@@ -60,7 +62,7 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 		}
 	}
 	p.Notes = make(map[catalog.NoteID][]byte)
-	notes := notePurge{match: match, paths: paths, notes: p.Notes}
+	notes := notePurge{match: match, paths: paths, shared: p.sharedPaths(all, paths), notes: p.Notes}
 	if err := notes.find(v); err != nil {
 		return nil, err
 	}
@@ -73,16 +75,43 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 	p.Paths = slices.Sorted(maps.Keys(paths))
 	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
 	p.findNamesakes(all)
+	p.Policies = notes.policies
 	return p, nil
 }
 
-// findNamesakes looks for what may be earlier versions of a purged file: a save by rename makes a new
+// sharedPaths returns those of the purged nodes' paths that a node which stays has had too.
+func (p *Purge) sharedPaths(all map[int64][]occupant, purged map[string]bool) map[string]bool {
+	shared := make(map[string]bool)
+	for entity, places := range all {
+		for _, o := range places {
+			_, had := purged["/"+o.path]
+			if had && !p.Entities[entity] {
+				shared["/"+o.path] = true
+			}
+		}
+	}
+	return shared
+}
+
+// findNamesakes looks for what may be other versions of a purged file: a save by rename makes a new
 // node, and only that one takes part in a later move. They may as well be unrelated, so they stay.
+// A directory that was made in place of a moved one is none, nor is what it holds.
 func (p *Purge) findNamesakes(all map[int64][]occupant) {
+	newest := make(map[string]int64) // of the purged nodes with a path that does not match
+	files := make(map[occupant]bool)
+	for entity := range p.Entities {
+		for _, o := range all[entity] {
+			if !o.matches {
+				newest[o.path] = max(newest[o.path], entity)
+				files[occupant{path: o.path, parent: o.parent, file: o.file}] = o.file
+			}
+		}
+	}
 	found := make(map[string]bool)
 	for entity, places := range all {
 		for _, o := range places {
-			if _, other := slices.BinarySearch(p.Others, "/"+o.path); other && !p.Entities[entity] {
+			alike := entity < newest[o.path] || files[occupant{path: o.path, parent: o.parent, file: o.file}]
+			if alike && !p.Entities[entity] {
 				found["/"+o.path] = true
 			}
 		}
@@ -110,7 +139,7 @@ func occupants(v *catalog.View, match func(path string, directory bool) bool) (m
 				path := d.prefix + history[0].Name
 				asFile, asDirectory := d.matches || match(path, false), d.matches || match(path, true)
 				for _, one := range history {
-					o := occupant{path, one.Parent, one.File && asFile || !one.File && asDirectory, one.Until == catalog.Live}
+					o := occupant{path, one.Parent, one.File, one.File && asFile || !one.File && asDirectory, one.Until == catalog.Live}
 					if known := all[one.Entity]; len(known) == 0 || known[len(known)-1] != o {
 						all[one.Entity] = append(known, o)
 					}

@@ -15,15 +15,18 @@ import (
 // notePurge takes purged paths out of the notes that repeat them: the marks of runs, and the
 // retention rules.
 type notePurge struct {
-	match func(path string, directory bool) bool
-	paths map[string]bool // of the purged nodes, and those found here
-	notes map[catalog.NoteID][]byte
+	match    func(path string, directory bool) bool
+	paths    map[string]bool // of the purged nodes, and those found here
+	shared   map[string]bool // those of paths that a node which stays has had too
+	notes    map[catalog.NoteID][]byte
+	policies []string // the paths whose present policies go
 }
 
 // takes reports whether a path, with a slash in front, is purged. A note may name one that no
-// revision has any more.
+// revision has any more. A former path of a purged node stays if it is also another's.
 func (p *notePurge) takes(name string, directory bool) bool {
-	if _, purged := p.paths[name]; purged {
+	_, purged := p.paths[name]
+	if purged && !p.shared[name] {
 		return true
 	}
 	for at := name; at != "/" && at != "."; at = path.Dir(at) {
@@ -41,8 +44,10 @@ func (p *notePurge) find(v *catalog.View) error {
 		return err
 	}
 	names := make(map[string]bool)
-	for purged := range p.paths {
-		names[path.Base(purged)] = true
+	for purged, matches := range p.paths {
+		if matches || !p.shared[purged] {
+			names[path.Base(purged)] = true
+		}
 	}
 	for _, row := range rows {
 		if p.scrub(&row.RunMark, names) {
@@ -51,6 +56,11 @@ func (p *notePurge) find(v *catalog.View) error {
 			}
 		}
 	}
+	rules, err := StoredRules(v)
+	if err != nil {
+		return err
+	}
+	p.policies = slices.DeleteFunc(slices.Sorted(maps.Keys(rules.In)), func(name string) bool { return !p.takes(name, true) })
 	var bad error
 	err = v.AttributeRows(catalog.Root, AttributePolicy, func(a *catalog.AttributeRow) bool {
 		bad = p.scrubRules(a)

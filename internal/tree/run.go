@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/retain"
 )
 
 // Each commit of a run writes the run's mark, as one attribute of the root directory for each
@@ -28,6 +29,11 @@ type RunMark struct {
 	Stepwise bool `json:"stepwise,omitempty"`
 	// Files are the first paths that a stepwise run has put to, at most MaxRunFiles.
 	Files []string `json:"files,omitempty"`
+	// Series names the job, in place of its host and paths.
+	Series string `json:"series,omitempty"`
+	// A forget adds these; see retain.Decision.
+	Ended     []retain.Key `json:"ended,omitempty"`
+	PutBefore []retain.Key `json:"putBefore,omitempty"`
 	RunCounts
 }
 

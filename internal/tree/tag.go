@@ -19,7 +19,7 @@ const (
 	// AttributeMessage describes the commit that writes it.
 	AttributeMessage = "stardust/message"
 	// AttributeAuthor names who made the commit that writes it.
-	AttributeAuthor = "stardust/author"
+	AttributeAuthor = catalog.AttributeAuthor
 	// AttributePolicy is the retention policy.
 	AttributePolicy = "stardust/retention"
 )

@@ -69,6 +69,9 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 		if err := c.state.Take(ctx, l); err != nil || l.Number > cut {
 			return err
 		}
+		if c.Final != nil && l.Forgets() {
+			c.Final(l)
+		}
 		removes = removes || l.Removes()
 		purges = purges || hasSnapshot || l.Rows.Removal != nil && l.Rows.Removal.Purge
 		long := cut-c.base.Number >= c.bucket.Log.BundleSizes[0]/4+2

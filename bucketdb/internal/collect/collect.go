@@ -62,6 +62,7 @@ type Options struct {
 	Workers  int
 	Repack   Repack
 	Planned  func(Report)
+	Final    func(*batchlog.Batch) // is told of each forget that is past the grace period, once for each plan
 	Progress func(written int64)
 	Now      func() time.Time
 	Random   io.Reader

@@ -31,7 +31,6 @@ package lineage
 
 import (
 	"context"
-	"crypto/sha256"
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -90,9 +89,6 @@ func TipOf(ctx context.Context, file File, at replica.Position) (tip batch.Tip, 
 	}
 	return tip, err
 }
-
-// PlaceOf returns what stands for a place in a bookmark: a bucket's identity, or a file's path.
-func PlaceOf(name []byte) uint64 { return catalog.ShortSum(sha256.Sum256(name)) }
 
 // BookmarkOf returns a file's bookmark of a place, or the zero value.
 func BookmarkOf(file File, place uint64) replica.Bookmark {

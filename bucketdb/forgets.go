@@ -1,0 +1,60 @@
+package bucketdb
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Forget is a batch of a bucket's log that forgot something. Forgets that were pushed together are one.
+type Forget struct {
+	Batch int64 `json:"batch"`
+	// Time is by its writer's clock, and Revision is the latest one after it.
+	Time     time.Time `json:"time"`
+	Revision int64     `json:"revision"`
+	// Purge says that it removed paths from all revisions.
+	Purge bool `json:"purge,omitempty"`
+	// Whole says that it came as a whole new state, so that nothing more is known of it.
+	Whole bool `json:"whole,omitempty"`
+	// Ranges has the first and the last revision of each forgotten range in which it removed something.
+	Ranges [][2]int64 `json:"ranges,omitempty"`
+	// Payloads counts the contents of files that went.
+	Payloads int `json:"payloads"`
+}
+
+func newForget(l *batchlog.Batch) Forget {
+	removal := l.Rows.Removal
+	f := Forget{Batch: l.Number, Time: l.Time, Revision: l.After.Transaction, Whole: removal == nil || removal.All}
+	if removal != nil {
+		f.Purge, f.Ranges, f.Payloads = removal.Purge, removal.Ranges(), len(removal.Payloads)
+	}
+	return f
+}
+
+// Forgets returns the forgets in a store that no [GC] has made final, the oldest first. With a positive
+// last, it returns only so many of the newest. It reads a few batches for each, writes nothing, and may
+// run beside anything else. It returns ErrNoDatabase and ErrDamaged.
+func Forgets(ctx context.Context, store objectstore.Store, last int) (list []Forget, err error) {
+	b, err := bucket.Open(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	l, err := b.Log.Head(ctx)
+	for err == nil && l != nil && l.Expired == nil && l.After.Forgets > 0 && (last <= 0 || len(list) < last) {
+		count := l.After.Forgets
+		l, err = batchlog.Search(ctx, b.Log.MustGet, l, func(l *batchlog.Batch) (bool, error) { return l.After.Forgets >= count, nil })
+		if err != nil || l.Expired != nil || l.Number == 1 { // the first batch had nothing to take away
+			break
+		}
+		if l.Forgets() {
+			list = append(list, newForget(l))
+		}
+		l, err = b.Log.MustGet(ctx, l.Number-1)
+	}
+	slices.Reverse(list)
+	return list, err
+}

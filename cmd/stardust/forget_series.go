@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/retain"
+)
+
+// jobFlags say which series a command's run belongs to.
+type jobFlags struct {
+	host   string
+	series seriesName
+}
+
+func (j *jobFlags) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&j.host, "host", "", "record this `name` as the machine's, by which forget tells jobs apart (default: its host name)")
+	cmd.Flags().Var(&j.series, "series", "give the job this `name`, by which forget knows it in place of its host and destination")
+}
+
+// runOptions returns those of a command's run.
+func (j *jobFlags) runOptions(command string, destinations ...string) *stardust.RunOptions {
+	return &stardust.RunOptions{Command: command, Host: j.host, Series: string(j.series), Destinations: destinations}
+}
+
+// seriesName is the value of --series.
+type seriesName string
+
+// Set implements pflag.Value.
+func (n *seriesName) Set(text string) error {
+	if err := retain.CheckName(text); err != nil {
+		return fmt.Errorf("%w; stardust info lists the series", err)
+	}
+	*n = seriesName(text)
+	return nil
+}
+
+// String implements pflag.Value.
+func (n *seriesName) String() string { return string(*n) }
+
+// Type implements pflag.Value.
+func (*seriesName) Type() string { return "string" }
+
+// describeSeries says in one line what a job has left, so that one that has stopped is noticed.
+func describeSeries(e *env, s *stardust.Series) string {
+	kind := "imports into"
+	if s.File {
+		kind = "puts to"
+	}
+	job := fmt.Sprintf("%s %s from %s", kind, e.Name(s.Destination), e.Name(cmp.Or(s.Host, "any host")))
+	if s.Name != "" {
+		job = "named " + e.Name(s.Name)
+	}
+	return fmt.Sprintf("%s (%s): %d of %s kept, the newest at %s", job,
+		s.Rule, s.Kept, ui.Plural(int64(s.Runs), "run", "runs"), s.NewestTime.Local().Format(time.DateTime))
+}
+
+const (
+	idlePile          = 5 // idle series pile up once they keep this many revisions
+	maxDeletedNotices = 3
+)
+
+// noticeSeries tells of the series that keep what their owner may believe to be gone.
+func (f *forget) noticeSeries(e *env, all []stardust.Series) {
+	var keepers, idle []string
+	idleRevisions := make(map[int64]bool)
+	for _, s := range all {
+		if s.Idle {
+			idle = append(idle, s.ID)
+			idleRevisions[s.Newest] = true
+		}
+		if s.Deleted == "" {
+			continue
+		}
+		keepers = append(keepers, s.ID)
+		if len(keepers) <= maxDeletedNotices {
+			f.noticeDeleted(e, &s)
+		}
+	}
+	if keepers != nil {
+		e.Notice("%s deleted files; if a job has stopped for good, end its series and forget again: %s",
+			ui.Plural(int64(len(keepers)), "series keeps", "series keep"), f.command("--end-series", keepers...))
+	}
+	if len(idleRevisions) < idlePile {
+		return
+	}
+	if !slices.Equal(idle, keepers) {
+		e.Notice("%d series look idle, and keep their last runs; end those whose jobs have stopped for good, and forget again: %s",
+			len(idle), f.command("--end-series", idle...))
+	}
+	e.Notice("a job whose host or destination changes begins a series each time, unless it is run with --series NAME")
+}
+
+func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
+	run := "import"
+	if s.File {
+		run = "put"
+	}
+	e.Notice("%s was deleted, but the last %s of %s still has it; to purge it from all history: %s",
+		ui.Quote(s.Deleted), run, ui.Quote(s.ID), f.command("--path", patternOf(s.Deleted)))
+}
+
+// patternOf returns the pattern that matches just one path of the tree.
+func patternOf(path string) string {
+	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(localname.Unescape(path))
+	if strings.HasSuffix(pattern, " ") {
+		return strings.TrimSuffix(pattern, " ") + `\ `
+	}
+	return pattern
+}
+
+// command returns a forget of the same database for a shell, with a flag for each value.
+func (f *forget) command(flag string, values ...string) string {
+	words := []string{"stardust", "forget", ui.ShellWord(f.file)}
+	for _, value := range values {
+		words = append(words, flag, ui.ShellWord(value))
+	}
+	return strings.Join(words, " ")
+}
