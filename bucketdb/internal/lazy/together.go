@@ -34,7 +34,9 @@ func together(there []replica.Whereabouts) (near []located) {
 		near = append(near, located{w, at, i == 0})
 	}
 	// An upload's chunks are stored in about their order, not exactly.
-	slices.SortFunc(near, func(a, b located) int { return cmp.Compare(a.at.Offset, b.at.Offset) })
+	slices.SortStableFunc(near, func(a, b located) int { return cmp.Compare(a.at.Offset, b.at.Offset) })
+	// A file may repeat a chunk, as one of zeros, and a request passes each byte once.
+	near = slices.CompactFunc(near, func(a, b located) bool { return a.Chunk.ID == b.Chunk.ID })
 	begin := slices.IndexFunc(near, func(l located) bool { return l.first })
 	end := begin + 1
 	fits := func(from, to int) bool {
