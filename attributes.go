@@ -296,7 +296,7 @@ func (v Tree) fileAttributes(entity int64) (f attributes.File, err error) {
 // keptFile returns an entity's stored file metadata, or the zero value if the attribute
 // has an unexpected form.
 func keptFile(view *catalog.View, entity int64) (f attributes.File, err error) {
-	value, err := view.Attribute(entity, attributes.NameFile)
+	value, err := tree.FileAttribute(view, entity)
 	if value == nil || err != nil {
 		return f, err
 	}

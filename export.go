@@ -1,17 +1,14 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"io"
-	"io/fs"
-	"iter"
-	"time"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
-	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/tree"
+	"github.com/stardustdb/stardust/internal/transfer/exporter"
 )
 
 // ExportOptions are the options of [Tree.Export]. A nil pointer means the zero
@@ -28,7 +25,8 @@ type ExportOptions struct {
 	// Replace overwrites files that have other content.
 	Replace bool
 	// ReplaceMetadata gives files and directories that exist their stored permissions and
-	// times, and the owners and extended attributes that Preserve selects. A file with other content still needs Replace.
+	// times, and the owners and extended attributes that Preserve selects. It removes access lists,
+	// capabilities and setuid bits that are not stored. A file with other content still needs Replace.
 	ReplaceMetadata bool
 	// Change, if not nil, is called for every change, one call at a time.
 	Change func(TransferChange)
@@ -58,6 +56,10 @@ type ExportOptions struct {
 	// NumericOwners restores owners by their recorded numbers, and not by what their names
 	// mean on this system, which may be a rescue system.
 	NumericOwners bool
+	// Guards keep Delete from removing files by mistake.
+	Guards Guards
+	// Source names the database in their objections; empty means its path.
+	Source string
 }
 
 // Export copies a file or directory of the tree, with everything beneath it, to a
@@ -78,37 +80,49 @@ type ExportOptions struct {
 // there are. Entries that the target can't hold, and payloads that are damaged, are
 // reported in TransferReport.Problems, and the export goes on. The error says what
 // ended it: StatusCanceled when ctx ends, StatusNotFound for a missing entity, StatusIO
-// when the directory can't be used. The report is valid then too.
+// when the directory can't be used, StatusConflict when a guard refuses. The report is valid then too.
+//
+// A partial file reads what it lacks from its bucket by packs, with up to 96 MiB of memory beside the budget.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
-	o := orZero(options)
-	rules, err := newRules(o.Exclude)
-	if err == nil {
-		err = v.enabled()
-	}
-	if err != nil {
+	if err := v.enabled(); err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
 	inner, end, err := v.db.task(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
-	report := new(transfer.Report)
+	report := new(TransferReport)
 	pinned, err := v.WithContext(inner).pin()
 	if err == nil && entity != catalog.Root {
 		_, err = pinned.Get(entity) // before anything is made
 	}
-	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
-	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	if err == nil {
 		defer v.db.engine.Pin(pinned.at)()
-		report, err = transfer.Export(inner, exportSource{pinned}, entity, to, transfer.ExportOptions{
-			Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
-			Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: o.KeyFiles,
-			Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners,
-		})
-		report.Revision = pinned.at
+		report, err = pinned.export(entity, to, orZero(options))
 	}
-	return newTransferReport(report), withOp(opExport, end(err))
+	return report, withOp(opExport, end(err))
+}
+
+// export is Export from a pinned tree.
+func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport, error) {
+	var warnings []error
+	ownDirs := v.ownDirs(o.Guards.OwnDirs)
+	rules, errRules := transfer.NewRules(o.Exclude, to, ownDirs)
+	guard, errGuard := v.exportGuard(entity, &o, ownDirs, &warnings)
+	if err := cmp.Or(errRules, errGuard); err != nil {
+		return new(TransferReport), err
+	}
+	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
+	source := newExportSource(v)
+	defer source.plan.Close()
+	report, err := exporter.Export(v.context(), source, entity, to, exporter.Options{
+		Options: common, Replace: o.Replace, ReplaceMetadata: o.ReplaceMetadata, Delete: o.Delete, Sparse: o.Sparse,
+		Exclude: rules, DeleteExcluded: o.DeleteExcluded, Spare: slices.Concat(o.KeyFiles, ownDirs), Guard: guard,
+		Preserve: transfer.Preserve(o.Preserve), NumericOwners: o.NumericOwners, Expect: source.expect(),
+	})
+	report.Revision = v.at
+	return newTransferReport(report, warnings), err
 }
 
 // ExportTar writes a file or directory of the tree, with everything beneath it, as a
@@ -130,116 +144,9 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	pinned, err := v.WithContext(inner).pin()
 	if err == nil {
 		defer v.db.engine.Pin(pinned.at)()
-		err = transfer.WriteTar(inner, exportSource{pinned}, entity, to, preserved(preserve))
+		source := newExportSource(pinned)
+		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.expect())
+		source.plan.Close()
 	}
 	return withOp(opExport, end(err))
-}
-
-// exportSource is what an export reads: the tree at one revision.
-type exportSource struct{ tree Tree }
-
-// describedAtOnce is how many nodes of an export get their attributes and their chunks from one read
-// transaction, which costs more than its queries.
-const describedAtOnce = 64
-
-func (s exportSource) Walk(entity int64) iter.Seq2[transfer.Node, error] {
-	return func(yield func(transfer.Node, error) bool) {
-		var steps []tree.Step
-		for step, err := range s.tree.walk(entity) {
-			if err != nil || len(steps) == describedAtOnce {
-				if !s.describe(steps, yield) {
-					return
-				}
-				steps = steps[:0]
-			}
-			if err == nil {
-				steps = append(steps, step)
-			} else if !yield(transfer.Node{Path: step.Path}, lostIfDamaged(withOp(opWalk, err))) {
-				return
-			}
-		}
-		s.describe(steps, yield)
-	}
-}
-
-// describe yields nodes with their attributes, and reports whether more are wanted. The hint of a
-// file of one chunk is that chunk's row.
-func (s exportSource) describe(steps []tree.Step, yield func(transfer.Node, error) bool) bool {
-	nodes, payloads := make([]transfer.Node, len(steps)), make([]int64, len(steps))
-	for i, step := range steps {
-		n := step.Node
-		nodes[i] = transfer.Node{
-			Path: step.Path, Entity: n.Entity, Revision: n.Revision, Name: n.Name,
-			File: n.File, Size: n.Size, Digest: n.Digest,
-		}
-		payloads[i] = n.Payload
-	}
-	failed := s.tree.read(func(view *catalog.View) error {
-		chunks, err := view.OnlyChunks(payloads)
-		for i := 0; err == nil && i < len(nodes); i++ {
-			if chunks[i].ID != 0 && chunks[i].Digest == nodes[i].Digest {
-				nodes[i].Hint = &chunks[i]
-			}
-			if nodes[i].Entity != catalog.Root {
-				nodes[i].Attributes, err = keptFile(view, nodes[i].Entity)
-			}
-		}
-		return err
-	})
-	for _, node := range nodes {
-		var err error
-		if failed != nil { // it may concern only one
-			node.Attributes, err = s.tree.fileAttributes(node.Entity)
-		}
-		if !yield(node, lostIfDamaged(err)) {
-			return false
-		}
-	}
-	return true
-}
-
-func lostIfDamaged(err error) error {
-	if errors.Is(err, StatusEvaluationFailed) || payload.IsDamage(err) {
-		return &transfer.LostError{Err: err}
-	}
-	return err
-}
-
-// Names yields the names in a directory.
-func (s exportSource) Names(ctx context.Context, directory int64) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
-		for r, err := range s.tree.WithContext(ctx).Children(directory) {
-			if !yield(r.Name, err) {
-				return
-			}
-		}
-	}
-}
-
-func (s exportSource) Committed(n *transfer.Node) (time.Time, error) {
-	at, err := s.tree.db.RevisionTime(n.Revision)
-	if errors.Is(err, StatusNotFound) { // its transaction is forgotten or lost
-		return time.Unix(0, 0), nil
-	}
-	return at, err
-}
-
-// Owns reports whether a file is the database itself.
-func (s exportSource) Owns(info fs.FileInfo) bool { return s.tree.db.Owns(info) }
-
-func (s exportSource) WriteContent(n *transfer.Node, to io.Writer) error {
-	if c, ok := n.Hint.(*catalog.Chunk); ok && s.tree.context().Err() == nil {
-		if written, err := s.tree.db.engine.Payloads.WriteSmall(c, to); written {
-			return err
-		}
-	}
-	stream, err := s.tree.Open(n.Digest)
-	if err == nil {
-		_, err = stream.WriteTo(to)
-		_ = stream.Close() // always nil
-	}
-	if errors.Is(err, StatusClosed) {
-		err = &transfer.EndError{Err: err}
-	}
-	return err
 }

@@ -1,17 +1,20 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
+	"time"
 
-	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
+	"github.com/stardustdb/stardust/internal/transfer/importer"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -89,6 +92,10 @@ type ImportOptions struct {
 	Host string
 	// Series is the [RunOptions.Series] of that run.
 	Series string
+	// Time is the [RunOptions.Time] of that run.
+	Time time.Time
+	// Guards keep Delete from removing files by mistake. They do not look at the paths of Only.
+	Guards Guards
 }
 
 // Import copies a file system's files and directories into a directory of the tree. It
@@ -107,41 +114,81 @@ type ImportOptions struct {
 // that are not UTF-8 are escaped as docs/attributes.md says, and exports restore them.
 //
 // The error says what ended an import: StatusCanceled when ctx ends, StatusIO
-// with CodeNoSpace for a full disk, StatusConflict when writes are held,
+// with CodeNoSpace for a full disk, StatusConflict when writes are held or a guard refuses,
 // StatusOutOfMemory when the memory budget has no room for a worker's upload,
 // StatusInvalidArgument when the target is not a directory and StatusNotFound
 // when it does not exist, StatusClosed. The report is valid then too, and what
 // was committed stays.
 func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *ImportOptions) (*TransferReport, error) {
 	o := orZero(options)
-	rules, err := newRules(o.Exclude)
-	if err == nil {
-		err = checkMessage(o.Message)
-	}
-	if err == nil {
-		err = v.WithContext(ctx).checkTarget(into, o.DryRun)
-	}
+	rules, err := transfer.NewRules(o.Exclude, importer.DirOf(from), o.Guards.OwnDirs)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	inner, end, err := v.db.task(ctx)
+	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, guard *importer.Guard) (*transfer.Report, error) {
+		inner.Exclude = rules
+		place, err := v.placeOf(into)
+		if err == nil && guard != nil {
+			err = guard.Check(from, place)
+		}
+		if err != nil {
+			return nil, err
+		}
+		ctx, target, err := v.importTarget(o.run("import", place), into, &o)
+		if err != nil {
+			return nil, err
+		}
+		return importer.Import(ctx, target, from, into, *inner)
+	})
+}
+
+// importFunc is what differs between the kinds of import. The guard may be nil, and so may the report.
+type importFunc func(Tree, *importer.Options, *importer.Guard) (*transfer.Report, error)
+
+// runImport checks the options of an import, and runs it as a task of the database.
+func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn importFunc) (*TransferReport, error) {
+	if err := cmp.Or(checkMessage(o.Message), v.WithContext(ctx).checkTarget(into, o.DryRun)); err != nil {
+		return new(TransferReport), withOp(opImport, err)
+	}
+	ctx, end, err := v.db.task(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	inner, target, err := v.importTarget(inner, "import", into, &o)
-	if err != nil {
-		return new(TransferReport), withOp(opImport, end(err))
-	}
+	v = v.WithContext(ctx)
 	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
-	index, cipher := v.index(&o, into)
-	report, err := transfer.Import(inner, target, from, into, transfer.ImportOptions{
+	index, cipher := v.index(o, into)
+	inner := &importer.Options{
 		Options: common,
-		Delete:  o.Delete, Exclude: rules, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
+		Delete:  o.Delete, DeleteExcluded: o.DeleteExcluded, SkipCaches: o.SkipCaches, OneDevice: o.OneFileSystem,
 		Index: index, IndexDir: o.IndexDir, IndexCipher: cipher, Source: o.Source, ReadAll: o.ReadAll, Now: v.db.options.Now,
 		Message: o.Message, Only: o.Only, Preserve: transfer.Preserve(o.Preserve), OptionalXattrs: o.OptionalXattrs,
-	})
-	return newTransferReport(report), withOp(opImport, end(err))
+	}
+	var warnings []error
+	var report *transfer.Report
+	guard, err := v.importGuard(o, inner, &warnings)
+	if err == nil {
+		report, err = fn(v, inner, guard)
+	}
+	return newTransferReport(cmp.Or(report, new(transfer.Report)), warnings), withOp(opImport, end(err))
+}
+
+// run describes the run that an import to a place makes by itself.
+func (o *ImportOptions) run(command, place string) RunOptions {
+	run := RunOptions{Command: command, Host: o.Host, Series: o.Series, Time: o.Time, Destinations: []string{transfer.StoredForm(place)}}
+	if o.Source != "" {
+		run.Sources = []string{o.Source}
+	}
+	return run
+}
+
+// importTarget returns the target of an import into a directory, and the context of its run.
+func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions) (context.Context, *engine.ImportTarget, error) {
+	if o.DryRun {
+		return v.context(), v.db.engine.NewImportTarget(into, nil, false), nil
+	}
+	ctx, run, isNew, err := v.db.joinRun(v.context(), options)
+	return ctx, v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun), err
 }
 
 // ImportTar copies the files, directories and symbolic links of a tar archive into a
@@ -149,7 +196,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 // the same content, marked as linked; other kinds of entries are skipped and reported,
 // and so are names that the tree can't hold or that lead out of the archive. Only the
 // Progress, Problem, Change, Preserve, JoinedArchives and EndsRun options apply; without options,
-// all metadata in the archive is kept.
+// all metadata in the archive is kept. An entry "./" describes the directory itself.
 //
 // It returns the errors of [Tree.Import], and StatusIO if the reader fails, the
 // archive is incomplete, or its sparse files exceed 1 TiB in all.
@@ -160,24 +207,18 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	if options != nil {
 		o = *options
 	}
-	if err := v.WithContext(ctx).checkTarget(into, false); err != nil {
-		return new(TransferReport), withOp(opImport, err)
-	}
-	inner, end, err := v.db.task(ctx)
-	if err != nil {
-		return new(TransferReport), withOp(opImport, err)
-	}
-	o.DryRun = false
-	inner, target, err := v.importTarget(inner, "untar", into, &o)
-	if err != nil {
-		return new(TransferReport), withOp(opImport, end(err))
-	}
-	common := transferOptions(1, 1, o.Progress, o.Problem)
-	common.Change = callback(o.Change, newTransferChange)
-	report, err := transfer.ReadTar(inner, target, from, into, transfer.TarOptions{
-		Options: common, Preserve: transfer.Preserve(o.Preserve), Joined: o.JoinedArchives,
+	o.DryRun, o.Delete, o.DeleteExcluded, o.Message = false, false, false, ""
+	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, _ *importer.Guard) (*transfer.Report, error) {
+		place, err := v.placeOf(into)
+		if err != nil {
+			return nil, err
+		}
+		ctx, target, err := v.importTarget(o.run("untar", place), into, &o)
+		if err != nil {
+			return nil, err
+		}
+		return importer.ReadTar(ctx, target, from, into, importer.TarOptions{Options: inner.Options, Preserve: inner.Preserve, Joined: o.JoinedArchives})
 	})
-	return newTransferReport(report), withOp(opImport, end(err))
 }
 
 // sumIndexName is the kind of [seal.Keys.Sum] that names an index.
@@ -194,17 +235,6 @@ func (v Tree) index(o *ImportOptions, into int64) (path string, cipher *seal.Cip
 		which, cipher = [seal.SumSize]byte(keys.Sum(sumIndexName, about)), keys.Index
 	}
 	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine.Identity(), [8]byte(which[:]))), cipher
-}
-
-// newRules parses gitignore patterns.
-func newRules(patterns []string) (*ignore.Rules, error) {
-	rules := new(ignore.Rules)
-	for i, pattern := range patterns {
-		if err := rules.Add(pattern); err != nil {
-			return nil, invalid("Exclude[%d]: %v", i, err)
-		}
-	}
-	return rules, nil
 }
 
 func (v Tree) checkTarget(into int64, dry bool) error {

@@ -90,6 +90,9 @@ func (u *Upload) Finish() (Published, error) { return u.plugin().finish() }
 // Size returns how many bytes were written so far.
 func (u *Upload) Size() int64 { return u.plugin().Size() }
 
+// Deduplicated reports whether [Tree.PutUpload] has found an equal payload published already.
+func (u *Upload) Deduplicated() bool { return u.plugin() != nil && u.stream.deduplicated.Load() }
+
 // Close abandons the upload unless it finished: nothing is published and its space is
 // reclaimed. It may be called again, and returns nil.
 func (u *Upload) Close() error { return u.plugin().Close() }

@@ -98,6 +98,7 @@ func (v Tree) finishAs(op string, stream *PluginStream, file *commit.File) (Reco
 			return err
 		}
 		n, err = v.db.engine.Put(stream.ctx, d, file)
+		stream.deduplicated.Store(err == nil && d.Deduplicated())
 		return err
 	})
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
-	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/retain"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -149,25 +148,6 @@ func runPath(option, path string) (string, error) {
 		return "", tree.Within(option, err)
 	}
 	return "/" + strings.Join(names, "/"), nil
-}
-
-// importTarget returns the target of an import into a directory, and the context of its run.
-func (v Tree) importTarget(ctx context.Context, command string, into int64, o *ImportOptions) (_ context.Context, _ *engine.ImportTarget, err error) {
-	if o.DryRun {
-		return ctx, v.db.engine.NewImportTarget(into, nil, false), nil
-	}
-	var names []string
-	if into != 0 {
-		if names, err = v.WithContext(ctx).Path(into); err != nil {
-			return ctx, nil, err
-		}
-	}
-	options := RunOptions{Command: command, Host: o.Host, Series: o.Series, Destinations: []string{strings.Join(names, "/")}}
-	if o.Source != "" {
-		options.Sources = []string{o.Source}
-	}
-	ctx, run, isNew, err := v.db.joinRun(ctx, options)
-	return ctx, v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun), err
 }
 
 // Run returns what the commit says about its run, or nil for a commit that stands alone.

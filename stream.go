@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -20,6 +21,8 @@ import (
 // closes, every call but Close returns StatusClosed.
 type PluginStream struct {
 	db *DB
+	// deduplicated is set by a put whose payload was published already.
+	deduplicated atomic.Bool
 	// ctx ends when the request's context (from Objects.WithContext) ends or the
 	// database closes.
 	ctx    context.Context //nolint:containedctx // see above

@@ -50,6 +50,10 @@ type TransferReport struct {
 	// Problems are the first 1000 things that failed, and after them the first
 	// 1000 that were skipped.
 	Problems []Problem
+	// Warnings are the objections of the [Guards] that did not refuse.
+	Warnings []error
+	// Destinations are the directories that [Tree.ImportSources] brought up to date.
+	Destinations []string
 }
 
 // Omitted counts the files and directories that an export wrote without recorded metadata,
@@ -148,10 +152,10 @@ func transferOptions(limit int64, workers int, progress func(Progress), problem 
 	}
 }
 
-func newTransferReport(r *transfer.Report) *TransferReport {
+func newTransferReport(r *transfer.Report, warnings []error) *TransferReport {
 	report := &TransferReport{
-		Progress: Progress(r.Progress),
-		Created:  r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
+		Progress: Progress(r.Progress), Warnings: warnings,
+		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
 		OtherMetadata: r.OtherMetadata, Excluded: r.Excluded, Omitted: Omitted(r.Omitted), Ownerless: r.Ownerless,
 	}

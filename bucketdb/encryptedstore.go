@@ -87,3 +87,16 @@ func (s *EncryptedStore) Rename(_ context.Context, from, _ objectstore.Path, _ *
 func (s *EncryptedStore) failed(op string, path objectstore.Path, err error) error {
 	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: err}
 }
+
+func isEncrypted(store objectstore.Store) bool {
+	_, encrypted := store.(*EncryptedStore)
+	return encrypted
+}
+
+// blockSizeOf returns the bucket.Bucket.BlockSize of a store.
+func blockSizeOf(store objectstore.Store) int64 {
+	if isEncrypted(store) {
+		return crypt.BlockSize
+	}
+	return 0
+}

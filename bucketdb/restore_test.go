@@ -2,11 +2,26 @@ package bucketdb
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/collect"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 func TestALazyCloneReadsAFileThatRepeatsItsChunks(t *testing.T) {
@@ -25,4 +40,171 @@ func TestALazyCloneReadsAFileThatRepeatsItsChunks(t *testing.T) {
 		}
 		fetcher.Close()
 	}
+}
+
+// packBytes also counts the bytes that are asked of packs.
+type packBytes struct {
+	packReads
+	bytes atomic.Int64
+}
+
+func (s *packBytes) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	result, err := s.packReads.Get(ctx, path, options)
+	if err == nil && result.Body != nil && strings.HasPrefix(string(path), bucket.PackPrefix) {
+		s.bytes.Add(result.End - result.Start)
+	}
+	return result, err
+}
+
+func must(t testing.TB, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func withObjects(readOnly bool) *stardust.Options {
+	return &stardust.Options{ReadOnly: readOnly, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+}
+
+// smallFiles returns files that do not compress, a hundred in each directory.
+func smallFiles(count, size int) fstest.MapFS {
+	files := make(fstest.MapFS)
+	for i := range count {
+		files[fmt.Sprintf("d%d/f%d", i/100, i%100)] = &fstest.MapFile{Data: noise.Bytes(uint64(i), size), Mode: 0o644}
+	}
+	return files
+}
+
+// lazyReader opens a partial file for reading, with its bucket.
+func lazyReader(t *testing.T, path string, store objectstore.Store) stardust.Tree {
+	t.Helper()
+	db, err := stardust.Open(path, withObjects(true))
+	must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	t.Cleanup(mustFetch(t, db, store).Close)
+	return db.Tree()
+}
+
+func mustRestore(t *testing.T, tree stardust.Tree, to string, options *stardust.ExportOptions, want fstest.MapFS) {
+	t.Helper()
+	report, err := tree.Export(t.Context(), 0, to, options)
+	if err != nil || report.Failed > 0 {
+		t.Fatalf("export: %v, with the problems %v", err, report.Problems)
+	}
+	for name, file := range want {
+		got, err := os.ReadFile(filepath.Join(to, name))
+		if err != nil || !bytes.Equal(got, file.Data) {
+			t.Fatalf("%s: restored %d other bytes, want its %d: %v", name, len(got), len(file.Data), err)
+		}
+	}
+}
+
+func TestATreeIsReadByPacks(t *testing.T) {
+	const count, size = 1000, 2000
+	store, origin, files := &packBytes{packReads: packReads{Store: newStore()}}, newDB(t), smallFiles(count, size)
+	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	tree, out := lazyReader(t, cloneKeeping(t, store, KeepRead), store), need.FastDir(t)
+	costs := func(what string, requests, bytes int64) {
+		t.Helper()
+		gotRequests, gotBytes := store.packs.Swap(0), store.bytes.Swap(0)
+		if gotRequests > requests || gotBytes > bytes {
+			t.Errorf("%s took %d requests and %d bytes, want at most %d and %d", what, gotRequests, gotBytes, requests, bytes)
+		}
+	}
+	mustRestore(t, tree, out, &stardust.ExportOptions{Exclude: []string{"f*", "!f7"}}, fstest.MapFS{"d3/f7": files["d3/f7"]})
+	costs("every hundredth file", count/100, 2*size*count/100)
+	mustRestore(t, tree, out, nil, files)
+	costs("the others", 1, size*count)
+	mustRestore(t, tree, out, &stardust.ExportOptions{Replace: true}, files)
+	costs("a second export", 0, 0)
+	must(t, tree.ExportTar(t.Context(), 0, io.Discard, nil))
+	costs("an archive", 1, size*count)
+
+	put(t, origin, "d0/f0", nil)
+	forget(t, origin, 1)
+	mustPush(t, origin, store)
+	stale := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
+	must(t, errOf(GC(t.Context(), store, &GCOptions{Grace: -1, Repack: RepackAll})))
+	costs("repacking", 1, size*count)
+	delete(files, "d0/f0")
+	mustRestore(t, stale, need.FastDir(t), nil, files)
+	costs("an export after the chunks have moved", 2, size*count)
+}
+
+func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {
+	store, origin, out := newStore(), newDB(t), need.FastDir(t)
+	files := fstest.MapFS{"blocked/large": {Data: noise.Bytes(1, 100<<20)}, "last": {Data: []byte("after all windows")}}
+	must(t, errOf(origin.Tree().Import(t.Context(), files, 0, nil)), errOf(Push(t.Context(), origin, store, nil)))
+	must(t, os.WriteFile(filepath.Join(out, "blocked"), nil, 0o600))
+	tree := lazyReader(t, cloneKeeping(t, store, KeepRead), store)
+	report, err := tree.Export(t.Context(), 0, out, nil)
+	if err != nil || report.Created != 1 {
+		t.Fatalf("%d files were written, want the last alone: %v", report.Created, err)
+	}
+	mustRestore(t, tree, out, &stardust.ExportOptions{Delete: true}, files)
+}
+
+func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
+	store := &packReads{Store: newStore()}
+	db, err := Open(t.Context(), store, filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false)})
+	must(t, err)
+	defer db.Close()
+	must(t, errOf(db.Tree().Import(t.Context(), smallFiles(7000, 100), 0, nil)))
+	forget(t, db.DB, 1)
+	report, err := GC(t.Context(), store, nil)
+	if err != nil || report.Named <= collect.MaxTiny || store.packs.Load() > 0 {
+		t.Errorf("read %d packs of %d, want none of many: %v", store.packs.Load(), report.Named, err)
+	}
+}
+
+// TestSimulationOfRestores backs up files that repeat and share chunks, or have holes, for some nights.
+// After each it restores them from a partial file that may be out of date about their places.
+func TestSimulationOfRestores(t *testing.T) {
+	need.AlsoEncrypted(t)
+	for seed, keep := range []Keep{KeepRead, KeepPacks, 2 << 20} {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		store, origin, source, files := newStore(), newDB(t), need.FastDir(t), make(fstest.MapFS)
+		for range 3 {
+			for range 4 {
+				name := fmt.Sprint("f", random.IntN(6))
+				files[name] = &fstest.MapFile{Data: writePatchwork(t, random, filepath.Join(source, name))}
+			}
+			must(t, errOf(origin.Tree().Import(t.Context(), os.DirFS(source), 0, nil)))
+			forget(t, origin, 1)
+			must(t, errOf(Push(t.Context(), origin, store, &PushOptions{packSize: 3 << 20})))
+			db := openDB(t, cloneKeeping(t, store, keep))
+			must(t, errOf(GC(t.Context(), store, &GCOptions{Grace: -1, Repack: Repack(random.IntN(3))})))
+			fetcher := mustFetch(t, db, store)
+			name := slices.Sorted(maps.Keys(files))[random.IntN(len(files))]
+			if !bytes.Equal(content(t, db, name), files[name].Data) {
+				t.Errorf("seed %d: %s has other bytes", seed, name)
+			}
+			mustRestore(t, db.Tree(), need.FastDir(t), &stardust.ExportOptions{Workers: 1 + random.IntN(4)}, files)
+			fetcher.Close()
+		}
+	}
+}
+
+// writePatchwork writes a file of holes, common blocks and new bytes, and returns its content.
+func writePatchwork(t *testing.T, random *rand.Rand, path string) (data []byte) {
+	file, err := os.Create(path)
+	must(t, err)
+	for range random.IntN(4) {
+		var part []byte
+		switch random.IntN(3) {
+		case 0:
+			data = append(data, make([]byte, 12<<20)...)
+		case 1:
+			part = bytes.Repeat(noise.Bytes(random.Uint64N(2), 2<<20), 3)
+		default:
+			part = noise.Bytes(random.Uint64(), random.IntN(50_000))
+		}
+		must(t, errOf(file.WriteAt(part, int64(len(data)))))
+		data = append(data, part...)
+	}
+	must(t, file.Truncate(int64(len(data))), file.Close())
+	return data
 }

@@ -29,6 +29,21 @@ export type Published = { digest: Digest; size: number; deduplicated: boolean };
 export type Report = Record<string, any>;
 export type Key = { number: number; kind: "passphrase" | "age"; label: string };
 
+/** The options that imports and exports share. */
+export type TransferOptions = {
+  workers?: number;
+  /** Patterns as in gitignore, for paths that are neither copied nor removed. */
+  exclude?: string[];
+  /** Removes from the target what the source lacks, unless that looks like a mistake. */
+  delete?: boolean;
+  /** Like delete, and also removes what is excluded. */
+  deleteExcluded?: boolean;
+  /** Says that a source without files is no mistake. */
+  allowEmpty?: boolean;
+  /** With true every guard refuses. With false each only adds to the report's warnings. */
+  strict?: boolean;
+};
+
 /** A file or directory. */
 export interface Entry {
   entity: number;
@@ -171,7 +186,7 @@ export interface View extends Owner {
   callAsync(operation: string, request: Request): Promise<any>;
   /** Copies a file or directory to a directory of the operating system. */
   export(place: Place, to: LocalPath, options?: Request, watch?: Watch): Report;
-  exportAsync(place: Place, to: LocalPath, options?: Abortable & { workers?: number; replace?: boolean }): Promise<Report>;
+  exportAsync(place: Place, to: LocalPath, options?: Abortable & TransferOptions & { replace?: boolean }): Promise<Report>;
 }
 
 /** The tree at a revision. */
@@ -249,7 +264,7 @@ export class Database {
   checkAsync(options?: Abortable): Promise<Report>;
   /** Copies a directory of the operating system into one of the database, the root by default. A missing path is made. */
   import(from: LocalPath, into?: Place, options?: Request, watch?: Watch): Report;
-  importAsync(from: LocalPath, into?: Place, options?: Abortable & { workers?: number }): Promise<Report>;
+  importAsync(from: LocalPath, into?: Place, options?: Abortable & TransferOptions & { host?: string }): Promise<Report>;
 }
 
 /** Returns the version of the C library's interface. */

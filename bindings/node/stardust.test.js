@@ -30,6 +30,15 @@ function withDatabase(name, run) {
   });
 }
 
+withDatabase("an export deletes behind a guard", async (db, directory) => {
+  const local = join(directory, "out");
+  await fs.mkdir(local);
+  for (const name of ["a", "b.tmp"]) await fs.writeFile(join(local, name), name);
+  await assert.rejects(db.exportAsync("/", local, { delete: true }), /is empty/);
+  await db.exportAsync("/", local, { delete: true, allowEmpty: true, exclude: ["*.tmp"] });
+  assert.deepEqual(await fs.readdir(local), ["b.tmp"]);
+});
+
 withDatabase("files and directories by path", async (db) => {
   await db.writeFile("/a/ü b.txt", "Grüße");
   await db.appendFile("a/ü b.txt", "21", "hex");

@@ -221,6 +221,22 @@ class History(Case):
 
 
 class LongCalls(Case):
+    def test_transfers_exclude_and_delete_behind_guards(self) -> None:
+        local = self.directory / "in"
+        local.mkdir()
+        for name in "a", "b", "c.tmp":
+            (local / name).write_text(name)
+        with self.assertRaises(stardust.Error) as refusal:
+            self.db.export("/", local, {"delete": True})
+        self.assertEqual(refusal.exception.code, "empty_source")
+        options = {"delete": True, "exclude": ["*.tmp"]}
+        self.assertEqual(self.db.import_(local, "/", options)["created"], 2)
+        (local / "b").unlink()
+        report = self.db.import_(local, "/", {**options, "host": "another"})
+        self.assertEqual((report["removed"], report["warnings"][0]["code"]), (1, "shared_directory"))
+        self.db.export("/", local, {"delete": True})
+        self.assertEqual(os.listdir(local), ["a"])
+
     def test_a_signal_handler_s_exception_ends_the_call(self) -> None:
         source = self.directory / "in"
         source.mkdir()

@@ -313,12 +313,16 @@ stardust_result stardust_db_check(stardust_db db, const stardust_watch *watch);
 
 /*
  * Copies a directory of the operating system, with everything in it, into the
- * tree's directory into (0 is the root). options is 0 or a document with workers.
+ * tree's directory into (0 is the root). options is 0 or a document with workers,
+ * host, exclude (an array of gitignore patterns), and the booleans delete,
+ * deleteExcluded, allowEmpty and strict. A deletion that looks like a mistake is
+ * refused as a conflict, or listed in the report's warnings; see docs/guards.md.
  * The report, also with a failure, has directories, files, bytes, created,
  * updated, unchanged, skipped, failed and problems (the first 1000, each with
  * path, error and skipped; bytes of a path that are no UTF-8 are escaped). What
  * can't be read is in the report and is no failure. Run again it takes up where
- * it stopped. watch may be NULL.
+ * it stopped. The report has moved, removed and excluded unless they are 0.
+ * watch may be NULL.
  */
 stardust_result stardust_db_import(stardust_db db, const char *from, int64_t into, stardust_document options, const stardust_watch *watch);
 
@@ -329,7 +333,8 @@ stardust_result stardust_db_import_path(stardust_db db, const char *from, const 
 /*
  * Copies a file or directory of the tree (0 is the root), with everything in it,
  * to a directory of the operating system. options is 0 or a document with
- * workers, and replace (true overwrites files with other content). The report is
+ * the options of an import except host, and replace (true overwrites files with
+ * other content). The report is
  * as stardust_db_import's. watch may be NULL.
  */
 stardust_result stardust_db_export(stardust_db db, int64_t entity, const char *to, stardust_document options, const stardust_watch *watch);

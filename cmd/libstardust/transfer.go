@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/ignore"
 )
 
 // transferReport is a report as documents show it.
@@ -26,6 +27,16 @@ type transferReport struct {
 	Skipped     int64     `json:"skipped"`
 	Failed      int64     `json:"failed"`
 	Problems    []problem `json:"problems"`
+	Moved       int64     `json:"moved,omitempty"`
+	Removed     int64     `json:"removed,omitempty"`
+	Excluded    int64     `json:"excluded,omitempty"`
+	Warnings    []warning `json:"warnings,omitempty"`
+}
+
+// warning is the objection of a guard that did not refuse.
+type warning struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
 }
 
 type problem struct {
@@ -42,6 +53,11 @@ func newTransferReport(r *stardust.TransferReport) *transferReport {
 		r.Directories, r.Files, r.Bytes,
 		r.Created, r.Updated, r.Unchanged, r.Skipped, r.Failed,
 		[]problem{},
+		r.Moved, r.Removed, r.Excluded, nil,
+	}
+	for _, err := range r.Warnings {
+		objection, _ := errors.AsType[*stardust.Error](err) // each is one
+		shown.Warnings = append(shown.Warnings, warning{objection.Code, escaped(objection.Message)})
 	}
 	for _, p := range r.Problems {
 		shown.Problems = append(shown.Problems, problem{escaped(p.Path), escaped(p.Err.Error()), p.Skipped})
@@ -106,7 +122,8 @@ func importInto(handle C.stardust_db, from *C.stardust_const_char, target func()
 			return withReport(newTransferReport(nil), err)
 		}
 		report, err := d.db.Tree().Import(ctx, root.FS(), into, &stardust.ImportOptions{
-			Workers: given.workers, Progress: w.transferred(), Problem: w.left(),
+			Workers: given.workers, Host: given.host, Progress: w.transferred(), Problem: w.left(),
+			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
 		return withReport(newTransferReport(report), err)
 	})
@@ -141,6 +158,7 @@ func export(d *database, objects stardust.Objects, entity C.int64_t, to *C.stard
 	return watched(d, watch, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		report, err := objects.Tree().Export(ctx, int64(entity), target, &stardust.ExportOptions{
 			Workers: given.workers, Replace: given.replace, Progress: w.transferred(), Problem: w.left(),
+			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
 		return withReport(newTransferReport(report), err)
 	})
@@ -149,11 +167,18 @@ func export(d *database, objects stardust.Objects, entity C.int64_t, to *C.stard
 // transferOptions are what the options of an import or export may say.
 type transferOptions struct {
 	workers int
-	replace bool // exports only
+	replace bool   // exports only
+	host    string // imports only
+
+	exclude                []string
+	delete, deleteExcluded bool
+	guards                 stardust.Guards
 }
 
 func newTransferOptions(handle C.stardust_document, export bool) (*transferOptions, error) {
 	options := new(transferOptions)
+	// As on the command line, a shared directory only gets a warning: the machine may have been renamed.
+	options.guards.Refuse = []string{stardust.CodeEmptySource, stardust.CodeOtherHost, stardust.CodeUnfinishedRun, stardust.CodeOwnDirectory}
 	return options, readOptions(handle, func(name string, value stardust.Value) error {
 		ok := false
 		switch {
@@ -164,9 +189,38 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 			ok = ok && n >= 0
 		case name == "replace" && export:
 			options.replace, ok = value.Bool()
+		case name == "host" && !export:
+			options.host, ok = value.Text()
+		case name == "exclude":
+			options.exclude, ok = patternsOf(value)
+		case name == "delete":
+			options.delete, ok = value.Bool()
+		case name == "deleteExcluded":
+			options.deleteExcluded, ok = value.Bool()
+		case name == "allowEmpty":
+			options.guards.AllowEmpty, ok = value.Bool()
+		case name == "strict":
+			var strict bool
+			strict, ok = value.Bool()
+			options.guards.Refuse = nil
+			if strict {
+				options.guards.Refuse = stardust.AllGuards()
+			}
 		default:
 			return unknownOption(name)
 		}
 		return checkOption(name, value, ok)
 	})
+}
+
+// patternsOf returns the texts of an array, and whether the value is an array of well-formed patterns.
+func patternsOf(value stardust.Value) (patterns []string, ok bool) {
+	for item := range value.Items() {
+		text, ok := item.Text()
+		if !ok || new(ignore.Rules).Add(text) != nil {
+			return nil, false
+		}
+		patterns = append(patterns, text)
+	}
+	return patterns, value.Kind() == stardust.ValueArray
 }

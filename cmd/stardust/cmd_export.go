@@ -3,15 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/localname"
@@ -23,7 +20,6 @@ func newExportCommand(e *env) *cobra.Command {
 	var options stardust.ExportOptions
 	var keep preserve
 	exclude := patterns{exports: true}
-	var allowEmpty bool
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
 		Short: "Restore: copy files and directories out of the database to the local disk",
@@ -65,24 +61,20 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				keep.Owner = keep.Owner || options.NumericOwners
 				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
-				deletes := options.Delete || options.DeleteExcluded
-				if err := spareOwn(cmd.Context(), e, s, args[0], args[len(args)-1], &options); err != nil {
-					return err
+				options.Source, options.Guards.OwnDirs = open.Redacted(args[0]), ownDirs(e, args[0])
+				options.Guards.Refuse = []string{stardust.CodeEmptySource, stardust.CodeOwnDirectory}
+				options.Guards.Warning = func(error) {} // of an unfinished run that --at names by its number
+				if at.unfinished != 0 {
+					options.Guards.Refuse = stardust.AllGuards()
 				}
-				if deletes && !allowEmpty {
-					if err := checkFilled(s, args[0], path, args[len(args)-1], &options); err != nil {
-						return err
-					}
+				err = flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
+				switch {
+				case hasCode(err, stardust.CodeOwnDirectory):
+					return ui.Usagef("%s", ui.Explain(err))
+				case hasCode(err, stardust.CodeUnfinishedRun):
+					return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes what it lacks all the same", at.unfinished)
 				}
-				if !deletes || at.unfinished == 0 {
-					return flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
-				}
-				// What the run had not reached yet may have no other copy than the local one.
-				options.Replace, options.Delete, options.DeleteExcluded = true, false, false
-				if err := flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options); err != nil {
-					return err
-				}
-				return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes what it lacks all the same", at.unfinished)
+				return err
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
@@ -92,7 +84,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
 	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
 	cmd.Flags().BoolVar(&options.ReplaceMetadata, "replace-metadata", false, "give files and directories that exist their stored permissions and times, and what --preserve lists")
-	allowEmptyFlag(cmd, &allowEmpty, "PATH")
+	allowEmptyFlag(cmd, &options.Guards.AllowEmpty, "PATH")
 	exclude.addFlags(cmd)
 	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
 	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change without changing anything")
@@ -100,41 +92,6 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 	cmd.Flags().BoolVar(&options.NumericOwners, "numeric-ids", false, "restore owners by number and not by name, as on a rescue system")
 	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
-}
-
-// spareOwn keeps an export from changing the local buckets of its database.
-func spareOwn(ctx context.Context, e *env, s *open.Session, file, to string, options *stardust.ExportOptions) error {
-	origin, _ := bucketdb.Origin(ctx, s.DB) // damage is the export's to find
-	pushed, _ := bucketdb.Pushes(s.DB)
-	dirs := ownDirs(e, file, append(pushed, origin)...)
-	if (options.Delete || options.DeleteExcluded) && slices.Contains(dirs, resolved(to)) {
-		return ui.Usagef("%s holds the database itself, which --delete would remove", ui.Quote(to))
-	}
-	options.Exclude = append(options.Exclude, patternsFor(to, dirs)...)
-	options.KeyFiles = append(options.KeyFiles, dirs...) // which holds against --delete-excluded
-	return nil
-}
-
-// checkFilled refuses to mirror a directory without files into a local one with some, which
-// have no history.
-func checkFilled(s *open.Session, file, path, to string, options *stardust.ExportOptions) error {
-	r, err := resolvePath(s, path)
-	if err != nil || r.Kind != stardust.KindDirectory {
-		return err
-	}
-	if info, err := os.Stat(to); err != nil || !info.IsDir() {
-		return nil // it has nothing to lose
-	}
-	source, err := directoryFS(s, r.Entity)
-	if err != nil {
-		return err
-	}
-	rules, err := newRules(options.Exclude)
-	if err != nil {
-		return err
-	}
-	m := mirroring{from: source, to: os.DirFS(to), exclude: rules, deleteExcluded: options.DeleteExcluded, oneDevice: true}
-	return m.check(s, file+":"+absolute(path), "a new database")
 }
 
 func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, path, to string, options *stardust.ExportOptions) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/localname"
-	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 func newGetCommand(e *env) *cobra.Command {
@@ -91,7 +91,7 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	if err == nil {
 		keep.noticeOmitted(e, omitted, "--replace")
 	}
-	if lost, ok := errors.AsType[*transfer.LostAttributesError](err); ok {
+	if lost, ok := errors.AsType[*localfs.LostAttributesError](err); ok {
 		return ui.About(ui.Quote(filepath.Join(directory, name)), lost)
 	}
 	return ui.Stopped(ctx, err, "no local file was written")
@@ -144,16 +144,16 @@ func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attrib
 	case !replace:
 		return ui.About(ui.Quote(place), errors.New("already exists; --replace overwrites it"))
 	}
-	if err := transfer.RemoveTemporaries(root); err != nil {
+	if err := localfs.RemoveTemporaries(root); err != nil {
 		return ui.About(ui.Quote(directory), err)
 	}
 	if old != nil && !old.Mode().IsRegular() {
 		old = nil // a link has no permissions to take over
 	}
 	if kept.Type == attributes.Symlink {
-		return ui.About(ui.Quote(place), transfer.SaveLink(root, name, kept, from.WriteTo))
+		return ui.About(ui.Quote(place), localfs.SaveLink(root, name, kept, from.WriteTo))
 	}
-	return ui.About(ui.Quote(place), transfer.Save(root, name, old, kept, func(w io.Writer) error {
+	return ui.About(ui.Quote(place), localfs.Save(root, name, old, kept, func(w io.Writer) error {
 		_, err := from.WriteTo(io.MultiWriter(w, b.Writer()))
 		return err
 	}))

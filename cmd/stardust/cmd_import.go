@@ -16,17 +16,20 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // importing holds the flags of import.
 type importing struct {
 	transferFlags
+	file       string // the database, as it was given
 	delete     bool
 	patterns   patterns
 	skipCaches bool
 	oneDevice  bool
 	excluded   bool // removed, too
 	allowEmpty bool
+	strict     bool
 	dryRun     bool
 	readAll    bool
 	message    string
@@ -86,11 +89,7 @@ extended attributes, such as access lists).`,
 				noteSecondSource(e, args[1], argument(args, 2))
 				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
 			}
-			sources, err := sourcesUnder(cleanPath(under), args[1:])
-			if err != nil {
-				return err
-			}
-			return im.run(cmd.Context(), e, args[0], sources)
+			return im.run(cmd.Context(), e, args[0], sourcesUnder(cleanPath(under), args[1:]))
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
 	}
@@ -129,45 +128,34 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
 	allowEmptyFlag(cmd, &im.allowEmpty, "DIR")
+	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if another host imports into PATH or beneath it")
 	preserveFlag(cmd, &im.preserve, "keep")
 }
 
 // run imports sources as one run.
 func (im *importing) run(ctx context.Context, e *env, file string, list *sourceList) error {
-	im.quiet = e.Quiet
+	im.quiet, im.file = e.Quiet, file
 	if err := im.check(); err != nil {
 		return err
 	}
 	if err := checkNotDirectory(e, file); err != nil {
 		return err
 	}
-	if err := list.checkAny(); err != nil {
-		return err
+	if list.err != nil {
+		return list.err
 	}
-	if err := im.patterns.apply(&e.Terminal, list, ownDirs(e, file)); err != nil {
+	if err := im.patterns.apply(&e.Terminal, list); err != nil {
 		return err
-	}
-	checkOthers := func(s *open.Session) error {
-		if !e.UsesBucket(file) {
-			return nil
-		}
-		return im.checkOthers(ctx, s, list)
 	}
 	var report *stardust.TransferReport
 	var err error
 	if im.dryRun {
 		err = e.ReadOrNothing(ctx, file, func(s *open.Session) (err error) {
-			if err := checkOthers(s); err != nil {
-				return err
-			}
 			report, err = im.plan(ctx, e, s, list)
 			return err
 		})
 	} else {
 		err = e.Write(ctx, file, true, func(s *open.Session) (err error) {
-			if err := checkOthers(s); err != nil {
-				return err
-			}
 			report, err = im.store(ctx, e, s, list)
 			return err
 		})
@@ -212,8 +200,8 @@ func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 			return ctx.Err()
 		}
 		for _, source := range list.sources {
-			if source.err == nil && !source.excluded {
-				_ = filepath.WalkDir(resolved(source.local), count) // the import reports what cannot be read
+			if !source.Excluded {
+				_ = filepath.WalkDir(localfs.Resolved(source.Local), count) // the import reports what cannot be read
 			}
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // putting holds the flags of put.
@@ -158,7 +159,7 @@ func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, l
 	} else if found && isDirectory(old) {
 		return ui.About(absolute(d.at(name)), errIsDirectory)
 	} else if found && p.keep {
-		return ui.About(absolute(d.at(name)), errors.New("already exists, and --keep says to leave it"))
+		return ui.About(absolute(d.at(name)), errKept)
 	}
 	if info := p.symlink(local); info != nil {
 		return p.putSymlink(e, s, d, local, info)
@@ -168,30 +169,45 @@ func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, l
 		return err
 	}
 	defer end()
-	published, err := upload(s, b.Reader(source), nil)
-	if err != nil {
-		return err
-	}
-	known, lost := p.knownOf(local)
-	if err := p.name(e, s, d, name, published, known); err != nil || lost == nil {
+	var lost error
+	err = p.store(e, s, d.at(name), b.Reader(source), func() (known *attributes.File, _ error) {
+		known, lost = p.knownOf(local)
+		return known, nil
+	})
+	if err != nil || lost == nil {
 		return err
 	}
 	return ui.About(ui.Quote(local), fmt.Errorf("was stored, but %w", lost))
 }
 
-// name gives a file its content and prints the outcome.
-func (p *putting) name(e *env, s *open.Session, d destination, name string, published stardust.Published, known *attributes.File) error {
-	r, err := s.Tree.PutPublished(d.at(name), published.Digest, p.options(known))
+var errKept = errors.New("already exists, and --keep says to leave it")
+
+// store puts what a reader yields at a path, in one commit, and prints the outcome. It calls ended
+// after the last byte. That returns the file's metadata, if any, or why nothing is to be stored.
+func (p *putting) store(e *env, s *open.Session, path string, source io.Reader, ended func() (*attributes.File, error)) error {
+	upload, err := s.Tree.Upload()
 	if err != nil {
 		return err
 	}
-	if p.json {
-		return e.PrintJSON(struct {
-			node
-			Deduplicated bool `json:"deduplicated"`
-		}{newNode(d.at(name), r), published.Deduplicated})
+	defer upload.Close()
+	if _, err := upload.ReadFrom(source); err != nil {
+		return err
 	}
-	return nil
+	known, err := ended()
+	if err != nil {
+		return err
+	}
+	r, err := s.Tree.PutUpload(path, upload, p.options(known))
+	if p.keep && hasCode(err, stardust.CodeNameTaken) {
+		return ui.About(absolute(path), errKept)
+	}
+	if err != nil || !p.json {
+		return err
+	}
+	return e.PrintJSON(struct {
+		node
+		Deduplicated bool `json:"deduplicated"`
+	}{newNode(path, r), upload.Deduplicated()})
 }
 
 // symlink describes a symbolic link that is not to be followed, and returns nil for
@@ -212,12 +228,8 @@ func (p *putting) putSymlink(e *env, s *open.Session, d destination, local strin
 	if err != nil {
 		return err
 	}
-	published, err := upload(s, strings.NewReader(target), nil)
-	if err != nil {
-		return err
-	}
 	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve.Preserve))
-	return p.name(e, s, d, localname.Escape(info.Name()), published, &known)
+	return p.store(e, s, d.at(localname.Escape(info.Name())), strings.NewReader(target), func() (*attributes.File, error) { return &known, nil })
 }
 
 // knownOf returns the file system metadata of a regular file. The error says which
@@ -238,9 +250,9 @@ func (p *putting) knownOf(local string) (*attributes.File, error) {
 // options returns the options that keep a file's metadata, which may be nil.
 func (p *putting) options(f *attributes.File) *stardust.PutOptions {
 	if f == nil {
-		return nil
+		return &stardust.PutOptions{New: p.keep}
 	}
-	o := &stardust.PutOptions{File: &stardust.FileAttributes{
+	o := &stardust.PutOptions{New: p.keep, File: &stardust.FileAttributes{
 		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime, Symlink: f.Type == attributes.Symlink,
 		Owner: (*stardust.FileOwner)(f.Owner), Xattrs: f.Xattrs, Sparse: f.Sparse,
 	}}
@@ -248,25 +260,6 @@ func (p *putting) options(f *attributes.File) *stardust.PutOptions {
 		o.HardLink = &f.Link
 	}
 	return o
-}
-
-// upload publishes what a reader yields, unless end, which may be nil, returns
-// an error after it.
-func upload(s *open.Session, source io.Reader, end func() error) (stardust.Published, error) {
-	stream, err := s.Tree.Upload()
-	if err != nil {
-		return stardust.Published{}, err
-	}
-	defer stream.Close()
-	if _, err := stream.ReadFrom(source); err != nil {
-		return stardust.Published{}, err
-	}
-	if end != nil {
-		if err := end(); err != nil {
-			return stardust.Published{}, err
-		}
-	}
-	return stream.Finish()
 }
 
 // localSize returns the size of a regular file, and an error for anything that
@@ -317,7 +310,7 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 		return nil, nil, ui.About(ui.Quote(local), errOwnFile)
 	}
 	if isRegular(f) {
-		return contextReader(ctx, transfer.Reader(f)), end, nil
+		return contextReader(ctx, localfs.Reader(f)), end, nil
 	}
 	return refuseOwn(s, ui.Quote(local), interruptible(ctx, f)), end, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
-	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/tarfile"
 )
 
 func newUntarCommand(e *env) *cobra.Command {
@@ -50,7 +50,7 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 		return ui.Usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
 	}
 	// What is refused at once makes neither the database nor PATH.
-	in, err := transfer.CheckTar(interruptible(ctx, e.In))
+	in, err := tarfile.Check(interruptible(ctx, e.In))
 	if err != nil {
 		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 	"github.com/stardustdb/stardust/internal/transfer/watch"
 )
 
@@ -36,7 +37,6 @@ const (
 type watching struct {
 	importing
 	quietTime time.Duration
-	file      string
 	from      string
 	into      string
 	start     fs.FileInfo // of from
@@ -119,14 +119,18 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 		return err
 	}
 	w.list = oneSource(w.from, w.into)
-	if err := w.patterns.apply(&e.Terminal, w.list, ownDirs(e, w.file)); err != nil {
+	if err := w.patterns.apply(&e.Terminal, w.list); err != nil {
+		return err
+	}
+	rules, err := transfer.NewRules(w.list.sources[0].Exclude, w.from, ownDirs(e, w.file))
+	if err != nil {
 		return err
 	}
 	dismissing, dismiss := context.WithCancel(ctx)
 	defer dismiss()
 	w.session = watchSession{e: e, file: w.file, dismissing: dismissing}
 	err = watch.Run(ctx, watch.Options{
-		Dir: w.from, Skip: w.skipper(w.list.sources[0].exclude, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
+		Dir: w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
 	dismiss()
 	err = cmp.Or(err, w.session.wait())
@@ -148,7 +152,7 @@ func interrupted(err error) bool {
 // exports are writing, and the database and the indexes, which change with every batch.
 func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, bool) bool {
 	own := make(map[string]bool)
-	file, dir := resolved(w.file), resolved(w.from)
+	file, dir := localfs.Resolved(w.file), localfs.Resolved(w.from)
 	for _, suffix := range append(container.AllSideSuffixes(), "") {
 		own[file+suffix] = true
 	}
@@ -157,28 +161,14 @@ func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, boo
 			return false
 		}
 		name := path[strings.LastIndexByte(path, '/')+1:]
-		if own[filepath.Join(dir, filepath.FromSlash(path))] || !directory && transfer.IsTemporary(name) {
+		if own[filepath.Join(dir, filepath.FromSlash(path))] || !directory && localfs.IsTemporary(name) {
 			return true
 		}
-		if fileindex.IsName(name) && indexes != "" && filepath.Dir(filepath.Join(dir, filepath.FromSlash(path))) == resolved(indexes) {
+		if fileindex.IsName(name) && indexes != "" && filepath.Dir(filepath.Join(dir, filepath.FromSlash(path))) == localfs.Resolved(indexes) {
 			return true
 		}
 		return rules.MatchAny(path, directory)
 	}
-}
-
-// resolved returns the absolute path without symbolic links, as far as it exists.
-func resolved(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil {
-		path = absolute
-	}
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		return target
-	}
-	if dir := filepath.Dir(path); dir != path {
-		return filepath.Join(resolved(dir), filepath.Base(path))
-	}
-	return path
 }
 
 // hasLinked reports whether a file at one of the paths has other names, which change with it
@@ -186,7 +176,7 @@ func resolved(path string) string {
 func hasLinked(root *os.Root, paths []string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool {
 		info, err := root.Lstat(filepath.FromSlash(path))
-		return err == nil && transfer.HasOtherNames(info)
+		return err == nil && localfs.HasOtherNames(info)
 	})
 }
 
@@ -228,15 +218,11 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 
 // store imports a batch as one run, and returns the paths of the files that kept changing.
 func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.Batch) (again []string, err error) {
-	if w.last == nil && e.UsesBucket(w.file) {
-		if err := w.checkOthers(ctx, s, w.list); err != nil {
-			return nil, err
-		}
-	}
-	if w.last == nil {
-		if err := w.checkSources(s, w.list); err != nil {
-			return nil, err
-		}
+	options := w.options(e)
+	if w.last != nil { // a watched directory may well become empty, and warnings were given
+		options.Guards.AllowEmpty, options.Guards.Warning = true, func(error) {}
+		options.Guards.SpareOtherHosts = options.Guards.SpareOtherHosts || slices.Contains(options.Guards.Refuse, stardust.CodeOtherHost)
+		options.Guards.Refuse = nil
 	}
 	if err := checkWay(s, w.into); err != nil {
 		return nil, err
@@ -250,7 +236,6 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 		return nil, err
 	}
 	all := b.All || another
-	options := w.options(e, w.list)
 	if !all {
 		options.Only = w.inTree(b.Paths)
 	}
@@ -262,14 +247,11 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 		}
 		show(p)
 	}
-	err = inRun(ctx, s, w.list.runOptions(&w.job), func(ctx context.Context, s *open.Session) error {
-		report, err := importSources(ctx, s, w.list, options)
-		w.revision = max(report.Revision, before.Revision())
-		if err == nil && (all || report.Revision != before.Revision()) {
-			w.say(e, report, len(again))
-		}
-		return err
-	})
+	report, err := s.Tree.ImportSources(ctx, w.list.sources, options)
+	w.revision = max(report.Revision, before.Revision())
+	if err == nil && (all || report.Revision != before.Revision()) {
+		w.say(e, report, len(again))
+	}
 	return again, err
 }
 
@@ -277,7 +259,7 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 func (w *watching) inTree(paths []string) []string {
 	places := make([]string, len(paths))
 	for i, p := range paths {
-		places[i] = path.Join(w.list.sources[0].localPlace(), p)
+		places[i] = path.Join(transfer.LocalForm(w.into), p)
 	}
 	return places
 }

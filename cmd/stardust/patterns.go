@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/user"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -131,9 +133,21 @@ func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) b
 
 // newTop returns what patterns that are written as paths start from.
 func newTop() ignore.Top {
-	working, _ := os.Getwd()    // without one, no relative path can be opened either
-	home, _ := os.UserHomeDir() // without one, ~ is a name like others
-	return ignore.Top{Working: working, Home: home}
+	working, _ := os.Getwd() // without one, no relative path can be opened either
+	return ignore.Top{Working: working, Home: homeDir()}
+}
+
+// homeDir returns the user's home, also in a service that has no HOME. It is empty if there is none.
+func homeDir() string {
+	home, err := os.UserHomeDir()
+	if err == nil {
+		return home
+	}
+	account, err := user.LookupId(strconv.Itoa(os.Getuid()))
+	if err != nil {
+		return ""
+	}
+	return account.HomeDir
 }
 
 // warn speaks of a doubtful pattern. One pattern must not end a nightly backup, least of all one

@@ -7,37 +7,24 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/ignore"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// apply gives each source of an import its patterns. The local directories in never
-// are left out whatever they say.
-func (p *patterns) apply(t *ui.Terminal, list *sourceList, never []string) error {
+// apply gives each source of an import its patterns.
+func (p *patterns) apply(t *ui.Terminal, list *sourceList) (err error) {
 	if list.shared {
-		return p.applyShared(t, list, never)
+		return p.applyShared(t, list)
 	}
-	source := list.sources[0]
-	if source.isFile {
-		return nil
+	source := &list.sources[0]
+	if source.Path == absolute(list.into) { // a file lies beneath, and takes no patterns
+		source.Exclude, err = p.under(t, source.Local, localname.Unescape(list.into), nil)
 	}
-	lines, err := p.under(t, source.local, localname.Unescape(source.place), nil)
-	if err != nil {
-		return err
-	}
-	source.exclude, err = newRules(append(lines, patternsFor(source.local, never)...))
 	return err
-}
-
-func newRules(lines []string) (*ignore.Rules, error) {
-	rules := new(ignore.Rules)
-	for _, line := range lines {
-		if err := rules.Add(line); err != nil {
-			return nil, err
-		}
-	}
-	return rules, nil
 }
 
 // sharedPattern is a pattern of an import with --into, and what it has come to so far.
@@ -50,8 +37,8 @@ type sharedPattern struct {
 
 // applyShared is apply for sources that share a tree. A full path means that path alone; every
 // other pattern holds in each source.
-func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never []string) error {
-	if err := p.checkTyped(); err != nil || len(p.list) == 0 && len(never) == 0 {
+func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
+	if err := p.checkTyped(); err != nil || len(p.list) == 0 {
 		return err
 	}
 	top := newTop()
@@ -59,19 +46,10 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never []string)
 	for i := range p.list {
 		all[i] = sharedPattern{pattern: &p.list[i], full: ignore.ParseFullPath(p.list[i].text, top.Home)}
 	}
-	known := make(map[string]*ignore.Rules) // most sources have the same
-	for _, source := range list.sources {
-		top.Dir, top.Path = source.local, localname.Unescape(source.place)
-		lines := append(source.match(t, &top, all), patternsFor(source.local, never)...)
-		key := strings.Join(lines, "\x00")
-		if known[key] == nil {
-			rules, err := newRules(lines)
-			if err != nil {
-				return err
-			}
-			known[key] = rules
-		}
-		source.exclude = known[key]
+	for i := range list.sources {
+		source := &list.sources[i]
+		top.Dir, top.Path = source.Local, localname.Unescape(cleanPath(source.Path))
+		source.Exclude = list.match(t, source, &top, all)
 	}
 	for _, one := range all {
 		switch {
@@ -85,28 +63,30 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList, never []string)
 }
 
 // match returns the patterns that hold within a source, and notes whether it is excluded itself.
-func (s *importSource) match(t *ui.Terminal, top *ignore.Top, all []sharedPattern) (lines []string) {
-	names := s.fullPaths()
+func (l *sourceList) match(t *ui.Terminal, s *stardust.ImportSource, top *ignore.Top, all []sharedPattern) (lines []string) {
+	names := l.fullPaths(s)
 	var by *pattern // the last that names the source itself
 	for i := range all {
 		one := &all[i]
 		within, itself := one.within(top, names)
 		lines = append(lines, within...)
 		if itself {
-			by, s.excluded = one.pattern, !strings.HasPrefix(one.text, "!")
+			by, s.Excluded = one.pattern, !strings.HasPrefix(one.text, "!")
 		}
 	}
-	if s.excluded && s.err == nil {
-		by.warn(t, fmt.Errorf("pattern %s: leaves out the source %s", by.text, ui.Quote(s.local)))
+	if s.Excluded && open.Exists(s.Local) {
+		by.warn(t, fmt.Errorf("pattern %s: leaves out the source %s", by.text, ui.Quote(s.Local)))
 	}
 	return lines
 }
 
 // fullPaths returns the paths that a source goes by: on the disk, and in the tree.
-func (s *importSource) fullPaths() []string {
+func (l *sourceList) fullPaths(s *stardust.ImportSource) []string {
+	full, _ := filepath.Abs(s.Local) // the import says what is wrong
+	own := cleanPath(strings.TrimPrefix(s.Path, absolute(l.into)))
 	paths := []string{
-		filepath.ToSlash(s.absolute), filepath.ToSlash(resolved(s.local)),
-		localname.Unescape(absolute(s.own)), localname.Unescape(absolute(s.place)),
+		filepath.ToSlash(full), filepath.ToSlash(localfs.Resolved(s.Local)),
+		localname.Unescape(absolute(own)), localname.Unescape(s.Path),
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/attributes"
 )
 
 // commandGrace is how long a command may take to end once it was asked to.
@@ -37,7 +38,7 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 		if _, found, err := d.existing(s, d.name); err != nil {
 			return err
 		} else if found && p.keep {
-			return ui.About(absolute(d.at("")), errors.New("already exists, and --keep says to leave it"))
+			return ui.About(absolute(d.at("")), errKept)
 		}
 		b := e.NewBar("put", 0)
 		err = p.storeOutput(ctx, e, s, b, d, words)
@@ -63,21 +64,18 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *u
 		return err
 	}
 	waited := false
-	wait := func() error {
+	wait := func() (*attributes.File, error) {
 		waited = true
 		if err := cmd.Wait(); err != nil {
-			return fmt.Errorf("%s: %w; nothing was stored", ui.Quote(strings.Join(words, " ")), err)
+			return nil, fmt.Errorf("%s: %w; nothing was stored", ui.Quote(strings.Join(words, " ")), err)
 		}
-		return nil
+		return nil, nil
 	}
-	published, err := upload(s, b.Reader(refuseOwn(s, "the command's output", out)), wait)
-	if err != nil {
-		if !waited {
-			cancel()
-			_ = out.Close() // ends a command that ignores the signal and keeps writing
-			_ = cmd.Wait()  // the first error says more
-		}
-		return err
+	err = p.store(e, s, d.at(d.name), b.Reader(refuseOwn(s, "the command's output", out)), wait)
+	if !waited {
+		cancel()
+		_ = out.Close() // ends a command that ignores the signal and keeps writing
+		_ = cmd.Wait()  // the first error says more
 	}
-	return p.name(e, s, d, d.name, published, nil)
+	return err
 }

@@ -89,6 +89,9 @@ func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, 
 
 // summarize is finish without the error for single files that failed.
 func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
+	if isRefusal(err) {
+		return err
+	}
 	if more := t.unlisted(r); more != "" {
 		e.Notice("and %s not listed; --problems 0 lists all", more)
 	}
@@ -96,7 +99,7 @@ func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where strin
 		if failed := e.PrintJSON(newOutcome(r)); failed != nil {
 			return failed
 		}
-	} else if err == nil {
+	} else if err == nil || hasCode(err, stardust.CodeUnfinishedRun) {
 		rare := ""
 		if r.Moved > 0 {
 			rare += fmt.Sprintf("%d moved, ", r.Moved)

@@ -17,6 +17,8 @@ import (
 const (
 	// NameFile is the file system metadata of a file or directory: [File].
 	NameFile = "stardust/file"
+	// NameRoot is NameFile for the root, which has no node. Only imports write it.
+	NameRoot = "stardust/root"
 	// NameHTTP is what clients are told about a file's content: contentType,
 	// contentEncoding, contentLanguage, contentDisposition, cacheControl and
 	// expires, all text.

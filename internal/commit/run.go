@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -40,6 +41,13 @@ func (q *Queue) RunOf(ctx context.Context) *Run {
 		return r
 	}
 	return nil
+}
+
+// Job returns the machine and the series that the run records.
+func (r *Run) Job() (host, series string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mark.Host, r.mark.Series
 }
 
 // Fail counts things that the run could not bring.
@@ -111,7 +119,7 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 	defer r.mu.Unlock()
 	delete(r.planned, w) // it may have been planned before
 	w.finishes = p.finishes || r.mark.Stepwise
-	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isMessage) {
+	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isOfImport) {
 		r.planned[w] = tree.RunCounts{Bytes: bytes} // content that is committed ahead of its names
 		return nil
 	}
@@ -139,7 +147,10 @@ func (r *Run) noteFile(names []string) {
 	}
 }
 
-func isMessage(f catalog.Fact) bool { return f.Attribute == tree.AttributeMessage }
+// isOfImport reports whether a fact is one of the notes that an import writes.
+func isOfImport(f catalog.Fact) bool {
+	return f.Attribute == tree.AttributeMessage || f.Attribute == attributes.NameRoot
+}
 
 // settle is told that a write has ended.
 func (r *Run) settle(w *request) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/importer"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -23,6 +24,7 @@ type ImportTarget struct {
 	into   int64
 	dry    bool // change nothing
 	own    ownFiles
+	top    *commit.Top // nil unless into is to get metadata
 
 	// began is the last revision before the import, and made counts the import's own
 	// revisions since. Only one goroutine commits.
@@ -36,7 +38,7 @@ type ImportTarget struct {
 	failed  int64       // as far as the run was told
 }
 
-var _ transfer.Target = (*ImportTarget)(nil)
+var _ importer.Target = (*ImportTarget)(nil)
 
 // NewImportTarget returns the target of one import into a directory, as part of a run or as
 // its end. Without a run it is a dry one, which changes nothing.
@@ -54,14 +56,38 @@ func (t *ImportTarget) Ending(failed int64) {
 
 // Finish marks the run as finished, if the import ends it.
 func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
-	if t.Ending(failed); !t.endsRun {
-		return nil
+	t.Ending(failed)
+	if err := t.commitTop(ctx); err != nil || !t.endsRun {
+		return err
 	}
 	revision, err := t.run.Finish(ctx)
 	if revision != 0 {
 		t.made++
 	}
 	return err
+}
+
+// DescribeTop notes the metadata of the import's own directory.
+func (t *ImportTarget) DescribeTop(item *importer.Item) {
+	if !t.dry && item.Attributes != nil {
+		t.top = &commit.Top{Entity: t.into, Attributes: item.Attributes, Speaks: item.Speaks &^ attributes.MemberParentMode}
+	}
+}
+
+// commitTop commits that metadata, unless another commit has taken it along.
+func (t *ImportTarget) commitTop(ctx context.Context) error {
+	if t.top == nil {
+		return nil
+	}
+	var value []byte
+	err := t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		_, value, err = t.top.Change(v, false)
+		return err
+	})
+	if err != nil || value == nil {
+		return err
+	}
+	return t.Commit(ctx, nil, nil, nil)
 }
 
 // CheckName refuses a name that the tree cannot hold.
@@ -73,7 +99,7 @@ func (t *ImportTarget) CheckName(name string) error {
 func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.own.has(info) }
 
 // State is first called before the import begins, and so records the starting revision.
-func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
+func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 	err = t.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
 		last, err := v.LastRevision()
 		if err != nil {
@@ -82,7 +108,7 @@ func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
 		if !t.started {
 			t.started, t.began = true, last
 		}
-		s = transfer.State{Identity: t.engine.Identity(), Last: last}
+		s = importer.State{Identity: t.engine.Identity(), Last: last}
 		if revision >= 0 {
 			s.Last = revision
 		}
@@ -110,22 +136,22 @@ func (t *ImportTarget) State(revision int64) (s transfer.State, err error) {
 }
 
 // Children yields the nodes in a directory.
-func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[transfer.Child, error] {
-	return func(yield func(transfer.Child, error) bool) {
+func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[importer.Child, error] {
+	return func(yield func(importer.Child, error) bool) {
 		var at int64
 		err := t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
 			at, err = v.LastRevision()
 			return err
 		})
 		if err != nil {
-			yield(transfer.Child{}, err)
+			yield(importer.Child{}, err)
 			return
 		}
 		defer t.engine.Pin(at)()
 		read := tree.Reader(func(fn func(*catalog.View) error) error { return t.engine.Catalog.Read(ctx, at, fn) })
 		for page, err := range read.Pages(directory, "", nil) {
 			if err != nil {
-				yield(transfer.Child{}, err)
+				yield(importer.Child{}, err)
 				return
 			}
 			for i := range page {
@@ -137,12 +163,12 @@ func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[
 	}
 }
 
-func newChild(n *catalog.Node) transfer.Child {
-	return transfer.Child{Name: n.Name, Entity: n.Entity, Revision: n.Revision, File: n.File, Size: n.Size, Digest: n.Digest}
+func newChild(n *catalog.Node) importer.Child {
+	return importer.Child{Name: n.Name, Entity: n.Entity, Revision: n.Revision, File: n.File, Size: n.Size, Digest: n.Digest}
 }
 
 // Child returns a node of a directory.
-func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) (child transfer.Child, found bool, err error) {
+func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) (child importer.Child, found bool, err error) {
 	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
 		var n catalog.Node
 		if n, found, err = v.Child(directory, name); found {
@@ -163,7 +189,7 @@ func (t *ImportTarget) Attributes(ctx context.Context, entity int64) (value []by
 }
 
 // Store stores a file's content. A dry run only looks at it.
-func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (transfer.Content, error) {
+func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Content, error) {
 	if t.dry {
 		return hashContent(from)
 	}
@@ -190,12 +216,12 @@ func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (transfer.Cont
 }
 
 // Published returns content that is published already.
-func (t *ImportTarget) Published(d digest.Digest, size int64) transfer.Content {
+func (t *ImportTarget) Published(d digest.Digest, size int64) importer.Content {
 	return &dryContent{d, size}
 }
 
 // Commit writes a batch of items.
-func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone func(string) bool, nodes []transfer.Gone) error {
+func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone func(string) bool, nodes []importer.Gone) error {
 	if err := commitSpilled(ctx, items); err != nil {
 		return err
 	}
@@ -236,7 +262,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*transfer.Item, gone 
 }
 
 // commitSpilled readies the items' content for their commit, or abandons all of it.
-func commitSpilled(ctx context.Context, items []*transfer.Item) (err error) {
+func commitSpilled(ctx context.Context, items []*importer.Item) (err error) {
 	var drafts []*storedContent
 	for _, item := range items {
 		if c, ok := item.Content.(*storedContent); ok && !c.settled {
@@ -254,7 +280,7 @@ func commitSpilled(ctx context.Context, items []*transfer.Item) (err error) {
 }
 
 // outcome records the result of an item.
-func (t *ImportTarget) outcome(item *transfer.Item, n *commit.Item, revision int64) {
+func (t *ImportTarget) outcome(item *importer.Item, n *commit.Item, revision int64) {
 	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, outcome(n.Outcome), n.Blocked, n.From
 	item.Entity, item.Revision = n.Entity, n.Revision
 	if n.Outcome != commit.Unchanged {
@@ -267,14 +293,14 @@ func (t *ImportTarget) outcome(item *transfer.Item, n *commit.Item, revision int
 }
 
 // Remove removes nodes.
-func (t *ImportTarget) Remove(ctx context.Context, nodes []transfer.Gone) error {
+func (t *ImportTarget) Remove(ctx context.Context, nodes []importer.Gone) error {
 	removals := newRemovals(nodes)
 	_, err := t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error { return p.RemoveAll(removals) }})
 	setRemoved(nodes, removals)
 	return err
 }
 
-func newRemovals(nodes []transfer.Gone) []commit.Removal {
+func newRemovals(nodes []importer.Gone) []commit.Removal {
 	removals := make([]commit.Removal, len(nodes))
 	for i := range nodes {
 		removals[i] = commit.Removal{Entity: nodes[i].Entity, Parent: nodes[i].Parent, Name: nodes[i].Name}
@@ -283,7 +309,7 @@ func newRemovals(nodes []transfer.Gone) []commit.Removal {
 }
 
 // setRemoved records the result of removing nodes.
-func setRemoved(nodes []transfer.Gone, removals []commit.Removal) {
+func setRemoved(nodes []importer.Gone, removals []commit.Removal) {
 	for i := range nodes {
 		nodes[i].Removed, nodes[i].Err = removals[i].Removed, removals[i].Err
 	}
@@ -309,6 +335,13 @@ func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int6
 	if t.dry {
 		return 0, t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { return t.previews.Run(v, w.Plan) })
 	}
+	plan := w.Plan
+	w.Plan = func(p *commit.Plan) error {
+		if err := plan(p); err != nil {
+			return err
+		}
+		return p.DescribeTop(t.top)
+	}
 	revision, err = t.engine.Queue.Commit(ctx, w)
 	if err == nil && revision != 0 {
 		t.made++
@@ -317,9 +350,9 @@ func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int6
 }
 
 // importNodes are the nodes to plan for items.
-func importNodes(items []*transfer.Item) []commit.Item {
+func importNodes(items []*importer.Item) []commit.Item {
 	nodes := make([]commit.Item, len(items))
-	positions := make(map[*transfer.Directory]int) // one-based
+	positions := make(map[*importer.Directory]int) // one-based
 	for i, item := range items {
 		n := &nodes[i]
 		n.Name, n.Under = item.Name, positions[item.Parent]

@@ -56,6 +56,9 @@ func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error)
 	if strings.Contains(body, `\`) && regexp.MustCompile(`(^|[^\\])(\\\\)*\\[\pL\d]`).MatchString(body) {
 		return []string{line}, fmt.Errorf("pattern %s: its backslash %w", text, &parse.AmbiguousError{One: "a separator (write /)", Other: `itself (write \\)`})
 	}
+	if t.Home == "" && strings.HasPrefix(body, "~/") {
+		return []string{line}, fmt.Errorf("pattern %s: this user has no home, so ~ is taken for a name; write the full path", text)
+	}
 	body, directory := strings.CutSuffix(body, "/")
 	below, err := t.locate(body, typed)
 	patterns = []string{line}
@@ -125,7 +128,7 @@ func (t *Top) locate(pattern string, typed bool) (string, error) {
 		if !written && (certain || meant) {
 			return below, nil
 		}
-	case !inside && (clean == ".." || strings.HasPrefix(clean, "../")):
+	case !inside && (clean == ".." || strings.HasPrefix(clean, "../") || strings.HasPrefix(pattern, "~/") && !t.has(asWritten)):
 		return "", fmt.Errorf("is outside %s, so it %w", t.Dir, ErrOutside)
 	}
 	if clean == pattern || asWritten == "" || asWritten == "." {

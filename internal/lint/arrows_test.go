@@ -35,6 +35,9 @@ var rules = []rule{
 	{"internal/salvage", []string{module + "/internal/payload", module + "/internal/commit", module + "/internal/transfer", "net/http"}, "what is left of a file is read without what keeps a whole one"},
 	{"internal/payload", []string{module + "/internal/dust", "net/http"}, "the payload engine lies between the catalog, the heap and the API"},
 	{"internal/transfer", []string{module + "/internal/catalog", module + "/internal/payload", module + "/internal/heap", module + "/internal/container", module + "/internal/commit", module + "/objectstore", "net/http"}, "transfers know the database by the interfaces that it gives them"},
+	{"internal/transfer/importer", []string{module + "/internal/transfer/exporter"}, "the two directions do not know each other"},
+	{"internal/transfer/exporter", []string{module + "/internal/transfer/importer"}, "the two directions do not know each other"},
+	{"internal/transfer/localfs", []string{module + "/internal/ignore"}, "single local files know no transfer and its rules"},
 	{"internal/replica", []string{module + "/objectstore", "net/http"}, "rows know no store"},
 	{"internal/batch", []string{module + "/objectstore", "net/http"}, "the bucket's bytes know no store"},
 	{"bucketdb", []string{module + "/gateway", module + "/slatedb", "github.com/aws/"}, "the database in a bucket knows stores by their interface"},
@@ -80,6 +83,7 @@ type license struct {
 }
 
 var licenses = []license{
+	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
 	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/s3test", "internal/gcstest"}, "only gateways, clients, drivers and programs speak HTTP"},
 	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/s3test", "internal/azuretest"}, "only drivers know a cloud's SDK"},
 }

@@ -70,6 +70,9 @@ func (d *Draft) Digest() digest.Digest { return d.published.Digest }
 // Size returns the payload's size in bytes.
 func (d *Draft) Size() int64 { return d.published.Size }
 
+// Deduplicated reports whether Publish has found an equal payload.
+func (d *Draft) Deduplicated() bool { return d.published.Deduplicated }
+
 // whole stores a payload that is all in memory.
 func (d *Draft) whole(ctx context.Context, data []byte) error {
 	d.published.Size = int64(len(data))

@@ -109,6 +109,20 @@ func (d *DB) Whereabouts(ctx context.Context, chunks []ChunkRef) (all []Whereabo
 	return all, err
 }
 
+// Locate sets the Places of chunks of a partial file, whose rows the caller has. It is fastest if they ascend.
+func (d *DB) Locate(ctx context.Context, chunks []Whereabouts) error {
+	return d.read(ctx, func(v *catalog.View) (err error) {
+		var known *Places
+		for i := 0; i < len(chunks) && err == nil; i++ {
+			if known == nil || !has(known, chunks[i].Chunk.ID) {
+				known, err = v.PlacesOf(chunks[i].Chunk.ID)
+			}
+			chunks[i].Places = known
+		}
+		return err
+	})
+}
+
 func has(p *Places, chunk int64) bool {
 	_, found := p.Find(chunk)
 	return found

@@ -60,7 +60,13 @@ const (
 	CodeKeyRequired = "key_required"
 	CodeForgotten   = "forgotten"
 	CodeNotLocal    = "not_local"
-	CodeNewerFormat = "newer_format"
+
+	CodeEmptySource     = "empty_source"
+	CodeOtherHost       = "other_host"
+	CodeSharedDirectory = "shared_directory"
+	CodeUnfinishedRun   = "unfinished_run"
+	CodeOwnDirectory    = "own_directory"
+	CodeNewerFormat     = "newer_format"
 )
 
 // Error is a failure with its status.

@@ -1,13 +1,7 @@
-// Package transfer copies files and directories into the tree of a database and
-// out of it.
+// Package transfer has what imports and exports share. The packages beneath it do the work:
+// importer and exporter, on localfs and tarfile.
 //
-//   - An import walks a file system, stores the content of its files in
-//     parallel, and adds them to the tree in batches, each of which is one
-//     commit.
-//   - An export walks the tree and writes its files in parallel into a directory
-//     of the operating system, each under a temporary name first.
-//   - A [Report] says what either did, and a [Problem] what it left out.
-//
-// It accesses the database through a [Target] or a [Source]; it knows neither tables
-// nor chunks.
+//   - A [Report] says what a transfer did, and a [Problem] what it left out.
+//   - [Preserve] selects the metadata that travels.
+//   - [Guards] decide what becomes of a deletion that looks like a mistake.
 package transfer

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // Selection says which files of a file system a transfer has to do with.
@@ -16,9 +17,18 @@ type Selection struct {
 	Owns func(fs.FileInfo) bool
 }
 
-// HasFiles reports whether a file system has a selected file or symbolic link. It stops at
+// Empties reports whether making one file system equal to another removes files and leaves none.
+func (s Selection) Empties(from, to fs.FS, deleteExcluded bool) bool {
+	removed := s
+	if deleteExcluded {
+		removed.Exclude = nil
+	}
+	return !s.hasFiles(from) && removed.hasFiles(to)
+}
+
+// hasFiles reports whether a file system has a selected file or symbolic link. It stops at
 // the first. What cannot be read counts as one.
-func (s Selection) HasFiles(in fs.FS) (found bool) {
+func (s Selection) hasFiles(in fs.FS) (found bool) {
 	var top uint64
 	_ = fs.WalkDir(in, ".", func(path string, entry fs.DirEntry, err error) error { // it returns no error
 		var info fs.FileInfo
@@ -28,11 +38,11 @@ func (s Selection) HasFiles(in fs.FS) (found bool) {
 		switch {
 		case err != nil:
 		case path == ".":
-			top = deviceOf(info)
+			top = localfs.DeviceOf(info)
 			return nil
-		case info.IsDir() && (s.Exclude.Match(path, true) || s.OneDevice && deviceOf(info) != top):
+		case info.IsDir() && (s.Exclude.Match(path, true) || s.OneDevice && localfs.DeviceOf(info) != top):
 			return fs.SkipDir
-		case info.Mode().Type()&^fs.ModeSymlink != 0, s.Exclude.Match(path, false), IsTemporary(info.Name()), s.Owns(info):
+		case info.Mode().Type()&^fs.ModeSymlink != 0, s.Exclude.Match(path, false), localfs.IsTemporary(info.Name()), s.Owns(info):
 			return nil
 		}
 		found = true

@@ -1,10 +1,10 @@
 package transfer
 
 import (
-	"io"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // Describe returns the metadata to keep for an open local file that is stored by
@@ -14,40 +14,29 @@ func Describe(file *os.File, p Preserve) (attributes.File, error) {
 	if err != nil || !info.Mode().IsRegular() {
 		return attributes.File{}, err
 	}
-	s := statOf(info)
-	f := attributes.File{MTime: s.mtime}
-	f.SetMode(s.mode)
-	f.Sparse = s.hasHoles() && hasHole(file, s.size)
-	if p.Owner && s.exact {
-		f.Owner = new(owners).owner(s.uid, s.gid)
+	s := localfs.StatOf(info)
+	f := attributes.File{MTime: s.MTime}
+	f.SetMode(s.Mode)
+	f.Sparse = s.HasHoles() && localfs.HasHole(file, s.Size)
+	if p.Owner && s.Exact {
+		f.Owner = new(localfs.Owners).Owner(s.UID, s.GID)
 	}
-	if p.HardLinks && s.linked() {
-		f.Link = s.inodeText()
+	if p.HardLinks && s.Linked() {
+		f.Link = s.InodeText()
 	}
 	if p.Xattrs {
-		f.Xattrs, err = readXattrs(file, p.wantsXattr)
+		f.Xattrs, err = localfs.ReadXattrs(file, p.WantsXattr)
 	}
-	leaveOutACL(&f, readACL(file))
+	LeaveOutACL(&f, localfs.ReadACL(file))
 	return f, err
 }
 
 // DescribeSymlink is [Describe] for a symbolic link.
 func DescribeSymlink(info os.FileInfo, p Preserve) attributes.File {
-	s := statOf(info)
-	f := attributes.File{Type: attributes.Symlink, MTime: s.mtime}
-	if p.Owner && s.exact {
-		f.Owner = new(owners).owner(s.uid, s.gid)
+	s := localfs.StatOf(info)
+	f := attributes.File{Type: attributes.Symlink, MTime: s.MTime}
+	if p.Owner && s.Exact {
+		f.Owner = new(localfs.Owners).Owner(s.UID, s.GID)
 	}
 	return f
-}
-
-// Reader returns a reader of an open local file that supplies the zeros of its
-// holes without reading them, where they are known.
-func Reader(file *os.File) io.Reader {
-	if info, err := file.Stat(); err == nil {
-		if s := statOf(info); s.hasHoles() {
-			return &holesReader{file: file}
-		}
-	}
-	return file
 }

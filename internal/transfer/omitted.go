@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // Omitted counts the files and directories that were written without metadata that is recorded,
@@ -15,7 +16,7 @@ type Omitted struct {
 	Privileges int64 // with special bits, an access list, or other extended attributes of the system
 }
 
-func (o *Omitted) add(more Omitted) {
+func (o *Omitted) Add(more Omitted) {
 	o.Owners += more.Owners
 	o.Xattrs += more.Xattrs
 	o.HardLinks += more.HardLinks
@@ -24,16 +25,15 @@ func (o *Omitted) add(more Omitted) {
 
 // Omits returns what a single file loses by [Preserve.Filter].
 func (p Preserve) Omits(f *attributes.File) Omitted {
-	return p.omits(&Node{File: true, Attributes: *f}, new(owners))
+	return p.OmitsOf(f, true, new(localfs.Owners))
 }
 
-// omits returns what a node loses by filterNode, apart from its hard links.
-func (p Preserve) omits(node *Node, known *owners) (o Omitted) {
-	all, filtered := &node.Attributes, *node
-	p.filterNode(&filtered)
-	kept := &filtered.Attributes
+// OmitsOf returns what a node loses by FilterNode, apart from its hard links.
+func (p Preserve) OmitsOf(all *attributes.File, isFile bool, known *localfs.Owners) (o Omitted) {
+	kept := *all
+	p.FilterNode(&kept, isFile)
 	if all.Owner != nil && kept.Owner == nil {
-		if uid, gid := known.numbers(all.Owner); uid != os.Geteuid() || gid != os.Getegid() {
+		if uid, gid := known.Numbers(all.Owner); uid != os.Geteuid() || gid != os.Getegid() {
 			o.Owners = 1
 		}
 	}
@@ -51,29 +51,4 @@ func (p Preserve) omits(node *Node, known *owners) (o Omitted) {
 		}
 	}
 	return o
-}
-
-// filter removes the metadata of a node that the export does not restore, and notes what that is.
-func (ex *exporter) filter(node *Node) {
-	if ex.numericOwners && node.Attributes.Owner != nil {
-		node.Attributes.Owner = &attributes.Owner{UID: node.Attributes.Owner.UID, GID: node.Attributes.Owner.GID}
-	}
-	node.omitted = ex.preserve.omits(node, &ex.owners)
-	if link := node.Attributes.Link; link != "" && !ex.preserve.HardLinks {
-		if ex.linksSeen[link] {
-			node.omitted.HardLinks = 1
-		}
-		ex.linksSeen[link] = true
-	}
-	ex.preserve.filterNode(node)
-}
-
-// countOmitted reports what a node lacks, once it is written.
-func (ex *exporter) countOmitted(node *Node) {
-	ex.update(func(r *Report) {
-		r.Omitted.add(node.omitted)
-		if ex.preserve.Owner && node.File && node.Attributes.Owner == nil {
-			r.Ownerless++
-		}
-	})
 }

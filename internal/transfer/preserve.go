@@ -40,8 +40,8 @@ func (p Preserve) String() string {
 	return b.String()
 }
 
-// members are those that an import with the selection is responsible for.
-func (p Preserve) members() attributes.Members {
+// Members are those that an import with the selection is responsible for.
+func (p Preserve) Members() attributes.Members {
 	m := attributes.Basic | attributes.MemberParentMode
 	if p.Owner {
 		m |= attributes.MemberOwner
@@ -69,33 +69,24 @@ func (p Preserve) Filter(f *attributes.File) {
 	}
 	acl := f.Xattrs[attributes.XattrACL]
 	f.Xattrs = p.xattrs(f.Xattrs)
-	leaveOutACL(f, acl)
+	LeaveOutACL(f, acl)
 }
 
-// filterNode is Filter for a file or a directory, whose sticky bit only restricts.
-func (p Preserve) filterNode(node *Node) {
-	sticky := node.Attributes.Mode & attributes.ModeBits(fs.ModeSticky)
-	p.Filter(&node.Attributes)
-	if !node.File {
-		node.Attributes.Mode |= sticky
+// FilterNode is Filter for a file or a directory, whose sticky bit only restricts.
+func (p Preserve) FilterNode(f *attributes.File, isFile bool) {
+	sticky := f.Mode & attributes.ModeBits(fs.ModeSticky)
+	p.Filter(f)
+	if !isFile {
+		f.Mode |= sticky
 	}
 }
 
-// leaveOutACL narrows the mode of a file that has an access list, unless f keeps the list.
-func leaveOutACL(f *attributes.File, acl []byte) {
+// LeaveOutACL narrows the mode of a file that has an access list, unless f keeps the list.
+func LeaveOutACL(f *attributes.File, acl []byte) {
 	if f.Xattrs[attributes.XattrACL] == nil {
 		f.Mode = attributes.ModeWithoutACL(f.Mode, acl)
 	}
 }
-
-// withoutACL returns permissions that are safe while a file lacks its stored access list.
-func withoutACL(mode fs.FileMode, kept *attributes.File) fs.FileMode {
-	return attributes.FileMode(attributes.ModeWithoutACL(attributes.ModeBits(mode), kept.Xattrs[attributes.XattrACL]))
-}
-
-// maxXattrs bounds the extended attributes that are kept of a file, names and
-// values together, in bytes.
-const maxXattrs = 512 << 10
 
 // xattrs returns the selected extended attributes.
 func (p Preserve) xattrs(all map[string][]byte) map[string][]byte {
@@ -110,9 +101,20 @@ func (p Preserve) xattrs(all map[string][]byte) map[string][]byte {
 	return users
 }
 
-// wantsXattr reports whether an extended attribute is kept.
-func (p Preserve) wantsXattr(name string) bool { return p.Privileges || usersXattr(name) }
+// WantsXattr reports whether an extended attribute is kept.
+func (p Preserve) WantsXattr(name string) bool { return p.Privileges || usersXattr(name) }
 
 // usersXattr reports whether an extended attribute is one that users may set
 // freely and that grants nothing.
 func usersXattr(name string) bool { return strings.HasPrefix(name, "user.") }
+
+// openToAll are the permissions with which a directory hides nothing.
+const openToAll = 0o055
+
+// Private returns the permissions of a directory, or zero if it is open to all.
+func Private(mode fs.FileMode) fs.FileMode {
+	if mode&openToAll == openToAll {
+		return 0
+	}
+	return mode.Perm()
+}

@@ -52,6 +52,8 @@ type Options struct {
 	Problem  func(Problem)
 	Change   func(Change) // called for every change; may be nil
 	DryRun   bool         // change nothing, and report what would change
+	// Shown, if not nil, returns a path as problems name it.
+	Shown func(path string) string
 }
 
 // Action is what a transfer did to a file or directory.
@@ -73,10 +75,10 @@ type Change struct {
 	Directory bool
 }
 
-// collector gathers the report of a transfer under way. Its methods may be
+// Collector gathers the report of a transfer under way. Its methods may be
 // called concurrently; the callbacks run one at a time.
-type collector struct {
-	options Options
+type Collector struct {
+	Options Options
 
 	mu      sync.Mutex
 	report  Report
@@ -85,24 +87,31 @@ type collector struct {
 	lost    int64 // bytes transferred for files that ultimately failed
 }
 
-// update changes the report and tells the caller.
-func (c *collector) update(change func(*Report)) {
+// NewCollector returns one for a transfer with these options.
+func NewCollector(options Options) Collector { return Collector{Options: options} }
+
+// Update changes the report and tells the caller.
+func (c *Collector) Update(change func(*Report)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.report.Progress
 	change(&c.report)
-	if c.options.Progress != nil && c.report.Progress != before {
-		c.options.Progress(c.report.Progress)
+	if c.Options.Progress != nil && c.report.Progress != before {
+		c.Options.Progress(c.report.Progress)
 	}
 }
 
-// failed reports something that could not be transferred.
-func (c *collector) failed(path string, err error) { c.problem(Problem{path, err, false}) }
+// Failed reports something that could not be transferred.
+func (c *Collector) Failed(path string, err error) { c.Problem(Problem{path, err, false}) }
 
-// skip reports something of a kind that is never transferred.
-func (c *collector) skip(path string, why error) { c.problem(Problem{path, why, true}) }
+// Skip reports something of a kind that is never transferred.
+func (c *Collector) Skip(path string, why error) { c.Problem(Problem{path, why, true}) }
 
-func (c *collector) problem(p Problem) {
+// Problem reports something that was left out.
+func (c *Collector) Problem(p Problem) {
+	if c.Options.Shown != nil {
+		p.Path = c.Options.Shown(p.Path)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count, list := &c.report.Failed, &c.report.Problems
@@ -113,34 +122,34 @@ func (c *collector) problem(p Problem) {
 	if len(*list) < maxProblems {
 		*list = append(*list, p)
 	}
-	if c.options.Problem != nil {
-		c.options.Problem(p)
+	if c.Options.Problem != nil {
+		c.Options.Problem(p)
 	}
 }
 
-// changed tells the caller of a change.
-func (c *collector) changed(change Change) {
+// Changed tells the caller of a change.
+func (c *Collector) Changed(change Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changes = true
-	if c.options.Change != nil {
-		c.options.Change(change)
+	if c.Options.Change != nil {
+		c.Options.Change(change)
 	}
 }
 
-// changedAnything reports whether changed was called.
-func (c *collector) changedAnything() bool {
+// ChangedAnything reports whether changed was called.
+func (c *Collector) ChangedAnything() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.changes
 }
 
-// exclude counts something that is left out on purpose.
-func (c *collector) exclude() { c.update(func(r *Report) { r.Excluded++ }) }
+// Exclude counts something that is left out on purpose.
+func (c *Collector) Exclude() { c.Update(func(r *Report) { r.Excluded++ }) }
 
-// done adds a file to the report by its outcome.
-func (c *collector) done(o Outcome) {
-	c.update(func(r *Report) {
+// Done adds a file to the report by its outcome.
+func (c *Collector) Done(o Outcome) {
+	c.Update(func(r *Report) {
 		r.Files++
 		switch o {
 		case Created:
@@ -155,24 +164,24 @@ func (c *collector) done(o Outcome) {
 	})
 }
 
-// lose takes back bytes of a file that failed. Progress, which only grows, counts
+// Lose takes back bytes of a file that failed. Progress, which only grows, counts
 // them; the report does not.
-func (c *collector) lose(bytes int64) {
+func (c *Collector) Lose(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lost += bytes
 }
 
-// finish returns the report. No other method may be called after it.
-func (c *collector) finish() *Report {
+// Finish returns the report. No other method may be called after it.
+func (c *Collector) Finish() *Report {
 	c.report.Bytes -= c.lost
 	c.report.Problems = append(c.report.Problems, c.skipped...)
 	return &c.report
 }
 
 // Write counts bytes that pass.
-func (c *collector) Write(p []byte) (int, error) {
-	c.update(func(r *Report) { r.Bytes += int64(len(p)) })
+func (c *Collector) Write(p []byte) (int, error) {
+	c.Update(func(r *Report) { r.Bytes += int64(len(p)) })
 	return len(p), nil
 }
 

@@ -3,7 +3,6 @@ package bucket
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -61,7 +60,7 @@ func (all *Requests) AddBatch(l *batchlog.Batch) {
 
 // RequestsFor returns what reads some chunks, which it sorts, from packs of known sizes.
 func RequestsFor(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
-	slices.SortFunc(chunks, func(a, b batch.Chunk) int { return cmp.Or(a.Pack.Compare(b.Pack), cmp.Compare(a.Offset, b.Offset)) })
+	sortByPlace(chunks)
 	for _, c := range chunks {
 		all.add(c, sizes[c.Pack])
 	}

@@ -18,9 +18,10 @@ const (
 	// Once the packs hold maxWaste percent more than is needed, the thinnest are rewritten until it is
 	// targetWaste. The gap keeps every GC from rewriting one.
 	maxWaste, targetWaste = 15, 5
-	// A pack is tiny at 1/tinyPart of the full size.
-	tinyPart = 8
-	// MaxTiny is how many tiny packs are left as they are. More are merged.
+	// A pack is tiny if it has fewer than tinyChunks, which come to less than 1/tinyPart of the full size.
+	// So those of an import are not, however small its files are and however well they compress.
+	tinyPart, tinyChunks = 8, 256
+	// MaxTiny is how many tiny packs are left as they are. More are merged, once they are two thirds of all packs.
 	MaxTiny = 4
 	// A new pack has at most about packChunks chunks. A batch has about batchPacks new packs, or
 	// batchMoves moves.
@@ -121,15 +122,23 @@ func (c *collection) thinAndTiny(packs []*source, more bool) (chosen []*source) 
 		chosen = append(chosen, packs[0])
 		waste -= packs[0].waste
 	}
-	tiny := slices.DeleteFunc(packs, func(s *source) bool { return s.Size >= c.PackSize/tinyPart })
+	tiny := slices.DeleteFunc(packs, func(s *source) bool { return !c.isTiny(s) })
 	count := len(tiny)
 	if more || len(chosen) > 0 {
 		count++ // what is chosen may become one more
 	}
-	if count > MaxTiny {
+	if count > max(MaxTiny, 2*(len(packs)-len(tiny))) {
 		chosen = append(chosen, tiny...)
 	}
 	return chosen
+}
+
+func (c *collection) isTiny(s *source) bool {
+	var content int64
+	for _, chunk := range c.state.ChunksIn(s.PackUse) {
+		content += chunk.Size
+	}
+	return len(s.Rows) < tinyChunks && max(s.Size, content) < c.PackSize/tinyPart
 }
 
 // errUnreadable says that some sources of a step cannot be read, and stay as they are.

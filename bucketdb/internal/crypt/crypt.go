@@ -23,13 +23,13 @@ func (s *Store) failed(op string, path objectstore.Path, err error) error {
 // An object is encrypted in blocks, so that a range of it can be read. Each block
 // carries the object's salt, so a range read needs no extra request.
 const (
-	blockSize  = 64 << 10 // plaintext bytes; the last block may be shorter
-	sealedSize = blockSize + seal.Overhead
+	BlockSize  = 64 << 10 // plaintext bytes; the last block may be shorter
+	sealedSize = BlockSize + seal.Overhead
 )
 
 // storedSize returns the encrypted size of an object of the given size. An empty one
 // has a block, too.
-func storedSize(size int64) int64 { return size + blocks(size, blockSize)*seal.Overhead }
+func storedSize(size int64) int64 { return size + blocks(size, BlockSize)*seal.Overhead }
 
 // PlainSize returns the size in bytes of what an object of the stored size decrypts to. It
 // is negative for a size that no encrypted object can have.

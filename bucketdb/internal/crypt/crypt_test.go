@@ -51,7 +51,7 @@ func stored(t *testing.T, store objectstore.Store, path objectstore.Path) []byte
 
 // edges returns sizes around block boundaries.
 func edges() []int {
-	return []int{0, 1, blockSize - 1, blockSize, blockSize + 1, 3*blockSize - 1, 3 * blockSize, 3*blockSize + 70}
+	return []int{0, 1, BlockSize - 1, BlockSize, BlockSize + 1, 3*BlockSize - 1, 3 * BlockSize, 3*BlockSize + 70}
 }
 
 // TestEncryptedObjectsAreReadInRanges checks that ranged reads, full reads and listings
@@ -78,7 +78,7 @@ func TestEncryptedObjectsAreReadInRanges(t *testing.T) {
 		}
 		for range 50 {
 			start := random.Int64N(int64(size) + 2)
-			end := start + 1 + random.Int64N(2*blockSize)
+			end := start + 1 + random.Int64N(2*BlockSize)
 			result, err := s.Get(t.Context(), path, &objectstore.GetOptions{Range: objectstore.Bounded(start, end)})
 			if start >= int64(size) {
 				if !errors.Is(err, objectstore.ErrInvalidRange) {
@@ -118,7 +118,7 @@ func TestNoOtherBytesPassForAnObject(t *testing.T) {
 		}
 	}
 	const path = "packs/a"
-	data := noise.Bytes(1, 2*blockSize+100)
+	data := noise.Bytes(1, 2*BlockSize+100)
 	write(s, "packs/b", data)
 	write(s, path, data)
 	one, other := stored(t, store, path), stored(t, store, "packs/b")

@@ -29,7 +29,7 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		if err != nil {
 			return nil, s.failed(objectstore.OpGet, path, err)
 		}
-		o.Range = objectstore.Bounded(start/blockSize*sealedSize, blocks(end, blockSize)*sealedSize)
+		o.Range = objectstore.Bounded(start/BlockSize*sealedSize, blocks(end, BlockSize)*sealedSize)
 	}
 	result, err := s.store.Get(ctx, path, &o)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *obj
 	r.Body = &decrypter{
 		Closer: r.Body, sealed: r.Body, store: s, path: path, tolerant: tolerant,
 		next: uint32(first), last: uint32(blocks(stored, sealedSize) - 1), size: stored,
-		skip: int(start - first*blockSize), left: end - start,
+		skip: int(start - first*BlockSize), left: end - start,
 	}
 	r.Start, r.End = start, end
 	return nil

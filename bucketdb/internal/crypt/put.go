@@ -65,16 +65,16 @@ func (b *encrypter) hold(number int64) error {
 		return nil
 	}
 	if b.plain == nil {
-		size := min(b.size, blockSize)
+		size := min(b.size, BlockSize)
 		b.plain, b.block = make([]byte, size), make([]byte, 0, size+seal.Overhead)
 	}
 	b.number = -1
-	start := number * blockSize
-	plain := b.plain[:min(blockSize, b.size-start)]
+	start := number * BlockSize
+	plain := b.plain[:min(BlockSize, b.size-start)]
 	if n, err := b.body.ReadAt(plain, start); n < len(plain) {
 		return fmt.Errorf("read the data to encrypt: %w", err)
 	}
-	last := number == blocks(b.size, blockSize)-1
+	last := number == blocks(b.size, BlockSize)-1
 	b.block = b.seal.Seal(append(b.block[:0], b.seal.Salt()...), plain, uint32(number), blockContext(b.path, last))
 	b.number = number
 	return nil

@@ -116,12 +116,11 @@ func (f *Fetcher) endAll(flights []*flight, err error) {
 	}
 }
 
-// fetch fetches chunks. A request that breaks off is repeated for those that have not come.
+// fetch fetches the chunks of flights.
 func (f *Fetcher) fetch(all *bucket.Request, flights []*flight) {
-	err := f.try(all, flights)
-	for attempt := 0; attempt < 4 && objectstore.IsTransient(err) && bucket.Again(f.ctx, attempt); attempt++ {
-		err = f.try(all, flights)
-	}
+	err := f.run(f.ctx, all, func(_ *batch.Chunk, _, data []byte) error {
+		return f.deliver(f.ctx, flights[len(flights)-len(all.Chunks)], data)
+	})
 	if err != nil && f.ctx.Err() != nil {
 		err = errClosed
 	}
@@ -130,15 +129,24 @@ func (f *Fetcher) fetch(all *bucket.Request, flights []*flight) {
 	f.endAll(flights, err)
 }
 
+// run makes a request. One that breaks off is repeated for the chunks that have not come.
+func (f *Fetcher) run(ctx context.Context, all *bucket.Request, take bucket.TakeFunc) error {
+	err := f.try(ctx, all, take)
+	for attempt := 0; attempt < 4 && objectstore.IsTransient(err) && bucket.Again(ctx, attempt); attempt++ {
+		err = f.try(ctx, all, take)
+	}
+	return err
+}
+
 // try fetches the chunks that have not arrived yet.
-func (f *Fetcher) try(all *bucket.Request, flights []*flight) error {
+func (f *Fetcher) try(ctx context.Context, all *bucket.Request, take bucket.TakeFunc) error {
 	select {
 	case f.gets <- struct{}{}:
 		defer func() { <-f.gets }()
-	case <-f.ctx.Done():
-		return f.ctx.Err()
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	b, err := f.open(f.ctx)
+	b, err := f.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,14 +154,13 @@ func (f *Fetcher) try(all *bucket.Request, flights []*flight) error {
 	if err != nil {
 		return err
 	}
-	ctx := silence.WithLimit(f.ctx, f.timeout)
-	defer ctx.Stop()
-
-	err = b.Read(ctx, all, compressor, func(_ *batch.Chunk, _, data []byte) error {
-		ctx.Reset()
-		return f.deliver(ctx, flights[len(flights)-len(all.Chunks)], data)
+	limited := silence.WithLimit(ctx, f.timeout)
+	defer limited.Stop()
+	err = b.Read(limited, all, compressor, func(c *batch.Chunk, stored, data []byte) error {
+		limited.Reset()
+		return take(c, stored, data)
 	})
-	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if err != nil && ctx.Err() == nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s sent nothing for %v", b.Store, f.timeout)
 	}
 	return err

@@ -10,7 +10,7 @@
 //
 //   - A chunk that the file lacks has a place in its tables. The place may be out of date.
 //   - A chunk leaves the file only if the bucket has just confirmed its pack.
-//   - One request serves all readers of a chunk.
+//   - One request serves all readers of a chunk, other than those with a plan.
 //
 // # Steps
 //
@@ -20,6 +20,9 @@
 //     chunks near it.
 //  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper.
 //  3. If the pack is gone, it reads the present places from the log, and tries again.
+//
+// A reader of many files plans ahead, and asks for thousands of chunks at once. Those are sorted by
+// pack, and take steps 2 and 3 together.
 //
 // A pull calls [LearnPlaces] for the chunks that the file has pushed, and [Fill] or [Trim] to give
 // the file the content that it should have.

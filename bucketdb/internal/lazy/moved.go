@@ -1,6 +1,7 @@
 package lazy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,14 +66,26 @@ func (f *Fetcher) remember(l *locations) {
 
 // whereabouts returns where chunks are, by the file or by what is known to have moved since.
 func (f *Fetcher) whereabouts(ctx context.Context, chunks []replica.ChunkRef) ([]replica.Whereabouts, error) {
-	l, stored := f.moved.Load(), f.stored.Load()
+	moved := f.unstored()
 	there, err := f.file.Whereabouts(ctx, chunks)
-	for i := 0; l != stored && i < len(there); i++ {
-		if places := l.places(&there[i].Chunk); places != nil {
-			there[i].Places = places
-		}
-	}
+	moved.correct(there)
 	return there, err
+}
+
+// unstored returns the locations that the file does not have yet, or nil.
+func (f *Fetcher) unstored() *locations {
+	l := f.moved.Load()
+	if l == f.stored.Load() {
+		return nil
+	}
+	return l
+}
+
+// correct gives chunks the places that they have moved to. l may be nil.
+func (l *locations) correct(there []replica.Whereabouts) {
+	for i := range there {
+		there[i].Places = cmp.Or(l.places(&there[i].Chunk), there[i].Places)
+	}
 }
 
 // places returns where a chunk is, or nil. l may be nil.

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // subjectError says what an error is about.
@@ -36,6 +38,8 @@ func Explain(err error) string {
 	switch e := err.(type) { //nolint:errorlint // each layer describes what it wraps
 	case *stardust.Error:
 		return explainStatus(e)
+	case *transfer.NoSourceError:
+		return (&transfer.NoSourceError{Count: e.Count, First: errors.New(Explain(e.First))}).Error()
 	case *stoppedError:
 		return Explain(e.err)
 	case *fs.PathError:
@@ -85,6 +89,12 @@ func explainStatus(e *stardust.Error) string {
 // database.
 func hint(e *stardust.Error) string {
 	switch {
+	case e.Code == stardust.CodeEmptySource:
+		return "to remove everything, add --allow-empty"
+	case e.Code == stardust.CodeOtherHost:
+		return "name a PATH of this machine's own, or remove that first with stardust rm -r"
+	case e.Code == stardust.CodeSharedDirectory:
+		return "give each machine a PATH of its own, or the same --host if they are one"
 	case e.Code == stardust.CodeOtherKind:
 		return "import --delete replaces it, stardust rm -r removes it; its history stays either way"
 	case e.Code == stardust.CodeInUse && !container.RefusedAtOnce(e.Err):

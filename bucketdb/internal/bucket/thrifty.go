@@ -1,0 +1,56 @@
+package bucket
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/batch"
+)
+
+// longestRequest is the size in bytes from which a range is divided, so that several connections share it.
+const longestRequest = 8 << 20
+
+// ThriftyRequests is [RequestsFor] for a reader that may need only a little of each pack. It saves
+// requests by reading across the narrowest gaps, until those add up to as much as the chunks.
+func (b *Bucket) ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
+	sortByPlace(chunks)
+	gaps := make([]int64, len(chunks)) // before each chunk
+	var narrow []int
+	var allowance int64
+	for i := range chunks {
+		allowance += chunks[i].Stored
+		if i == 0 || chunks[i].Pack != chunks[i-1].Pack {
+			continue
+		}
+		end := chunks[i-1].Offset + chunks[i-1].Stored
+		gaps[i] = b.between(end, chunks[i].Offset)
+		if end <= chunks[i].Offset && gaps[i] <= Nearby {
+			narrow = append(narrow, i)
+		}
+	}
+	slices.SortStableFunc(narrow, func(i, j int) int { return cmp.Compare(gaps[i], gaps[j]) })
+	joined := make([]bool, len(chunks))
+	for _, i := range narrow {
+		allowance -= gaps[i]
+		joined[i] = allowance >= 0
+	}
+	begin := 0
+	for i := 1; i <= len(chunks); i++ {
+		if i == len(chunks) || !joined[i] || chunks[i].Offset-chunks[begin].Offset >= longestRequest {
+			pack := chunks[begin].Pack
+			all = append(all, Request{Pack: batch.PackRef{Name: pack, Size: sizes[pack]}, Chunks: chunks[begin:i]})
+			begin = i
+		}
+	}
+	return all
+}
+
+// between returns how many more bytes one request reads than two that end and begin at these offsets.
+func (b *Bucket) between(end, begin int64) int64 {
+	block := max(b.BlockSize, 1)
+	return max(0, begin/block-(end+block-1)/block) * block
+}
+
+func sortByPlace(chunks []batch.Chunk) {
+	slices.SortFunc(chunks, func(a, b batch.Chunk) int { return cmp.Or(a.Pack.Compare(b.Pack), cmp.Compare(a.Offset, b.Offset)) })
+}

@@ -1,0 +1,165 @@
+package stardust
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/transfer/exporter"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// exportSource is what an export reads: the tree at one revision.
+type exportSource struct {
+	tree Tree
+	plan *payload.Plan // nil if the file has all content
+}
+
+// newExportSource returns the source of one export. The caller closes its plan.
+func newExportSource(v Tree) exportSource {
+	return exportSource{v, v.db.engine.Payloads.NewPlan(v.context())}
+}
+
+// expect returns the function that adds files to the plan, if there is one.
+func (s exportSource) expect() exporter.ExpectFunc {
+	if s.plan == nil {
+		return nil
+	}
+	return func(files []*exporter.Node) {
+		var reads []*payload.PlannedRead
+		for _, file := range files {
+			only, _ := file.Hint.(*catalog.Chunk)
+			if only == nil || !only.Local() {
+				read := s.plan.NewRead(file.Digest, only)
+				reads, file.Coming = append(reads, read), read
+			}
+		}
+		s.plan.Add(reads)
+	}
+}
+
+// describedAtOnce is how many nodes of an export get their attributes and their chunks from one read
+// transaction, which costs more than its queries.
+const describedAtOnce = 64
+
+func (s exportSource) Walk(entity int64) iter.Seq2[exporter.Node, error] {
+	return func(yield func(exporter.Node, error) bool) {
+		var steps []tree.Step
+		for step, err := range s.tree.walk(entity) {
+			if err != nil || len(steps) == describedAtOnce {
+				if !s.describe(steps, yield) {
+					return
+				}
+				steps = steps[:0]
+			}
+			if err == nil {
+				steps = append(steps, step)
+			} else if !yield(exporter.Node{Path: step.Path}, lostIfDamaged(withOp(opWalk, err))) {
+				return
+			}
+		}
+		s.describe(steps, yield)
+	}
+}
+
+// describe yields nodes with their attributes, and reports whether more are wanted. The hint of a
+// file of one chunk is that chunk's row.
+func (s exportSource) describe(steps []tree.Step, yield func(exporter.Node, error) bool) bool {
+	nodes, payloads := make([]exporter.Node, len(steps)), make([]int64, len(steps))
+	for i, step := range steps {
+		n := step.Node
+		nodes[i] = exporter.Node{
+			Path: step.Path, Entity: n.Entity, Revision: n.Revision, Name: n.Name,
+			File: n.File, Size: n.Size, Digest: n.Digest,
+		}
+		payloads[i] = n.Payload
+	}
+	failed := s.tree.read(func(view *catalog.View) error {
+		chunks, err := view.OnlyChunks(payloads)
+		for i := 0; err == nil && i < len(nodes); i++ {
+			if chunks[i].ID != 0 && chunks[i].Digest == nodes[i].Digest {
+				nodes[i].Hint = &chunks[i]
+			}
+			nodes[i].Attributes, err = keptFile(view, nodes[i].Entity)
+		}
+		return err
+	})
+	for _, node := range nodes {
+		var err error
+		if failed != nil { // it may concern only one
+			node.Attributes, err = s.tree.fileAttributes(node.Entity)
+		}
+		if !yield(node, lostIfDamaged(err)) {
+			return false
+		}
+	}
+	return true
+}
+
+func lostIfDamaged(err error) error {
+	if errors.Is(err, StatusEvaluationFailed) || payload.IsDamage(err) {
+		return &exporter.LostError{Err: err}
+	}
+	return err
+}
+
+// Names yields the names in a directory.
+func (s exportSource) Names(ctx context.Context, directory int64) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for r, err := range s.tree.WithContext(ctx).Children(directory) {
+			if !yield(r.Name, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s exportSource) Committed(n *exporter.Node) (time.Time, error) {
+	at, err := s.tree.db.RevisionTime(n.Revision)
+	if errors.Is(err, StatusNotFound) { // its transaction is forgotten or lost
+		return time.Unix(0, 0), nil
+	}
+	return at, err
+}
+
+// Owns reports whether a file is the database itself.
+func (s exportSource) Owns(info fs.FileInfo) bool { return s.tree.db.Owns(info) }
+
+func (s exportSource) WriteContent(n *exporter.Node, to io.Writer) error {
+	err := s.writeContent(n, to)
+	if errors.Is(err, StatusClosed) {
+		err = &exporter.EndError{Err: err}
+	}
+	return err
+}
+
+func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
+	var done int64 // bytes
+	read, isPlanned := n.Coming.(*payload.PlannedRead)
+	if isPlanned {
+		done, err = read.WriteTo(to)
+		if err != nil || done == n.Size {
+			return err
+		}
+	}
+	if c, ok := n.Hint.(*catalog.Chunk); ok && s.tree.context().Err() == nil {
+		if written, err := s.tree.db.engine.Payloads.WriteSmall(c, to); written {
+			return err
+		}
+	}
+	stream, err := s.tree.Open(n.Digest)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	if _, err := stream.Seek(done, io.SeekStart); err != nil {
+		return err
+	}
+	_, err = stream.WriteTo(to)
+	return err
+}

@@ -1,0 +1,107 @@
+package exporter
+
+import (
+	"context"
+	"iter"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer"
+)
+
+// ExpectFunc tells a source whose content lies far away which files will be read next, in their order.
+// It may set their Coming, and does not wait for content.
+type ExpectFunc func(files []*Node)
+
+// Coming is content on its way. Later content may wait for its room until it is released.
+type Coming interface {
+	// Release says that the content was read, or will not be. It may be called again.
+	Release()
+}
+
+func (n *Node) release() {
+	if n.Coming != nil {
+		n.Coming.Release()
+	}
+}
+
+// expectedAtOnce is how many nodes are announced together. The walk is up to twice as many ahead.
+const expectedAtOnce = 8192
+
+// step is what a walk yields.
+type step struct {
+	node Node
+	err  error
+}
+
+// ahead returns a walk that announces the files whose content is needed before it yields them. The
+// caller releases each node. Without a function, it is the walk itself.
+func (expect ExpectFunc) ahead(walk iter.Seq2[Node, error], needed func(*Node) bool) iter.Seq2[Node, error] {
+	if expect == nil {
+		return walk
+	}
+	return func(yield func(Node, error) bool) {
+		var queue []*step
+		var files []*Node
+		walked := 0
+		for node, err := range walk {
+			next := &step{node, err}
+			queue = append(queue, next)
+			if err == nil && node.File && node.Size > 0 && needed(&next.node) {
+				files = append(files, &next.node)
+			}
+			walked++
+			if walked%expectedAtOnce == 0 {
+				expect(files)
+				files = nil
+			}
+			if len(queue) < 2*expectedAtOnce {
+				continue
+			}
+			if !yield(queue[0].node, queue[0].err) {
+				return
+			}
+			queue[0], queue = nil, queue[1:]
+		}
+		expect(files)
+		for _, next := range queue {
+			if !yield(next.node, next.err) {
+				return
+			}
+		}
+	}
+}
+
+// firstNames returns a function that reports, for the files of a walk, whether each is not a
+// further name of an earlier one.
+func firstNames(preserve transfer.Preserve) func(*Node) bool {
+	seen := make(map[linkGroup]bool)
+	return func(node *Node) bool {
+		group, linked := linkGroupOf(node)
+		if !linked || !preserve.HardLinks {
+			return true
+		}
+		first := !seen[group]
+		seen[group] = true
+		return first
+	}
+}
+
+// needsContent reports whether a file will probably be written, so that a second export downloads
+// only what the first has left out. A wrong guess only costs time. top may be nil.
+func (ex *exporter) needsContent(ctx context.Context, top *openDir, node *Node) bool {
+	switch {
+	case node.Attributes.Type == attributes.Symlink: // its target is always compared
+		return true
+	case ex.Options.DryRun, ex.madeTop:
+		return ex.madeTop
+	}
+	info, err := top.root.Lstat(node.Path)
+	if err != nil {
+		return true
+	}
+	if !ex.replace || info.Size() == node.Size && info.ModTime().Equal(node.Attributes.MTime) {
+		return false
+	}
+	same, _ := sameContent(ctx, top.root, &Node{Name: node.Path, Size: node.Size, Digest: node.Digest}, info)
+	return !same
+}

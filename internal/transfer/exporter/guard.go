@@ -1,0 +1,66 @@
+package exporter
+
+import (
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// Guard looks for signs that an export would remove local files by mistake. Those have no history.
+type Guard struct {
+	transfer.Guards
+	// Database is the path of the database, and Place that of what is exported, from the root.
+	Database, Place string
+	// Stored is the directory that is exported.
+	Stored fs.FS
+	// Unfinished are the places whose last import was cut short.
+	Unfinished []string
+	// OwnDirs are the local directories in which the database lives.
+	OwnDirs []string
+	// Owns reports whether a file is the database itself.
+	Owns func(fs.FileInfo) bool
+}
+
+// check returns the objection that refuses an export into a local directory. g may be nil.
+func (g *Guard) check(to string, o *Options) error {
+	local := localfs.DirOf(to)
+	if g == nil || local == "" {
+		return nil // there is nothing to lose
+	}
+	if slices.Contains(g.OwnDirs, local) {
+		if err := g.Object(status.CodeOwnDirectory, "%s holds the database itself, which deleting would remove", to); err != nil {
+			return err
+		}
+		o.Replace, o.Delete, o.DeleteExcluded = true, false, false
+		return nil
+	}
+	selected := transfer.Selection{Exclude: o.Exclude, OneDevice: true, Owns: g.Owns}
+	if g.AllowEmpty || !selected.Empties(g.Stored, os.DirFS(to), o.DeleteExcluded) {
+		return nil
+	}
+	return g.ObjectToEmpty(g.Database+":"+transfer.StoredForm(g.Place), "a new database")
+}
+
+// checkFinished returns the objection that lets an export write, but not remove: what an unfinished
+// import had not reached may have no other copy than the local one. g may be nil.
+func (g *Guard) checkFinished() error {
+	if g == nil {
+		return nil
+	}
+	outcome := "local files that the backup lacks are removed, although"
+	if g.Refuses(status.CodeUnfinishedRun) {
+		outcome = "nothing was removed, since"
+	}
+	for _, place := range g.Unfinished {
+		_, inside := transfer.Beneath(place, g.Place)
+		_, around := transfer.Beneath(g.Place, place)
+		if inside || around {
+			return g.Object(status.CodeUnfinishedRun, "%s the last run into %s is unfinished", outcome, transfer.StoredForm(place))
+		}
+	}
+	return nil
+}

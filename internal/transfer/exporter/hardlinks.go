@@ -1,0 +1,217 @@
+package exporter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// linkGroup is what the names of one file have in common. A database may claim that any
+// files are linked, and a claim may be out of date, but files with different content or
+// attributes never are.
+type linkGroup struct{ attributes, content digest.Digest }
+
+// linkGroupOf returns the group of a regular file, and whether it claims to have other names.
+func linkGroupOf(node *Node) (linkGroup, bool) {
+	if node.Attributes.Link == "" || node.Attributes.Type == attributes.Symlink {
+		return linkGroup{}, false
+	}
+	own := node.Attributes
+	own.ParentMode = 0
+	text, err := own.Encode()
+	return linkGroup{digest.Of(text), node.Digest}, err == nil
+}
+
+// linkedNames are the names of one file: the first is written like any file, and the
+// others are linked once it exists.
+type linkedNames struct {
+	first   Node
+	outcome transfer.Outcome // of the first; known once the workers are done
+	others  []otherName
+}
+
+// otherName is a name that is kept for later.
+type otherName struct {
+	node     Node
+	siblings *siblings
+	absent   bool // a dry run did not make its directory
+}
+
+// laterLink returns the group of a file with several names, and reports whether
+// this name is kept for later.
+func (ex *exporter) laterLink(node *Node, in *openDir) (group *linkedNames, later bool) {
+	key, linked := linkGroupOf(node)
+	if !linked {
+		return nil, false
+	}
+	group = ex.links[key]
+	if group == nil {
+		group = &linkedNames{first: *node}
+		ex.links[key] = group
+		return group, false
+	}
+	if len(group.others) == 0 {
+		ex.linkOrder = append(ex.linkOrder, group)
+	}
+	group.others = append(group.others, otherName{*node, ex.siblingsOf(node), in == nil})
+	return group, true
+}
+
+// makeLinks makes the names that were kept for later.
+func (ex *exporter) makeLinks(ctx context.Context, to string) error {
+	root, err := os.OpenRoot(to)
+	var path *chain // nil in a dry run that did not make the top
+	switch {
+	case err == nil:
+		path = newChain(newOpenDir(root))
+		defer path.close()
+	case !ex.Options.DryRun || !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	for _, group := range ex.linkOrder {
+		for i := range group.others {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			other := &group.others[i]
+			f := exportFile{node: other.node, group: group}
+			if !other.absent && path != nil {
+				f.dir, err = path.parent(f.node.Path)
+				if err == nil {
+					err = other.siblings.checkRivals(f.dir, f.node.Name) // which were written meanwhile
+				}
+				if err != nil {
+					ex.lost(&f.node, err)
+					continue
+				}
+			}
+			if err := ex.makeOther(ctx, root, &f); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// makeOther makes one more name of a file. If linking is impossible, it writes a
+// separate file.
+func (ex *exporter) makeOther(ctx context.Context, top *os.Root, f *exportFile) error {
+	node, group := &f.node, f.group
+	var refused error
+	if group.outcome != transfer.Failed {
+		outcome, err := ex.linkFile(ctx, top, f)
+		if err == nil {
+			ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+		}
+		if _, blocked := errors.AsType[*blockedError](err); err == nil || blocked {
+			_, err = ex.written(ctx, node, outcome, err)
+			return err
+		}
+		refused = err
+	}
+	outcome, err := ex.writeFile(ctx, f)
+	if end, err := ex.written(ctx, node, outcome, err); end {
+		return err
+	}
+	switch {
+	case outcome == transfer.Failed:
+	case group.outcome == transfer.Failed:
+		group.first, group.outcome = *node, outcome
+	case outcome != transfer.Unchanged:
+		ex.Failed(node.Path, fmt.Errorf("exists as a separate file, not as a link to %s: %w", group.first.Path, refused))
+	}
+	return nil
+}
+
+// blockedError says that what is in the way of a link is in the way of a separate file, too.
+type blockedError struct{ error }
+
+func (e *blockedError) Unwrap() error { return e.error }
+
+// linkFile creates a hard link, unless the name already refers to the file.
+func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (transfer.Outcome, error) {
+	node := &f.node
+	first, perm, err := ex.firstFile(top, f.group)
+	if err != nil {
+		return transfer.Failed, err
+	}
+	info, err := f.dir.there(node.Name)
+	outcome := transfer.Updated
+	switch {
+	case err != nil:
+	case info == nil:
+		outcome = transfer.Created
+	case first != nil && os.SameFile(first, info):
+		return transfer.Unchanged, nil
+	case !info.Mode().IsRegular():
+		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
+			err = &blockedError{err}
+		}
+	case perm&^info.Mode()&^ownerAll != 0 && !ex.replaceMetadata:
+		err = errors.New("that would give more people access to it")
+	default:
+		err = ex.mayReplace(info)
+	}
+	if err != nil {
+		return transfer.Failed, err
+	}
+	if ex.Options.DryRun {
+		return outcome, nil
+	}
+	return outcome, linkAside(top, f.group.first.Path, node.Path, f.dir.root, node.Name)
+}
+
+// firstFile returns the file that the others are linked to, and its permissions. Of one
+// that a dry run did not write there are only the permissions that it would have.
+func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs.FileMode, error) {
+	kept := &group.first.Attributes
+	stored := fs.FileMode(0o644) // under the usual umask
+	if kept.HasMode {
+		stored = kept.FileMode().Perm()
+	}
+	if ex.Options.DryRun && group.outcome == transfer.Created {
+		return nil, stored, nil
+	}
+	info, err := top.Lstat(group.first.Path)
+	if err != nil {
+		return nil, 0, err
+	}
+	perm, regular := info.Mode().Perm(), info.Mode().IsRegular()
+	unwritten := ex.Options.DryRun && group.outcome == transfer.Updated
+	switch {
+	case unwritten && !regular:
+		return nil, stored, nil
+	case unwritten && kept.RunsAsOwner() && kept.Owner != nil:
+		return nil, perm & stored, nil
+	case unwritten:
+		return nil, perm, nil
+	case !regular:
+		return nil, 0, fmt.Errorf("that is a %s", localfs.KindOf(info.Mode()))
+	}
+	return info, perm, nil
+}
+
+// linkAside makes a link under a temporary name and then renames it.
+func linkAside(top *os.Root, first, path string, dir *os.Root, name string) error {
+	parent := transfer.ParentOf(path)
+	for {
+		temporary := localfs.TemporaryName()
+		err := top.Link(first, transfer.Join(parent, temporary))
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
+		if err == nil {
+			if err = dir.Rename(temporary, name); err != nil {
+				err = errors.Join(err, dir.Remove(temporary))
+			}
+		}
+		return err
+	}
+}

@@ -1,0 +1,116 @@
+package exporter
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// otherMode reports whether a local file's permissions are not the stored ones. Special bits
+// that the export does not restore are not compared.
+func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
+	compared := fs.ModePerm
+	if info.IsDir() {
+		compared |= fs.ModeSticky
+	}
+	if ex.preserve.Privileges && kept.Owner != nil {
+		compared |= fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
+	}
+	return kept.HasMode && info.Mode().Type() != fs.ModeSymlink && (info.Mode()^kept.FileMode())&compared != 0
+}
+
+// otherMetadata reports whether a local file's permissions, owner or time are not the stored ones.
+func (ex *exporter) otherMetadata(info fs.FileInfo, kept *attributes.File) bool {
+	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Equal(info.ModTime())
+	return differs && !ex.spared.has(info) && !ex.from.Owns(info)
+}
+
+// keepMetadata counts a file or directory that is left with other metadata.
+func (ex *exporter) keepMetadata() { ex.Update(func(r *transfer.Report) { r.OtherMetadata++ }) }
+
+// existingMetadata gives a file or link that was there before the export its stored permissions
+// and time, if that was asked for, and returns its outcome. Like refresh, it returns
+// errOtherNames instead of changing a file that has several names.
+func (ex *exporter) existingMetadata(root *os.Root, node *Node, outcome transfer.Outcome) (transfer.Outcome, error) {
+	kept := &node.Attributes
+	info, err := root.Lstat(node.Name)
+	if err != nil {
+		return transfer.Failed, err
+	}
+	more := ex.grantsMore(root, node, info)
+	switch {
+	case !more && !ex.otherMetadata(info, kept):
+		return outcome, nil
+	case !ex.replaceMetadata:
+		ex.keepMetadata()
+		return outcome, nil
+	case localfs.HasOtherNames(info):
+		return transfer.Failed, errOtherNames
+	case ex.Options.DryRun:
+		return transfer.Updated, nil
+	case info.Mode().Type() == fs.ModeSymlink:
+		return transfer.Updated, localfs.LostAttributes(localfs.SetLinkTime(root, node.Name, kept.MTime))
+	}
+	file, err := localfs.OpenRegular(root, node.Name, info)
+	if err != nil {
+		return transfer.Failed, err
+	}
+	defer func() { _ = file.Close() }() // nothing was written through it
+	if more || ex.otherMode(info, kept) {
+		err = errors.Join(node.access.revokeOthers(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
+	}
+	return transfer.Updated, localfs.LostAttributes(errors.Join(err, localfs.SetTime(root, node.Name, kept.MTime)))
+}
+
+// hasOwner reports whether a local file may keep its owner.
+func (ex *exporter) hasOwner(info fs.FileInfo, kept *attributes.File) bool {
+	return !ex.refreshes() || kept.Owner == nil || ex.Owns(info, kept.Owner)
+}
+
+// refreshes reports whether what exists gets the owner and the extended attributes that are restored.
+func (ex *exporter) refreshes() bool { return ex.replace || ex.replaceMetadata }
+
+// keepsOtherOwner reports whether a local file is left with another owner than the one to restore.
+func (ex *exporter) keepsOtherOwner(info fs.FileInfo, kept *attributes.File) bool {
+	return !ex.refreshes() && kept.Owner != nil && !ex.Owns(info, kept.Owner)
+}
+
+// refresh gives a file whose content is right the owner and the extended attributes that are
+// kept, if the export refreshes. Its permissions stay. It returns errOtherNames instead of
+// changing a file that has several names: the others may lie outside the export.
+func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (transfer.Outcome, error) {
+	owned := ex.hasOwner(info, kept)
+	if owned && (!ex.refreshes() || kept.Xattrs == nil) {
+		return transfer.Unchanged, nil
+	}
+	file, err := localfs.OpenRegular(root, name, info)
+	if err != nil {
+		return transfer.Failed, err
+	}
+	defer func() { _ = file.Close() }() // nothing was written through it
+	has, _ := localfs.ReadXattrs(file, func(name string) bool {
+		_, stored := kept.Xattrs[localname.Escape(name)]
+		return stored
+	})
+	switch {
+	case owned && maps.EqualFunc(has, kept.Xattrs, bytes.Equal):
+		return transfer.Unchanged, nil
+	case localfs.HasOtherNames(info):
+		return transfer.Failed, errOtherNames
+	case ex.Options.DryRun:
+		return transfer.Updated, nil
+	case owned:
+		return transfer.Updated, localfs.LostAttributes(localfs.SetXattrs(file, kept.Xattrs))
+	}
+	// A change of owner clears the setuid and setgid bits.
+	return transfer.Updated, localfs.LostAttributes(ex.Restore(file, kept.RunsAsOwner(), info.Mode().Perm(), kept))
+}
+
+var errOtherNames = errors.New("has other names")

@@ -1,0 +1,320 @@
+package exporter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// prune removes the entries of the export's directories that are not in the tree.
+func (ex *exporter) prune(ctx context.Context, to string) error {
+	if ex.incomplete.Load() {
+		ex.Skip(".", errors.New("files that are not in the database were kept: one may be the last copy of what failed"))
+		return nil
+	}
+	root, err := os.OpenRoot(to)
+	if ex.Options.DryRun && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	p := pruner{exporter: ex, chain: newChain(newOpenDir(root)), base: "."}
+	defer p.chain.close()
+	for i := range ex.directories {
+		if err := p.one(ctx, &ex.directories[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pruner removes local files, without following links, and without recursion.
+type pruner struct {
+	*exporter
+	chain *chain
+	// base is the path of the chain's top relative to the export's top; "." if they are
+	// the same.
+	base string
+}
+
+// one removes the entries of one directory that are not in the tree.
+func (p *pruner) one(ctx context.Context, node *Node) error {
+	known := make(map[string]bool)
+	for name, err := range p.from.Names(ctx, node.Entity) {
+		if err != nil {
+			return err
+		}
+		known[name] = true
+	}
+	names, err := p.names(node.Path)
+	if errors.Is(err, errOtherFileSystem) {
+		if slices.ContainsFunc(names, func(name string) bool { return !known[name] }) {
+			p.Skip(node.Path, err)
+		}
+		return nil
+	}
+	if err != nil {
+		p.Failed(node.Path, err)
+		return nil
+	}
+	in, err := p.chain.parent(joinBelow(node.Path, ""))
+	if err != nil {
+		p.Failed(node.Path, err)
+		return nil
+	}
+	in.retain() // the chain moves on
+	defer in.release()
+	spellings, err := otherSpellings(in, names, known)
+	if err != nil {
+		p.Skip(node.Path, err)
+		return nil
+	}
+	for _, name := range names {
+		if stored, found := spellings[name]; found {
+			p.respell(in, node.Path, name, stored)
+			name = stored
+		}
+		path := joinBelow(node.Path, name)
+		if known[name] && !p.deleteExcluded || localfs.IsTemporary(name) {
+			continue
+		}
+		if _, swapped := p.swapped.Load(path); swapped {
+			continue
+		}
+		if known[name] { // but it may be excluded
+			info, err := in.root.Lstat(name)
+			if err != nil || !p.rules.Match(path, info.IsDir()) {
+				continue
+			}
+		}
+		if _, err := p.clear(ctx, path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// joinBelow returns the path of a name in a directory of the export; empty is its top.
+func joinBelow(directory, name string) string {
+	if directory == "" {
+		return name
+	}
+	return directory + "/" + name
+}
+
+// names returns the names in a directory; empty is the chain's top. With the names of one
+// that must not be pruned it returns errOtherFileSystem.
+func (p *pruner) names(path string) ([]string, error) {
+	dir, err := p.chain.parent(joinBelow(path, ""))
+	if err != nil {
+		return nil, err
+	}
+	f, err := dir.root.Open(".")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // only read from
+	names, err := f.Readdirnames(-1)
+	if err != nil {
+		return nil, err
+	}
+	on, err := fileSystemOf(f)
+	if err == nil && on != p.fileSystem {
+		err = errOtherFileSystem
+	}
+	return names, err
+}
+
+// pruneStep is a local file or directory to be removed.
+type pruneStep struct {
+	path      string
+	directory bool
+	entered   bool
+	stays     bool // something in it stays
+	parent    int  // on the stack, or -1
+	// locked are the permissions of a read-only directory that was opened up, or zero.
+	locked fs.FileMode
+}
+
+// clear removes a file, or a directory with everything in it, and reports whether all
+// of it is gone. Anything left is reported, unless the rules exclude it, and its parent
+// directories are kept. The error ends the export.
+func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) {
+	stack := []pruneStep{{path: path, parent: -1}}
+	for len(stack) > 0 {
+		if err := ctx.Err(); err != nil {
+			return false, err
+		}
+		at := len(stack) - 1
+		if s := &stack[at]; !s.entered {
+			s.entered = true
+			names, err := p.enter(s)
+			if err != nil {
+				p.Problem(transfer.Problem{Path: transfer.Join(p.base, s.path), Err: err, Skipped: errors.Is(err, errOtherFileSystem)})
+				s.stays = true
+				continue
+			}
+			prefix := s.path + "/"
+			for _, name := range names {
+				stack = append(stack, pruneStep{path: prefix + name, parent: at})
+			}
+			continue
+		}
+		s := stack[at]
+		stack = stack[:at]
+		if !s.stays {
+			if err := p.remove(&s); err != nil {
+				p.Failed(transfer.Join(p.base, s.path), err)
+				s.stays = true
+			}
+		}
+		if s.stays && s.locked != 0 {
+			p.lockAgain(&s)
+		}
+		if s.stays && s.parent >= 0 {
+			stack[s.parent].stays = true
+		}
+		gone = !s.stays
+	}
+	return gone, nil
+}
+
+// enter examines an entry to be removed, and returns the names in it.
+func (p *pruner) enter(s *pruneStep) ([]string, error) {
+	in, err := p.chain.parent(s.path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := in.root.Lstat(transfer.BaseOf(s.path))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.from.Owns(info) { // never remove the database itself; this is not a failure
+		s.stays = true
+		p.Skip(transfer.Join(p.base, s.path), errors.New("is the database being exported; not removed"))
+		return nil, nil
+	}
+	if p.besideDatabase(in, transfer.BaseOf(s.path)) {
+		s.stays = true
+		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to the database being exported; not removed"))
+		return nil, nil
+	}
+	if p.spared.has(info) {
+		why := errSpared
+		if info.IsDir() {
+			why = errSparedDirectory
+		}
+		s.stays = true
+		p.Skip(transfer.Join(p.base, s.path), why)
+		return nil, nil
+	}
+	s.directory = info.IsDir()
+	if !p.deleteExcluded && p.rules.Match(transfer.Join(p.base, s.path), s.directory) {
+		s.stays = true
+		return nil, nil
+	}
+	if !s.directory {
+		return nil, nil
+	}
+	if info.Mode()&ownerAll != ownerAll && !p.Options.DryRun && in.root.Chmod(transfer.BaseOf(s.path), info.Mode()|ownerAll) == nil {
+		s.locked = info.Mode()
+	}
+	return p.names(s.path)
+}
+
+// lockAgain gives a directory that could not be emptied the permissions that it had.
+func (p *pruner) lockAgain(s *pruneStep) {
+	in, err := p.chain.parent(s.path)
+	if err == nil {
+		err = in.root.Chmod(transfer.BaseOf(s.path), s.locked)
+	}
+	if err != nil {
+		p.Failed(transfer.Join(p.base, s.path), err)
+	}
+}
+
+// besideDatabase reports whether a name is that of one of the database's side files.
+func (p *pruner) besideDatabase(in *openDir, name string) bool {
+	for i, c := range name {
+		if i > 0 && (c == '.' || c == '-') && isSideSuffix(name[i:]) {
+			if info, err := in.root.Lstat(name[:i]); err == nil && p.from.Owns(info) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isSideSuffix reports whether Stardust appends suffix to a database's name: for a server's
+// uploads and locks, the files of a repair, and logs, including those that were set aside.
+func isSideSuffix(suffix string) bool {
+	if slices.Contains([]string{".uploads", ".locks", ".locks.new"}, suffix) {
+		return true
+	}
+	for _, repair := range []string{".damaged", ".repaired.partial", ".repaired"} {
+		if suffix = strings.TrimPrefix(suffix, repair); suffix == "" {
+			return true
+		}
+	}
+	suffix = strings.TrimPrefix(suffix, "-stardust")
+	return suffix == "-wal" || suffix == "-shm" ||
+		strings.HasPrefix(suffix, "-wal.foreign-") || strings.HasPrefix(suffix, "-wal.damaged-")
+}
+
+// remove removes one name, and reports it.
+func (p *pruner) remove(s *pruneStep) error {
+	in, err := p.chain.parent(s.path)
+	if err != nil {
+		return err
+	}
+	if !p.Options.DryRun {
+		if err := in.root.Remove(transfer.BaseOf(s.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	p.Update(func(r *transfer.Report) { r.Removed++ })
+	p.Changed(transfer.Change{Action: transfer.ActionRemoved, Path: transfer.Join(p.base, s.path), Directory: s.directory})
+	return nil
+}
+
+// makeWay removes an entry of another kind that is in the way of a file or directory,
+// if the export is allowed to.
+func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
+	if !ex.delete && info.Mode().Type() == fs.ModeSymlink && node.Attributes.Type != attributes.Symlink && ex.leadsOutToDirectory(node.Path) {
+		return errLinkToDirectory
+	}
+	if !ex.delete || !info.IsDir() {
+		return ex.mayReplace(info)
+	}
+	if ex.Options.DryRun {
+		ex.swapped.Store(node.Path, true)
+	} else if err := ex.from.WriteContent(node, io.Discard); err != nil {
+		return err // the directory may have the last copy of damaged content
+	}
+	gone, err := ex.clearPlace(ctx, in, node)
+	if err == nil && !gone {
+		err = fmt.Errorf("a %s of that name is in the way and could not be emptied", localfs.KindOf(info.Mode()))
+	}
+	return err
+}
+
+// clearPlace removes the local entry that has a node's name in its directory.
+func (ex *exporter) clearPlace(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
+	in.retain()
+	p := pruner{exporter: ex, chain: newChain(in), base: transfer.ParentOf(node.Path)}
+	defer p.chain.close()
+	return p.clear(ctx, node.Name)
+}

@@ -1,0 +1,147 @@
+package exporter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/stardustdb/stardust/internal/transfer"
+)
+
+// A disk may take several spellings for one name: FAT, and by default macOS and Windows, ignore
+// case. So two names of the tree may be one file there, and a file may be listed under another
+// spelling than the tree's.
+//
+// Inode numbers do not tell, since FUSE gives each spelling its own. What holds everywhere is
+// that such a disk finds a name that it does not list. fold only says which names are worth asking about.
+
+// fold returns the same text for names that some disk takes for one.
+func fold(name string) string {
+	name = strings.TrimRight(name, ". ")
+	if strings.IndexFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
+		return strings.ToLower(name)
+	}
+	return norm.NFD.String(cases.Fold().String(strings.ToUpper(name)))
+}
+
+// siblings are the names that an export has accepted in one directory.
+type siblings struct {
+	path   string
+	byFold map[string][]string
+	listed map[string]bool // what the disk had when it was last asked
+}
+
+// maxRivals bounds the spellings that a name is compared with. A disk that has accepted so many
+// tells them all apart.
+const maxRivals = 16
+
+// allWrites is the weight of the semaphore that each file on its way to the disk takes 1 of.
+const allWrites = math.MaxInt32
+
+// siblingsOf returns the names beside the one that the walk is at.
+func (ex *exporter) siblingsOf(node *Node) *siblings {
+	path := above(node.Path)
+	for len(ex.siblings) > 0 {
+		last := ex.siblings[len(ex.siblings)-1]
+		if last.path == path {
+			return last
+		}
+		if _, inside := within(path, last.path); inside {
+			break
+		}
+		ex.siblings = ex.siblings[:len(ex.siblings)-1]
+	}
+	s := &siblings{path: path, byFold: make(map[string][]string)}
+	ex.siblings = append(ex.siblings, s)
+	return s
+}
+
+// claim accepts a node's name in its directory, unless the disk takes it for one that came before.
+func (ex *exporter) claim(ctx context.Context, in *openDir, node *Node) error {
+	s, key := ex.siblingsOf(node), fold(node.Name)
+	if len(s.byFold[key]) > 0 {
+		if err := ex.writing.Acquire(ctx, allWrites); err != nil { // until the others are on the disk
+			return err
+		}
+		ex.writing.Release(allWrites)
+		if err := s.checkRivals(in, node.Name); err != nil {
+			return err
+		}
+	}
+	if len(s.byFold[key]) < maxRivals {
+		s.byFold[key] = append(s.byFold[key], node.Name)
+	}
+	return nil
+}
+
+// checkRivals returns an error if the disk has one file for a name and for another that was accepted.
+func (s *siblings) checkRivals(in *openDir, name string) error {
+	for _, rival := range s.byFold[fold(name)] {
+		if rival == name || !in.has(name) || !in.has(rival) || s.listed[name] && s.listed[rival] {
+			continue
+		}
+		names, err := in.names()
+		if err != nil {
+			return err
+		}
+		s.listed = setOf(names)
+		if !s.listed[name] || !s.listed[rival] {
+			return fmt.Errorf("this disk takes its name for %q, which is exported instead; export it to another place", rival)
+		}
+	}
+	return nil
+}
+
+func setOf(names []string) map[string]bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}
+
+var errUnknownSpelling = errors.New("the disk lists one of its files under another name; nothing in it is removed")
+
+// otherSpellings returns the tree's names for those that a directory lists in another spelling.
+func otherSpellings(in *openDir, listed []string, known map[string]bool) (map[string]string, error) {
+	isListed := setOf(listed)
+	hidden := make(map[string]string) // by fold
+	for name := range known {
+		if !isListed[name] && in.has(name) {
+			hidden[fold(name)] = name
+		}
+	}
+	if len(hidden) == 0 {
+		return nil, nil
+	}
+	spellings := make(map[string]string)
+	explained := make(map[string]bool)
+	for _, name := range listed {
+		stored, found := hidden[fold(name)]
+		if found {
+			explained[stored] = true
+		}
+		if found && !known[name] {
+			spellings[name] = stored
+		}
+	}
+	if len(explained) < len(hidden) {
+		return nil, errUnknownSpelling
+	}
+	return spellings, nil
+}
+
+// respell gives a local file the spelling that the tree has. If the disk refuses, the file is
+// there all the same.
+func (p *pruner) respell(in *openDir, directory, listed, stored string) {
+	if !p.Options.DryRun && in.root.Rename(listed, stored) != nil {
+		return
+	}
+	p.Changed(transfer.Change{Action: transfer.ActionMoved, From: joinBelow(directory, listed), Path: joinBelow(directory, stored)})
+}

@@ -1,0 +1,139 @@
+package exporter
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+	"github.com/stardustdb/stardust/internal/transfer/tarfile"
+)
+
+// WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
+// An error ends it: an archive cannot record omissions. expect may be nil.
+func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve transfer.Preserve, expect ExpectFunc) error {
+	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modeless)}
+	for node, err := range expect.ahead(walkFrom(localSource{from}, entity), firstNames(preserve)) {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+
+		preserve.FilterNode(&node.Attributes, node.File)
+		if err := w.node(&node); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+// tarWriter is an archive that is written.
+type tarWriter struct {
+	*tar.Writer
+	from  Source
+	links map[linkGroup]string // the first names of files that have several
+
+	modeless modeless
+}
+
+func (w *tarWriter) node(node *Node) error {
+	defer node.release()
+	if mode, narrowed := w.modeless.narrow(node); narrowed {
+		if err := w.permissions(above(node.Path), mode, node); err != nil {
+			return err
+		}
+	}
+	kept := &node.Attributes
+	if !node.File {
+		w.modeless.add(node, 0o755)
+	}
+	// The top is left out unless it is private: unpacking would change a directory that exists.
+	if node.Path == "" && transfer.Private(localfs.WithoutACL(kept.FileMode(), kept)) == 0 {
+		return nil
+	}
+	header, err := w.header(node)
+	if err == nil {
+		err = w.WriteHeader(header)
+	}
+	if err != nil || header.Typeflag != tar.TypeReg {
+		return err
+	}
+	return w.from.WriteContent(node, w)
+}
+
+// permissions writes an entry that only gives a directory its mode, with the time of a node's commit.
+func (w *tarWriter) permissions(path string, mode fs.FileMode, at *Node) error {
+	committed, err := w.from.Committed(at)
+	if err != nil {
+		return err
+	}
+	return w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: cmp.Or(path, ".") + "/", Mode: int64(mode), ModTime: committed, Format: tar.FormatPAX})
+}
+
+// header describes a node as tar does. Unknown permissions become those that a
+// umask of 022 gives, and an unknown time that of the commit.
+func (w *tarWriter) header(node *Node) (*tar.Header, error) {
+	kept := &node.Attributes
+	h := &tar.Header{Name: cmp.Or(node.Path, "."), ModTime: kept.MTime, Format: tar.FormatPAX}
+	if h.ModTime.IsZero() {
+		committed, err := w.from.Committed(node)
+		if err != nil {
+			return nil, err
+		}
+		h.ModTime = committed
+	}
+	switch {
+	case !node.File:
+		h.Typeflag, h.Mode, h.Name = tar.TypeDir, 0o755, h.Name+"/"
+	case kept.Type == attributes.Symlink:
+		var target localfs.TargetBuffer
+		if err := w.from.WriteContent(node, &target); err != nil {
+			return nil, err
+		}
+		h.Typeflag, h.Mode, h.Linkname = tar.TypeSymlink, 0o777, string(target.Text)
+	default:
+		h.Typeflag, h.Mode, h.Size = tar.TypeReg, 0o644, node.Size
+	}
+	tarDescribe(h, kept)
+	if group, linked := linkGroupOf(node); linked && node.File {
+		if first, there := w.links[group]; there {
+			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+		} else {
+			w.links[group] = node.Path
+		}
+	}
+	return h, nil
+}
+
+// tarDescribe fills a header with a node's stored metadata. It leaves out what a header
+// cannot hold: a database from elsewhere may contain anything.
+func tarDescribe(h *tar.Header, kept *attributes.File) {
+	if kept.HasMode {
+		h.Mode = int64(kept.Mode)
+	}
+	if kept.Owner == nil { // the header then names root
+		h.Mode &^= int64(attributes.ModeBits(fs.ModeSetuid | fs.ModeSetgid))
+	}
+	if o := kept.Owner; o != nil {
+		h.Uid, h.Gid, h.Uname, h.Gname = int(o.UID), int(o.GID), localfs.OwnersName(o.User), localfs.OwnersName(o.Group)
+	}
+	size := 0
+	for name, value := range kept.Xattrs {
+		size += len(name) + len(value)
+		if name == "" || strings.Contains(name, "\x00") || size > localfs.MaxXattrs {
+			continue
+		}
+		if h.PAXRecords == nil {
+			h.PAXRecords = make(map[string]string)
+		}
+		h.PAXRecords[tarfile.XattrPrefix+tarfile.EscapeXattr(localname.Unescape(name))] = string(value)
+	}
+}

@@ -1,0 +1,154 @@
+package exporter
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// writeFile puts a file of the tree in its place, unless it is there already. The
+// outcome is Failed whenever its content is not there afterward: other names are linked to it.
+func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outcome, error) {
+	node := &f.node
+	outcome := transfer.Created
+	info, err := f.dir.there(node.Name)
+	if err != nil {
+		return transfer.Failed, err
+	}
+	if node.Attributes.Type == attributes.Symlink {
+		return ex.writeLink(ctx, f, info)
+	}
+	if f.dir == nil {
+		ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+		return transfer.Created, nil
+	}
+	root := f.dir.root
+	if info != nil {
+		same, err := sameContent(ctx, root, node, info)
+		if err != nil {
+			return transfer.Failed, err
+		}
+		if same {
+			outcome, err = ex.refresh(root, node.Name, info, &node.Attributes)
+			if err == nil {
+				outcome, err = ex.existingMetadata(root, node, outcome)
+			}
+			if !errors.Is(err, errOtherNames) {
+				ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+				return outcome, err
+			}
+		}
+		if !same || ex.replace { // otherwise it is written again only for its metadata
+			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+				return transfer.Failed, err
+			}
+		}
+		if outcome = transfer.Updated; !ex.replaceMetadata && info.Mode().IsRegular() && ex.otherMode(info, &node.Attributes) {
+			ex.keepMetadata()
+		}
+	}
+	if ex.Options.DryRun {
+		ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+		return outcome, nil
+	}
+	if info == nil {
+		switch err := ex.saveSmall(f); {
+		case err == nil:
+			return transfer.Created, nil
+		case full(err):
+			return transfer.Failed, err
+		}
+	}
+	if info != nil && !info.Mode().IsRegular() {
+		info = nil // a link has no permissions to take over
+	}
+	var written int64
+	err = ex.Save(root, node.Name, info, &node.Attributes, ex.sparse, func(w io.Writer) error {
+		return ex.from.WriteContent(node, io.MultiWriter(w, &ex.Collector, counter{&written}))
+	})
+	if _, there := errors.AsType[*localfs.LostAttributesError](err); err != nil && !there {
+		ex.Lose(written)
+		return transfer.Failed, err
+	}
+	if err == nil && ex.replaceMetadata {
+		_, err = ex.existingMetadata(root, node, outcome)
+	}
+	return outcome, err
+}
+
+// smallFile is the size up to which the system calls around a file cost more than its bytes.
+const smallFile = 64 << 10
+
+// saveSmall writes a new small file without a name, and then links it into its directory. That takes
+// half of save's system calls. After an error nothing is left of it: save then tries, and knows how
+// to tell what is wrong.
+func (ex *exporter) saveSmall(f *exportFile) error {
+	node, kept := &f.node, &f.node.Attributes
+	if node.Size > smallFile || ex.sparse || kept.Sparse || f.dir.refusesUnnamed.Load() {
+		return errors.ErrUnsupported
+	}
+	if err := ex.saveUnnamed(f.dir, node); err != nil {
+		f.dir.refusesUnnamed.Store(true) // the next file would probably fare no better
+		return err
+	}
+	ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+	return nil
+}
+
+func (ex *exporter) saveUnnamed(in *openDir, node *Node) error {
+	dir, err := in.asFile()
+	if err != nil {
+		return err
+	}
+	kept := &node.Attributes
+	mode := localfs.NewMode(kept)
+	file, err := localfs.CreateUnnamed(dir, localfs.WithoutACL(mode, kept)|0o200)
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(ex.from.WriteContent(node, file), node.access.revokeOthers(file)) // such as an inherited access list
+	if err == nil {
+		err = ex.Restore(file, kept.HasMode, mode, kept)
+	}
+	if err == nil {
+		err = localfs.NameUnnamed(file, dir, node.Name, kept.MTime)
+	}
+	closed := file.Close()
+	if err == nil && closed != nil {
+		return errors.Join(closed, in.root.Remove(node.Name))
+	}
+	return err
+}
+
+// sameContent reports whether a file has the node's content already.
+func sameContent(ctx context.Context, root *os.Root, n *Node, info fs.FileInfo) (bool, error) {
+	if !info.Mode().IsRegular() || info.Size() != n.Size {
+		return false, nil
+	}
+	file, err := localfs.OpenRegular(root, n.Name, info)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = file.Close() }() // only read from
+	h := sha256.New()
+	if _, err := io.Copy(h, localfs.Interruptible(ctx, file)); err != nil {
+		return false, err
+	}
+	return digest.Digest(h.Sum(nil)) == n.Digest, nil
+}
+
+type counter struct{ n *int64 }
+
+func (c counter) Write(p []byte) (int, error) {
+	*c.n += int64(len(p))
+	return len(p), nil
+}

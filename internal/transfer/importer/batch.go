@@ -1,0 +1,180 @@
+package importer
+
+import (
+	"context"
+
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/fileindex"
+)
+
+// Limits on one commit of an import.
+//
+// Each new file changes a random page of the index of digests, and a commit writes every changed page.
+// So that the writes for each file stay the same, a commit's items grow with the database: from
+// batchItems, by one for every batchPart entities, up to what memory allows.
+const (
+	batchItems     = 1024
+	batchPart      = 12
+	mostBatchItems = 16 * batchItems
+	// storedAhead is how many items wait while a commit is written, so that the workers go on meanwhile.
+	storedAhead = mostBatchItems / 8
+	// batchBytes bounds the content that becomes durable with a commit.
+	batchBytes = 256 << 20
+	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.
+	batchMetadata = 4 << 20
+)
+
+// nextCommit has the items that wait for one.
+type nextCommit struct {
+	items             []*Item
+	content, metadata int64 // in bytes
+}
+
+func (p *nextCommit) add(item *Item) {
+	p.items = append(p.items, item)
+	p.metadata += int64(len(item.Name) + len(item.Attributes))
+	if item.Content != nil {
+		p.content += item.Content.Size()
+	}
+}
+
+// isFull reports whether items should be committed without waiting for more.
+func (im *importer) isFull(p *nextCommit) bool {
+	switch {
+	case p.content >= batchBytes:
+		return true
+	case len(p.items) < batchItems:
+		return false
+	}
+	return p.metadata >= batchMetadata || int64(len(p.items)) >= min(im.lastEntity/batchPart, mostBatchItems)
+}
+
+// batch commits the items from the walk and the workers, many at a time. When the
+// caller cancels, items already received are still committed, so that the next import
+// has less to do.
+func (im *importer) batch(ctx, caller context.Context) error {
+	var next nextCommit
+	for {
+		item, ok := <-im.stored
+		if ok {
+			next.add(item)
+		}
+		if !ok && caller.Err() != nil {
+			ctx = context.WithoutCancel(caller)
+		}
+		if !ok || item.endsBatch || im.isFull(&next) {
+			if err := im.commitLast(ctx, next.items, !ok && caller.Err() == nil); err != nil {
+				return err
+			}
+			next = nextCommit{}
+		}
+		if !ok {
+			return caller.Err()
+		}
+	}
+}
+
+// commitLast commits a batch. If it is the last one and the import has few removals,
+// they join the same commit.
+func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
+	// Saying that the import has finished costs no commit of its own if nothing else follows.
+	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 && im.o.Message == ""
+	if ends && !im.o.Delete {
+		im.to.Ending(im.failures())
+	}
+	if !last || !im.o.Delete || len(im.late) > 0 || len(im.gone) > batchItems {
+		return im.commit(ctx, items, nil)
+	}
+	r := remover{importer: im, limit: batchItems}
+	if err := r.trees(ctx); err != nil {
+		return err
+	}
+	if len(r.batch) > batchItems {
+		return im.commit(ctx, items, nil)
+	}
+	if im.gone = nil; ends {
+		im.to.Ending(im.failures())
+	}
+	return im.commit(ctx, items, &r)
+}
+
+// failures returns how many things have failed so far.
+func (im *importer) failures() (n int64) {
+	im.Update(func(r *transfer.Report) { n = r.Failed })
+	return n
+}
+
+// commit writes a batch and reports the outcome. With a remover it also applies the
+// pending removals.
+func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error {
+	var nodes []Gone
+	if r != nil {
+		nodes = r.nodes()
+	}
+	if len(items)+len(nodes) == 0 {
+		return nil
+	}
+	var gone func(string) bool
+	if im.o.Delete {
+		gone = im.isGone
+	}
+	if err := im.to.Commit(ctx, items, gone, nodes); err != nil {
+		return err
+	}
+	entries := make(map[string][]fileindex.Entry)
+	for _, item := range items {
+		im.lastEntity = max(im.lastEntity, item.Revision)
+		if item.inTheWay = item.Blocked; item.Blocked != 0 && !item.again {
+			item.again = true
+			im.blocked = append(im.blocked, item)
+			continue
+		}
+		im.committed(item)
+		if item.Err == nil {
+			im.record(entries, item)
+			im.remember(item)
+		}
+	}
+	if r != nil {
+		r.report(nodes)
+	}
+	for path, of := range entries { // none without a writer
+		im.index.writer.Add(path, of)
+	}
+	return nil
+}
+
+// committed reports an item's outcome.
+func (im *importer) committed(item *Item) {
+	if item.aside && item.Err == nil {
+		return
+	}
+	change := transfer.Change{Path: item.path, Directory: item.Made != nil}
+	switch {
+	case item.Err != nil:
+		im.fail(item.path, item.Err)
+		if item.Made == nil {
+			im.Done(transfer.Failed)
+		}
+		return
+	case item.Made != nil:
+		im.countDirectory(item)
+	default:
+		im.Done(item.Outcome)
+	}
+	if item.given && item.Outcome == transfer.Created {
+		return // it is where the changes go
+	}
+	switch item.Outcome {
+	case transfer.Created:
+		change.Action = transfer.ActionCreated
+	case transfer.Updated:
+		change.Action = transfer.ActionChanged
+	case transfer.Moved:
+		change.Action, change.From = transfer.ActionMoved, item.MovedFrom
+		im.left[item.MovedFrom] = true
+	default:
+		return
+	}
+	im.Changed(change)
+}

@@ -1,0 +1,108 @@
+package importer
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// describe sets an item's file system metadata: none if the file system has neither
+// permissions nor times. open, which may be nil, is the file.
+func (im *importer) describe(item *Item, open fs.File) {
+	s := &item.stat
+	f := attributes.File{MTime: s.MTime, Sparse: item.holes, ParentMode: im.parentModeOf(item.path)}
+	item.Speaks = im.o.Preserve.Members()
+	if s.Exact {
+		item.Speaks |= attributes.MemberSparse
+	}
+	switch {
+	case s.Mode.Type() == fs.ModeSymlink:
+		f.Type = attributes.Symlink // a link's permissions are meaningless
+	case s.Mode.Perm() == 0 && s.MTime.IsZero():
+		return
+	default:
+		f.SetMode(s.Mode)
+	}
+	if im.o.Preserve.Owner && s.Exact {
+		f.Owner = im.owners.Owner(s.UID, s.GID)
+	}
+	if im.o.Preserve.HardLinks && s.Linked() {
+		f.Link = s.InodeText()
+	}
+	file, local := open.(*os.File)
+	if im.o.Preserve.Xattrs {
+		f.Xattrs = im.xattrsOf(item, file)
+	}
+	if local {
+		transfer.LeaveOutACL(&f, localfs.ReadACL(file))
+	}
+	text, err := f.Encode()
+	if err != nil {
+		return // cannot happen for the fields set here
+	}
+	item.Attributes = text
+}
+
+// xattrsOf returns the extended attributes of a symbolic link, or of an item that is open as file.
+func (im *importer) xattrsOf(item *Item, file *os.File) (xattrs map[string][]byte) {
+	var err error
+	switch {
+	case file != nil:
+		xattrs, err = localfs.ReadXattrs(file, im.o.Preserve.WantsXattr)
+	case item.stat.Mode.Type() == fs.ModeSymlink && im.local != nil:
+		xattrs, err = im.xattrsOfLink(item.path)
+	}
+	if err == nil {
+		return xattrs
+	}
+	if im.o.OptionalXattrs {
+		im.skip(item.path, err)
+	} else {
+		im.fail(item.path, err)
+	}
+	item.stat.Exact = false // the next import tries again
+	return xattrs
+}
+
+func (im *importer) xattrsOfLink(path string) (map[string][]byte, error) {
+	dir, err := im.local.OpenFile(filepath.FromSlash(transfer.ParentOf(path)), os.O_RDONLY|localfs.OpenNonblock, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // only read from
+	return localfs.ReadLinkXattrs(dir, transfer.BaseOf(path), im.o.Preserve.WantsXattr)
+}
+
+// describeDirectory describes a directory that is not open.
+func (im *importer) describeDirectory(item *Item) {
+	if !item.stat.Exact { // it has no extended attributes that could be read
+		im.describe(item, nil)
+		return
+	}
+	dir, _, err := im.openKind(item.path, fs.ModeDir)
+	if err != nil { // listing it reports the error, too
+		im.describe(item, nil)
+		item.Speaks &^= attributes.MemberXattrs
+		return
+	}
+	im.describe(item, dir)
+	_ = dir.Close() // only read from
+}
+
+// describeTop records the directory of a source that is imported into the root, which is no item.
+func (im *importer) describeTop() {
+	if im.sources.outside(".") || im.excluded(".", true) {
+		return
+	}
+	stat, err := im.look(".")
+	if err != nil {
+		return // listing it reports the error
+	}
+	top := &Item{path: ".", stat: stat}
+	im.describeDirectory(top)
+	im.to.DescribeTop(top)
+}

@@ -1,0 +1,112 @@
+package importer
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+
+	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/transfer"
+)
+
+// Guard looks for signs that an import would remove files by mistake.
+type Guard struct {
+	transfer.Guards
+	// Options are those of the import. With SpareOthers, the guard adds the directories of other hosts to their Spared.
+	Options     *Options
+	SpareOthers bool
+	// Host is this machine, and Jobs are the imports of all machines so far.
+	Host string
+	Jobs []Job
+	// Stored returns the tree's directory at a place, or nil.
+	Stored func(place string) fs.FS
+	// Owns reports whether a file is the database itself.
+	Owns func(fs.FileInfo) bool
+}
+
+// Job is the imports of one host into one directory.
+type Job struct {
+	Host   string
+	Place  string // from the root
+	Newest int64  // the revision of its last run
+}
+
+// Check guards the import of a file system to a place. It returns the objection that refuses it.
+func (g *Guard) Check(from fs.FS, place string) error {
+	if err := g.checkHosts(from, place, place, g.Options.Exclude); err != nil {
+		return err
+	}
+	return g.checkFilled(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), place, g.Options.Exclude)
+}
+
+// CheckSources is Check for local sources. One that is refused for being empty fails alone, unless none is left.
+func (g *Guard) CheckSources(sources *Sources) error {
+	for _, source := range sources.given {
+		if source.Err != nil || source.isFile || source.Excluded {
+			continue
+		}
+		from := os.DirFS(source.Local)
+		if err := g.checkHosts(from, source.Place, ".", source.Exclude); err != nil {
+			return err
+		}
+		source.Err = g.checkFilled(from, source.Local, source.Place, source.Exclude)
+	}
+	return sources.checkAny()
+}
+
+// checkFilled objects to mirroring a directory without files into one with some. After a few such
+// imports and forgets, the history would have nothing else.
+func (g *Guard) checkFilled(from fs.FS, name, place string, rules *ignore.Rules) error {
+	stored := g.Stored(place)
+	if g.AllowEmpty || stored == nil {
+		return nil
+	}
+	selected := transfer.Selection{Exclude: rules, OneDevice: g.Options.OneDevice, Owns: g.Owns}
+	if !selected.Empties(from, stored, g.Options.DeleteExcluded) {
+		return nil
+	}
+	return g.ObjectToEmpty(name, "an unmounted disk")
+}
+
+// checkHosts objects to removing what another machine has imported, as when the host name in a
+// path came out empty. top is the place from which the import's own paths begin.
+func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) error {
+	last := Job{Host: g.Host} // into the place itself
+	for _, job := range g.Jobs {
+		rest, inside := transfer.Beneath(place, job.Place)
+		if job.Place == place && job.Newest > last.Newest {
+			last = job
+		}
+		if !inside || job.Host == g.Host || !g.removes(from, rest, rules) || g.Stored(job.Place) == nil {
+			continue
+		}
+		if err := g.objectToRemoval(job, top); err != nil {
+			return err
+		}
+	}
+	if last.Host == g.Host || last.Host == "" || g.Stored(place) == nil {
+		return nil
+	}
+	return g.Object(status.CodeSharedDirectory, "the host %s also imports into %s, and each removes the other's files from the latest revision",
+		last.Host, transfer.StoredForm(place))
+}
+
+// removes reports whether the import removes a directory because its source lacks it.
+func (g *Guard) removes(from fs.FS, path string, rules *ignore.Rules) bool {
+	source := importer{from: from, local: localDirOf(from)}
+	return source.missing(path) && (g.Options.DeleteExcluded || !rules.MatchAny(path, true))
+}
+
+func (g *Guard) objectToRemoval(job Job, top string) error {
+	verb := "removes"
+	switch {
+	case g.Refuses(status.CodeOtherHost):
+		verb = "would remove"
+	case g.SpareOthers:
+		verb = "does not remove"
+		spared, _ := transfer.Beneath(top, job.Place)
+		g.Options.Spared = append(g.Options.Spared, spared)
+	}
+	return g.Object(status.CodeOtherHost, "the import %s %s, which the host %s imports into", verb, transfer.StoredForm(job.Place), job.Host)
+}

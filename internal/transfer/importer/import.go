@@ -1,0 +1,228 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/fileindex"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// Options are the options of an import.
+type Options struct {
+	transfer.Options
+	// Delete makes the tree equal to the file system.
+	Delete bool
+	// Only, when not nil, limits the import to these paths in the file system:
+	// everything else is left alone, and there is no index.
+	Only []string
+	// Exclude, when not nil, says what is neither imported nor removed.
+	Exclude *ignore.Rules
+	// DeleteExcluded removes from the tree what Exclude matches. It means Delete,
+	// too.
+	DeleteExcluded bool
+	// Spared are directories of the tree that Delete leaves as they are.
+	Spared []string
+	// SkipCaches leaves out the contents of directories with a CACHEDIR.TAG.
+	SkipCaches bool
+	// OneDevice leaves out the contents of directories on other file systems.
+	OneDevice bool
+	// Index is the path of the file that keeps what the import saw; empty for
+	// none. Source names the file system that is imported.
+	Index, Source string
+	// IndexDir, when not empty, is the directory of indexes. They are never imported.
+	IndexDir string
+	// IndexCipher, when not nil, encrypts the index.
+	IndexCipher *seal.Cipher
+	// ReadAll also reads files that the index says are unchanged.
+	ReadAll bool
+	// Preserve selects which additional file metadata is kept.
+	Preserve transfer.Preserve
+	// OptionalXattrs reports extended attributes that cannot be kept as skipped, not as failed.
+	OptionalXattrs bool
+	// Message, when not empty, describes the import.
+	Message string
+	// Now is the clock used to decide whether a file has just changed.
+	Now func() time.Time
+}
+
+// Import copies the files and directories of a file system into a directory of
+// the tree. The report is valid with an error, too: what was committed stays.
+func Import(ctx context.Context, to Target, from fs.FS, into int64, options Options) (*transfer.Report, error) {
+	im := newImporter(to, from, into, options)
+	im.local = localDirOf(from)
+	return im.all(ctx)
+}
+
+// ImportSources is Import for local sources, each to its place beneath the root.
+func ImportSources(ctx context.Context, to Target, from *Sources, root int64, options Options) (*transfer.Report, error) {
+	for _, source := range from.given {
+		from.addLevels(source)
+	}
+	options.Shown = from.shown
+	im := newImporter(to, from, root, options)
+	im.local, im.sources = from, from
+	im.describeTop()
+	return im.all(ctx)
+}
+
+func newImporter(to Target, from fs.FS, into int64, options Options) *importer {
+	im := &importer{
+		Collector: transfer.NewCollector(options.Options), o: options, to: localTarget{to}, from: from, into: into,
+		files:      make(chan *Item, 4*options.Workers),
+		stored:     make(chan *Item, storedAhead),
+		incomplete: make(map[string]bool), left: make(map[string]bool), inodes: make(map[inode]inodeContent),
+	}
+	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
+	_, im.links = from.(fs.ReadLinkFS)
+	return im
+}
+
+// all runs the import with its index.
+func (im *importer) all(ctx context.Context) (*transfer.Report, error) {
+	err := im.setParentMode(ctx, privateMode(im.from))
+	if err == nil {
+		err = im.openIndex()
+	}
+	if err == nil {
+		err = im.run(ctx)
+	}
+	if closed := im.closeIndex(err == nil); err == nil {
+		err = closed
+	}
+	return im.Finish(), err
+}
+
+// importer is one import: a walk that finds files, workers that store their content,
+// and a batcher that commits the results.
+type importer struct {
+	transfer.Collector
+	o       Options
+	to      Target
+	from    fs.FS
+	links   bool     // from can read symbolic links
+	local   localDir // behind from; nil when it has none
+	into    int64
+	sources *Sources   // from, if it is of that kind
+	files   chan *Item // from the walk to the workers
+	stored  chan *Item // to the batcher; a directory comes before what is in it
+
+	entries []listed // of the directory that the walk is at, to be used again
+	known   []bool   // likewise
+	index   indexUse
+	gone    []goneNode      // what the walk did not find, with Delete
+	blocked []*Item         // files whose name is taken by a nonempty directory
+	left    map[string]bool // where files moved away from
+	// postponed are levels with their new times.
+	postponed []*Item
+	owners    localfs.Owners
+	// lastEntity is the last revision that a commit told of. Entities draw from the same ids.
+	lastEntity int64
+	// parentMode is the ParentMode of what lies in the top directory.
+	parentMode uint32
+
+	linking sync.Mutex
+	inodes  map[inode]inodeContent // files with several names
+	late    []*Item                // names of these that wait for another to be committed
+
+	failing    sync.Mutex
+	incomplete map[string]bool // directories that something was left out of
+}
+
+func (im *importer) run(caller context.Context) error {
+	group, ctx := errgroup.WithContext(caller)
+	// The walk sends to the batcher, too: both channels' senders end together.
+	senders, sendCtx := errgroup.WithContext(ctx)
+	senders.Go(func() error {
+		defer close(im.files)
+		return im.walk(sendCtx)
+	})
+	for range im.Options.Workers {
+		senders.Go(func() error { return im.store(sendCtx) })
+	}
+	group.Go(func() error {
+		defer close(im.stored)
+		return senders.Wait()
+	})
+	group.Go(func() error { return im.batch(ctx, caller) })
+	err := group.Wait()
+	for item := range im.stored { // drain items left by an error
+		abandon([]*Item{item})
+	}
+	if err == nil {
+		err = im.storeLate(caller)
+	}
+	if err == nil && im.o.Delete {
+		err = im.remove(caller)
+	}
+	if err == nil {
+		err = im.commitPostponed(caller)
+	}
+	if err == nil && im.o.Message != "" {
+		im.to.Ending(im.failures())
+		err = im.to.Say(caller, im.o.Message)
+	}
+	if err == nil {
+		err = im.to.Finish(caller, im.failures())
+	}
+	return err
+}
+
+// fail reports something that could not be imported.
+func (im *importer) fail(path string, err error) {
+	im.leftOut(path)
+	im.Failed(path, err)
+}
+
+// unreadable reports an error of the file system, and whether it counts as a failure: what was
+// removed since it was listed is only skipped.
+func (im *importer) unreadable(path string, err error) (failed bool) {
+	if errors.Is(err, fs.ErrNotExist) && path != "." && im.sources.at(path) == nil {
+		im.skip(path, errVanished)
+		return false
+	}
+	im.fail(path, err)
+	return true
+}
+
+// skip reports something of a kind that is never imported.
+func (im *importer) skip(path string, why error) {
+	im.leftOut(path)
+	im.Collector.Skip(path, why)
+}
+
+// leftOut notes that the tree may differ from a path's directory.
+func (im *importer) leftOut(path string) {
+	im.failing.Lock()
+	defer im.failing.Unlock()
+	im.incomplete[transfer.ParentOf(path)] = true
+	im.incomplete[path] = true // it may be a directory
+}
+
+func send(ctx context.Context, to chan<- *Item, item *Item) error {
+	select {
+	case to <- item:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// indexUse is an import's index state.
+type indexUse struct {
+	reader *fileindex.Reader // nil when there is none that fits
+	exact  bool              // the tree is as the index says
+	writer *fileindex.Writer // nil when none is made
+	// dir describes IndexDir, and dirName is its own name; nil when there is none.
+	dir     fs.FileInfo
+	dirName string
+	before  State // of the database when the import began
+}

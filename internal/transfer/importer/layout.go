@@ -1,0 +1,167 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// Source is stardust.ImportSource.
+type Source struct {
+	Local    string
+	Path     string
+	Levels   int
+	Exclude  []string
+	Excluded bool
+}
+
+// Into puts a local directory's contents into a directory of the tree, or a file under its name.
+func Into(directory, local string) (Source, error) {
+	s := Source{Local: local, Path: path.Join("/", directory)}
+	info, err := localfs.StatSource(local)
+	if err == nil && !info.IsDir() {
+		s.Path = path.Join(s.Path, localname.Escape(filepath.Base(local)))
+	}
+	return s, err
+}
+
+// Under puts each local path beneath a directory of the tree, as tar does: without the slash or
+// the .. that it begins with.
+func Under(directory string, locals []string) ([]Source, error) {
+	sources, failures := make([]Source, len(locals)), make([]error, len(locals))
+	for i, local := range locals {
+		own := transfer.StoredForm(filepath.ToSlash(local[len(filepath.VolumeName(local)):]))
+		sources[i] = Source{Local: local, Path: path.Join("/", directory, own), Levels: strings.Count(own, "/") - 1}
+		_, failures[i] = localfs.StatSource(local)
+	}
+	return sources, cmp.Or(checkLayout(sources), checkAny(failures))
+}
+
+// checkAny takes the failure of each source, and returns an error if all have one.
+func checkAny(failures []error) error {
+	switch {
+	case len(failures) == 0:
+		return &status.Error{Status: status.InvalidArgument, Message: "sources: there are none"}
+	case slices.Contains(failures, nil):
+		return nil
+	case len(failures) == 1:
+		return failures[0]
+	}
+	return &transfer.NoSourceError{Count: len(failures), First: failures[0]}
+}
+
+// checkLayout refuses sources of which each would undo the import of another.
+func checkLayout(sources []Source) error {
+	byPlace := make(map[string]*Source, len(sources))
+	for i := range sources {
+		s := &sources[i]
+		other := byPlace[s.place()]
+		if other != nil {
+			return sharedPlace(other, s)
+		}
+		byPlace[s.place()] = s
+	}
+	for i := range sources {
+		s := &sources[i]
+		outer := s.enclosing(byPlace)
+		if outer != nil && !outer.holds(s) {
+			return sharedPlace(outer, s)
+		}
+	}
+	return nil
+}
+
+func sharedPlace(one, other *Source) error {
+	return &status.Error{
+		Status:  status.InvalidArgument,
+		Message: fmt.Sprintf("%s and %s would share %s in the database; name each once, by its full path", one.Local, other.Local, other.Path),
+	}
+}
+
+func (s *Source) place() string { return transfer.LocalForm(s.Path) }
+
+// enclosing returns the nearest source whose place lies above this one's, or nil.
+func (s *Source) enclosing(byPlace map[string]*Source) (outer *Source) {
+	for at := s.place(); at != "." && outer == nil; {
+		at = transfer.ParentOf(at)
+		outer = byPlace[at]
+	}
+	return outer
+}
+
+// holds reports whether a source lies in this one on the disk as it does in the tree, with no
+// link on the way. One that cannot be imported counts as such, since it fails alone.
+func (s *Source) holds(inner *Source) bool {
+	meant, err := localfs.StatSource(inner.Local)
+	if err != nil {
+		return true
+	}
+	rest, _ := transfer.Beneath(s.place(), inner.place())
+	at := s.Local
+	var there fs.FileInfo
+	for name := range strings.SplitSeq(rest, "/") {
+		at = filepath.Join(at, name)
+		there, err = os.Lstat(at)
+		if err != nil || there.Mode().Type() == fs.ModeSymlink {
+			return false
+		}
+	}
+	return os.SameFile(there, meant)
+}
+
+// Run returns the absolute paths of the sources that take part, and the directories of the tree that
+// they bring up to date. One that is left out is no part of the run, so its series keeps the runs that had it.
+func (s *Sources) Run() (locals, destinations []string) {
+	seen := make(map[string]bool)
+	for _, source := range s.given {
+		if source.Err != nil || source.Excluded {
+			continue
+		}
+		locals = append(locals, source.absolute)
+		destination := source.Place
+		if source.isFile { // files of ever new names must not each begin a series
+			destination = transfer.ParentOf(destination)
+		}
+		if !seen[destination] {
+			destinations = append(destinations, transfer.StoredForm(destination))
+		}
+		seen[destination] = true
+	}
+	return locals, destinations
+}
+
+// IndexName tells the index of this job from others. It stays the same while sources after the
+// first directory come and go.
+func (s *Sources) IndexName() string {
+	for _, source := range s.given {
+		if !source.isFile {
+			return source.absolute + transfer.StoredForm(source.Place)
+		}
+	}
+	first := s.given[0]
+	into := first.Place
+	for range first.Levels + 1 {
+		into = transfer.ParentOf(into)
+	}
+	return filepath.Dir(first.absolute) + transfer.StoredForm(into) + "/*"
+}
+
+// shown returns a path of the import as a message names it: from the directory if there is only
+// one, and otherwise as it is on the disk.
+func (s *Sources) shown(path string) string {
+	if len(s.given) > 1 || s.given[0].isFile {
+		return filepath.ToSlash(s.localPath(path))
+	}
+	rest, _ := transfer.Beneath(s.given[0].Place, path)
+	return rest
+}

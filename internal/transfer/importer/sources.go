@@ -1,0 +1,248 @@
+package importer
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
+)
+
+// Several local files and directories are imported as one file system, in which each lies at its
+// place in the tree. So any number of them share one walk, one index and the same commits.
+//
+// The directories above a source are its levels. An import records a level like any directory, but
+// looks only at those of its entries that lead to sources. Nothing else in it is removed or moved.
+// A source may lie within another one, whose exclusions then do not hold for it.
+
+// sourcePath is a Source that is being imported.
+type sourcePath struct {
+	// Local is its path. If that is a symbolic link, the link is followed.
+	Local string
+	// Place is its path in the tree, with local names. It is "." for the import's own directory.
+	Place string
+	// Levels is how many of the directories above Place stand for those above Local. The others
+	// get no metadata.
+	Levels int
+	// Exclude, when not nil, says what is left out, by paths from the source.
+	Exclude *ignore.Rules
+	// Excluded leaves out the source itself.
+	Excluded bool
+	// Err, when not nil, is reported as the source's failure. What the tree has at Place stays.
+	Err error
+
+	absolute string
+	isFile   bool
+}
+
+// Sources is a file system of local files and directories, for [ImportSources]. Unlike others, it takes
+// names that are not UTF-8. It is safe for concurrent use.
+type Sources struct {
+	places map[string]*place // of sources and levels, by path
+	given  []*sourcePath     // in the caller's order
+}
+
+// place is a source, or a level above one.
+type place struct {
+	source   *sourcePath // nil for a level
+	local    string      // empty for a level that stands for no local directory
+	children []string    // the names of the places in it
+	usable   bool        // a source at or beneath it has no Err
+
+	info fs.FileInfo // of a source, when it was opened
+	root *os.Root    // of a source that is kept open
+}
+
+// isLevel reports whether nothing but the places in it can be imported.
+func (p *place) isLevel() bool { return p.source == nil || p.source.Err != nil }
+
+// maxOpenSources bounds the directories that stay open. The others are opened for each call.
+const maxOpenSources = 64
+
+var (
+	errNoSource   = errors.New("lies in no source")
+	errSourceGone = errors.New("its source was removed or replaced during the import")
+)
+
+// OpenSources opens sources. One that cannot be opened fails alone, unless all do. The patterns hold
+// in each, before its own. The directories in own are left out. The caller closes the result.
+func OpenSources(sources []Source, patterns, own []string) (*Sources, error) {
+	if err := checkLayout(sources); err != nil {
+		return nil, err
+	}
+	s := &Sources{places: map[string]*place{".": {}}}
+	known := make(map[string]*ignore.Rules) // most sources have the same
+	for _, source := range sources {
+		lines := slices.Concat(patterns, source.Exclude, transfer.PatternsFor(source.Local, own))
+		key := strings.Join(lines, "\x00")
+		if known[key] == nil {
+			rules, err := transfer.NewRules(lines, "", nil)
+			if err != nil {
+				return nil, err
+			}
+			known[key] = rules
+		}
+		s.given = append(s.given, &sourcePath{Local: source.Local, Place: source.place(), Levels: source.Levels, Exclude: known[key], Excluded: source.Excluded})
+	}
+	for i, source := range s.given {
+		p := s.add(source.Place)
+		p.source, p.local = source, source.Local
+		source.absolute, source.Err = filepath.Abs(source.Local)
+		source.Err = cmp.Or(p.open(i < maxOpenSources), source.Err)
+		if source.isFile && source.Place == "." {
+			source.Err = &status.Error{Status: status.InvalidArgument, Message: source.Local + ": is a file, so its path in the tree needs a name"}
+		}
+	}
+	return s, s.checkAny()
+}
+
+// checkAny returns an error if no source can be imported.
+func (s *Sources) checkAny() error {
+	failures := make([]error, len(s.given))
+	for i, source := range s.given {
+		failures[i] = source.Err
+	}
+	return checkAny(failures)
+}
+
+// add returns the place at a path, and makes it if it is new.
+func (s *Sources) add(path string) *place {
+	if s.places[path] == nil {
+		s.places[path] = new(place)
+		parent := s.add(transfer.ParentOf(path))
+		parent.children = append(parent.children, transfer.BaseOf(path))
+	}
+	return s.places[path]
+}
+
+// addLevels says of the levels above a source which local directories they stand for.
+func (s *Sources) addLevels(source *sourcePath) {
+	path, local := source.Place, source.Local
+	for up := 0; ; up++ {
+		p := s.places[path]
+		p.usable = p.usable || source.Err == nil
+		if p.local == "" && up <= source.Levels {
+			p.local = local
+		}
+		if path == "." {
+			return
+		}
+		path, local = transfer.ParentOf(path), filepath.Join(local, "..")
+	}
+}
+
+// open looks at a source, and opens it if it is a directory that is to be kept open.
+func (p *place) open(keep bool) (err error) {
+	p.info, err = localfs.StatSource(p.local)
+	p.source.isFile = err == nil && !p.info.IsDir()
+	if err == nil && keep && p.info.IsDir() {
+		p.root, err = os.OpenRoot(p.local)
+	}
+	return err
+}
+
+// Close closes the sources.
+func (s *Sources) Close() {
+	for _, p := range s.places {
+		if p.root != nil {
+			_ = p.root.Close() // nothing was written through it
+		}
+	}
+}
+
+// at returns the source or level at a path, or nil. Like the methods below that importers
+// call, it takes a nil receiver for a file system that has no sources.
+func (s *Sources) at(path string) *place {
+	if s == nil {
+		return nil
+	}
+	return s.places[path]
+}
+
+// within returns the innermost source that has a path, and the path from there. It returns nil
+// if there is none.
+func (s *Sources) within(path string) (top *place, rest string) {
+	if s == nil {
+		return nil, ""
+	}
+	for at := path; ; at = transfer.ParentOf(at) {
+		p := s.places[at]
+		switch {
+		case p != nil && p.source != nil && at == path:
+			return p, "."
+		case p != nil && p.source != nil && at == ".":
+			return p, path
+		case p != nil && p.source != nil:
+			return p, path[len(at)+1:]
+		case at == ".":
+			return nil, ""
+		}
+	}
+}
+
+// excludes reports whether a path is left out. With parents, that includes the paths beneath a
+// directory that is.
+func (s *Sources) excludes(path string, directory, parents bool) bool {
+	top, rest := s.within(path)
+	switch {
+	case top == nil:
+		return false
+	case top.source.Excluded || rest == ".":
+		return top.source.Excluded
+	case parents:
+		return top.source.Exclude.MatchAny(rest, directory)
+	}
+	return top.source.Exclude.Match(rest, directory)
+}
+
+// outside reports whether a path lies in no source that can be read.
+func (s *Sources) outside(path string) bool {
+	top, _ := s.within(path)
+	return s != nil && (top == nil || top.source.Err != nil)
+}
+
+// sorted returns the sources in the order of their places.
+func (s *Sources) sorted() (sources []*sourcePath) {
+	if s == nil {
+		return nil
+	}
+	for _, path := range slices.Sorted(maps.Keys(s.places)) {
+		if source := s.places[path].source; source != nil {
+			sources = append(sources, source)
+		}
+	}
+	return sources
+}
+
+// selection returns a text that differs if other things are imported or left out.
+func (s *Sources) selection() string {
+	if s == nil {
+		return ""
+	}
+	sum := sha256.New()
+	for _, source := range s.sorted() {
+		fmt.Fprintf(sum, "%q %t %t\n%s\n", source.Place, source.Err == nil, source.Excluded, source.Exclude)
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil))
+}
+
+// localPath returns where a path of the file system lies on the disk, as its source was given.
+func (s *Sources) localPath(path string) string {
+	if p := s.places[path]; p != nil && p.local != "" {
+		return p.local
+	}
+	if top, rest := s.within(path); top != nil {
+		return filepath.Join(top.local, filepath.FromSlash(rest))
+	}
+	return path
+}

@@ -1,0 +1,37 @@
+package localfs
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// MountOf returns the number of the mount that an open file is in, which tells a bind mount
+// from the rest of its device; zero where the kernel does not say.
+func MountOf(file *os.File) uint64 {
+	var st unix.Statx_t
+	if unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) != nil || st.Mask&unix.STATX_MNT_ID == 0 {
+		return 0
+	}
+	return st.Mnt_id
+}
+
+// zfsMagic is the type of OpenZFS, which Linux's headers do not have.
+const zfsMagic = 0x2fc12fc1
+
+// KeepsChangeTimes reports whether an open file's file system is known to set the change
+// time at every change, and to let no program set it. FAT, SMB, images and what is behind
+// FUSE may report any time as that.
+func KeepsChangeTimes(file *os.File) bool {
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(file.Fd()), &st) != nil {
+		return false
+	}
+	switch uint32(st.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, zfsMagic, unix.F2FS_SUPER_MAGIC,
+		unix.BCACHEFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.ECRYPTFS_SUPER_MAGIC,
+		unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,35 @@
+package localfs
+
+import (
+	"net/url"
+	"os"
+	"path/filepath"
+)
+
+// Resolved returns the absolute path without symbolic links, as far as it exists.
+func Resolved(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	if dir := filepath.Dir(path); dir != path {
+		return filepath.Join(Resolved(dir), filepath.Base(path))
+	}
+	return path
+}
+
+// DirOf returns the directory that a path or a file: URL names, without links. It returns nothing
+// for any other place.
+func DirOf(place string) string {
+	u, err := url.Parse(place)
+	if err == nil && u.Scheme == "file" {
+		place = filepath.FromSlash(u.Path)
+	}
+	info, err := os.Stat(place)
+	if err != nil || !info.IsDir() {
+		return ""
+	}
+	return Resolved(place)
+}
