@@ -122,6 +122,21 @@ func (db *DB) Retentions() (all []ForgetOptions, err error) {
 	if err != nil {
 		return nil, withOp("retention", err)
 	}
+	return retentionsOf(rules), nil
+}
+
+// Retentions is [DB.Retentions] as of the snapshot's revision.
+func (s *Snapshot) Retentions() (all []ForgetOptions, err error) {
+	at := s.Tree()
+	err = at.db.view(context.Background(), at.at, true, func(v *catalog.View) error {
+		rules, err := tree.StoredRules(v)
+		all = retentionsOf(rules)
+		return err
+	})
+	return all, withOp("retention", err)
+}
+
+func retentionsOf(rules retain.Rules) (all []ForgetOptions) {
 	if !rules.Policy.Empty() {
 		all = append(all, optionsOf(rules.Policy))
 		all[0].Unnamed = rules.Unnamed
@@ -131,7 +146,7 @@ func (db *DB) Retentions() (all []ForgetOptions, err error) {
 		options.In = in
 		all = append(all, options)
 	}
-	return all, nil
+	return all
 }
 
 func (db *DB) storedRules() (rules retain.Rules, err error) {

@@ -211,6 +211,7 @@ func cases() []benchCase {
 		{"encryption", encryption},
 		{"forget", forgetCost},
 		{"backup", backup},
+		{"restore", restoreFromBucket},
 		{"unchanged", unchanged},
 		{"small-files", smallFiles},
 		{"small-jobs", smallJobs},

@@ -95,6 +95,7 @@ type repository struct {
 	b                   *bench
 	peer                peer
 	dir                 string // where it lies; empty means the directory of the case
+	url                 string // of a bucket that has it instead; may be empty
 	program, path, home string
 }
 
@@ -108,7 +109,7 @@ func (r *repository) create() (err error) {
 	if r.home, err = os.MkdirTemp(cmp.Or(r.dir, r.b.dir), r.peer.name+"-"); err != nil {
 		return err
 	}
-	r.path = filepath.Join(r.home, "repository")
+	r.path = cmp.Or(r.url, filepath.Join(r.home, "repository"))
 	return r.run(r.peer.init(r.path))
 }
 

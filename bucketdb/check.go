@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
@@ -20,6 +21,8 @@ type CheckOptions struct {
 	Problem func(error)
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
+	// Cache, if not nil, is compared with the log. Only a replica can show that its newest batches are lost.
+	Cache *Cache
 }
 
 // CheckReport says what a [Check] saw.
@@ -57,7 +60,24 @@ type LostFile struct {
 // The report is never nil.
 func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) (*CheckReport, error) {
 	c, err := runCheck(ctx, store, options)
-	return reportOf(c), advise(err, pullRights)
+	report := reportOf(c)
+	if err == nil {
+		err = report.addLost(ctx, store, cmp.Or(options, new(CheckOptions)))
+	}
+	return report, advise(err, pullRights)
+}
+
+// addLost adds the commits that only the cache has to the problems.
+func (r *CheckReport) addLost(ctx context.Context, store objectstore.Store, o *CheckOptions) error {
+	lost, err := o.Cache.lost(ctx, store)
+	for _, problem := range lost {
+		r.Damaged++
+		r.Problems = append(r.Problems, problem)
+		if o.Problem != nil {
+			o.Problem(problem)
+		}
+	}
+	return err
 }
 
 func runCheck(ctx context.Context, store objectstore.Store, options *CheckOptions) (*check.Result, error) {

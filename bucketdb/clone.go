@@ -83,7 +83,7 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 		return err
 	}
 	if with := p.options.Encryption; source != nil && with.Required() && with.Like == nil && db.Sealing().Key == source.Key {
-		return errors.Join(fmt.Errorf("%s is an interrupted clone with the keys of its source, not with new ones; remove it", partial), db.Close())
+		return errors.Join(fmt.Errorf("%s is an interrupted clone with the keys of its source, not with new ones; clone to another name", partial), db.Close())
 	}
 	p.db, p.cloning = rowsOfFile(db), true
 	err = fill(partial)

@@ -75,7 +75,7 @@ func advise(err error, rights string) error {
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):
 		return fmt.Errorf("%w; %s", err, rights)
 	case errors.Is(err, ErrDamaged):
-		return fmt.Errorf("%w; restore the object from a copy of the bucket, or mend it from a complete file with stardust fsck --repair; clone --salvage takes what is left", err)
+		return fmt.Errorf("%w; restore the object from a copy of the bucket, or mend it with stardust check --repair; clone --salvage takes what is left", err)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -53,6 +54,8 @@ type GCOptions struct {
 	Problem func(error)
 	// Now is the clock for the informational timestamp of a batch. Nil means time.Now.
 	Now func() time.Time
+	// Cache, if not nil, makes GC return ErrLostCommits while it has some: their packs would pass for garbage.
+	Cache *Cache
 
 	sizes    []int64 // of bundles, for tests
 	packSize int
@@ -138,6 +141,10 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 		return err
 	}
 	b.Configure(o.sizes, o.Problem)
+	lost, err := o.Cache.lost(ctx, store)
+	if err := cmp.Or(err, errors.Join(lost...)); err != nil {
+		return err
+	}
 	if !o.DryRun {
 		// The log is only reliable if the store honors create-only writes.
 		if err := b.CheckCreateOnly(ctx); err != nil {

@@ -2,6 +2,7 @@ package bucketdb
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -102,4 +103,23 @@ func once(fn func(ctx context.Context) (*bucket.Bucket, error)) func(ctx context
 		}
 		return b, err
 	}
+}
+
+// Refetch replaces the damaged content that a check of a file has found with what a bucket has. The
+// file must be open for writing with the objects plugin, and have no other Fetcher. Another check tells what came of it.
+// It returns the errors of [Fetch], and that of ctx.
+func Refetch(ctx context.Context, db *stardust.DB, store objectstore.Store, found *stardust.CheckReport) error {
+	content, err := storeSource{store}.fetch(ctx, db)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	for _, damaged := range found.DamagedPayloads {
+		reader, err := db.Tree().WithContext(ctx).Open(damaged.Digest)
+		if err == nil {
+			_, _ = reader.WriteTo(io.Discard) // the bucket may lack it too
+			_ = reader.Close()
+		}
+	}
+	return ctx.Err()
 }

@@ -30,6 +30,8 @@ func removedKeyPrefix(of batch.KeyName) string { return bucket.KeyPrefix + of.St
 
 // keyring is what a bucket has under keys/.
 type keyring struct {
+	// copies has the fingerprints of slots that lie under a wrong name.
+	copies   map[objectstore.Path]string
 	slots    stardust.Slots
 	removed  map[string]bool // by fingerprint
 	spares   map[string]bool // the fingerprints of the slots that have one
@@ -59,7 +61,7 @@ func (s *EncryptedStore) noKeys(ring *keyring) error {
 
 // listKeys takes one request, and one for each slot.
 func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
-	ring := &keyring{removed: make(map[string]bool), spares: make(map[string]bool)}
+	ring := &keyring{removed: make(map[string]bool), spares: make(map[string]bool), copies: make(map[objectstore.Path]string)}
 	prefix := bucket.KeyPrefix + s.genesis.Key.String()
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
@@ -85,7 +87,8 @@ func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
 		case err != nil:
 			ring.problems = append(ring.problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
-			ring.problems = append(ring.problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; delete it", meta.Path, s.store, slot.Number))
+			ring.problems = append(ring.problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; check --repair mends that", meta.Path, s.store, slot.Number))
+			ring.copies[meta.Path] = slot.Fingerprint()
 		default:
 			ring.slots = append(ring.slots, slot)
 		}

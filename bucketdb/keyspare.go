@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -48,7 +49,7 @@ func (s *EncryptedStore) readSpareKey(ctx context.Context, fingerprint string) (
 	}
 	slot, err := batch.DecodeKey(data)
 	if err != nil || slot.Fingerprint() != fingerprint {
-		return slot, damage.Errorf("%q in %s is not the key of its name; delete it", path, s.store)
+		return slot, damage.Errorf("%q in %s is not the key of its name; check --repair mends that", path, s.store)
 	}
 	return slot, nil
 }
@@ -170,4 +171,34 @@ func (s *EncryptedStore) ensureSpareKeys(ctx context.Context, tell func(error)) 
 		return
 	}
 	s.matchSpareKeys(ctx, ring, tell)
+}
+
+// mendKeys puts the objects under keys/ in order, as far as no key is lost by it. db may be nil.
+func mendKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) error {
+	if db != nil {
+		if err := syncKeys(ctx, db, store, nil); err != nil {
+			return err
+		}
+	}
+	s, encrypted := store.(*EncryptedStore)
+	if !encrypted {
+		return nil
+	}
+	ring, err := s.listKeys(ctx)
+	if err != nil {
+		return err
+	}
+	errs := []error{s.restoreKeys(ctx, ring, func(error) {})}
+	for path, fingerprint := range ring.copies {
+		if ring.has(fingerprint) || ring.removed[fingerprint] {
+			errs = append(errs, s.store.Delete(ctx, path))
+		}
+	}
+	for _, slot := range ring.slots {
+		_, err := s.readSpareKey(ctx, slot.Fingerprint())
+		if errors.Is(err, ErrDamaged) && !ring.removed[slot.Fingerprint()] {
+			errs = append(errs, s.deleteSpareKey(ctx, slot.Fingerprint()), s.writeSpareKey(ctx, &slot))
+		}
+	}
+	return errors.Join(errs...)
 }

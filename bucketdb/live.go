@@ -65,7 +65,8 @@ type LiveOptions struct {
 	// Sleep waits; nil means a real timer.
 	Sleep func(ctx context.Context, d time.Duration) error
 
-	sizes []int64 // of bundles, for tests
+	sizes  []int64 // of bundles, for tests
+	cached bool    // as in PullOptions
 }
 
 // push returns the options for pushes.
@@ -75,7 +76,7 @@ func (o *LiveOptions) push() PushOptions {
 
 // pull returns the options for pulls.
 func (o *LiveOptions) pull() PullOptions {
-	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes}).normalize()
+	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes, cached: o.cached}).normalize()
 }
 
 // DB is a database that stores every commit in the bucket before the write returns.
@@ -120,11 +121,20 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	if store, err = withKeysOf(ctx, store, inner, o.Plain); err != nil {
 		return nil, errors.Join(err, inner.Close())
 	}
-	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), &o)}
+	db, err := goLive(ctx, inner, store, &o)
+	if err != nil {
+		return nil, errors.Join(err, inner.Close())
+	}
+	return db, nil
+}
+
+// goLive syncs an open file with the bucket, and sends its commits there from now on.
+func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
+	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), o)}
 	db.live.reclaim = func(ctx context.Context) error { return reclaim(ctx, inner) }
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.content.Close()
-		return nil, errors.Join(err, inner.Close())
+		return nil, err
 	}
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
 		db.live.bucket.Tell(err) // writes do not depend on it

@@ -136,6 +136,8 @@ type PullOptions struct {
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
 
+	// cached refuses a file that has more than the log, before anything changes it.
+	cached bool
 	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are
 	// applied together.
 	sizes                   []int64

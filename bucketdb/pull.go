@@ -118,6 +118,9 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	p.local, p.last, p.head = r.Local, r.Previous, r.log.Head()
+	if p.options.cached && r.Order == lineage.Ahead && r.Local != r.End {
+		return errUnusable
+	}
 	if p.options.At == 0 {
 		err = p.bucket.CheckEnd(ctx, p.head, snapshots)
 	} else {

@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ type RepairReport struct {
 	Chunks, Bytes int64
 	// Base says that a snapshot of the file now stands for the damaged log.
 	Base bool
+	// Unread counts the batches at the log's end that could not be read, and that no snapshot stands for.
+	// A replica that has their commits can still push them.
+	Unread int64
 }
 
 // Repair mends the database in a store from a file that replicates it. It checks as [Check] does,
@@ -32,23 +36,37 @@ type RepairReport struct {
 // the log has, and lets a snapshot of it stand for the log so far; that needs permission to
 // overwrite under log/. The file may be open read-only. Afterward the database is of format 3.
 //
+// If db is nil or lacks commits, the newest snapshot that verifies and the batches after it take the
+// file's place, unless rows are missing between them.
+//
 // Damage that is left is no error: see the report. It returns ErrNoDatabase, ErrOtherDatabase, and
 // the errors of [Push]. It can be interrupted and run again. The report is never nil.
 func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, options *CheckOptions) (*RepairReport, error) {
 	report := &RepairReport{Found: new(CheckReport), Left: new(CheckReport)}
-	store, err := withKeysOf(ctx, store, db, true)
-	r := &repairer{pusher: newPusher(rowsOfFile(db), (*PushOptions)(nil).normalize()), done: report}
+	options = cmp.Or(options, new(CheckOptions))
+	r := &repairer{pusher: newPusher(nil, (*PushOptions)(nil).normalize()), done: report}
+	var err error
+	if db != nil {
+		r.db = rowsOfFile(db)
+		store, err = withKeysOf(ctx, store, db, true)
+	}
 	if err == nil {
 		err = r.run(ctx, store, options)
 	}
-	if origin := asOriginOf(ctx, db, store); errors.Is(err, ErrNoDatabase) && origin != nil {
-		store = origin
-		err = r.run(ctx, store, options)
+	if db != nil && errors.Is(err, ErrNoDatabase) {
+		origin := asOriginOf(ctx, db, store)
+		if origin != nil {
+			store = origin
+			err = r.run(ctx, store, options)
+		}
 	}
 	if err == nil && report.Left.Damaged > 0 {
-		if err = syncKeys(ctx, db, store, nil); err == nil {
-			report.Left, err = Check(ctx, store, &CheckOptions{Read: options != nil && options.Read})
+		if err = mendKeys(ctx, db, store); err == nil {
+			report.Left, err = Check(ctx, store, &CheckOptions{Read: options.Read})
 		}
+	}
+	if err == nil {
+		err = report.Left.addLost(ctx, store, options)
 	}
 	if errors.Is(err, ErrDamaged) {
 		return report, err
@@ -77,7 +95,10 @@ func (r *repairer) run(ctx context.Context, store objectstore.Store, options *Ch
 		}
 		r.log = r.check.Bucket.NewWriter(r.options.Now, r.options.random)
 		r.log.Last = r.check.Head
-		if err = r.log.CheckOrigin(ctx, r.db); err == nil {
+		if r.db != nil {
+			err = r.log.CheckOrigin(ctx, r.db)
+		}
+		if err == nil {
 			err = r.mend(ctx)
 		}
 	}
@@ -89,17 +110,17 @@ func (r *repairer) mend(ctx context.Context) error {
 	if err := r.mendGenesis(ctx); err != nil {
 		return err
 	}
-	if c.LastNumber > 0 && (c.Head == nil || c.Head.Number != c.LastNumber) {
-		return damage.Errorf("no batch can follow %q in %s, the last one; delete it and push, or push to another place", batchlog.Path(c.LastNumber), b.Store)
-	}
 	if err := b.CheckCreateOnly(ctx); err != nil {
 		return err
 	}
 	var err error
-	if c.Whole {
+	switch {
+	case !c.Whole && r.db == nil && !c.Gapless:
+		return nil // the report has the damage
+	case !c.Whole:
+		err = r.mendLog(ctx)
+	case r.db != nil:
 		err = r.resend(ctx, c.State.State)
-	} else {
-		err = r.rebase(ctx)
 	}
 	if err != nil {
 		return err
@@ -253,6 +274,9 @@ func (r *repairer) pushFile(ctx context.Context) (s *batch.State, err error) {
 	if !hasAll {
 		return nil, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log",
 			ErrBehind, max(r.log.End().Transaction, r.check.Beyond.Transaction))
+	}
+	if err := r.passBrokenEnd(ctx); err != nil {
+		return nil, err
 	}
 	known := r.check.State.State
 	r.wrote = func(l *batchlog.Batch) { _ = known.ApplyPlaces(l.Batch) } // they are our own

@@ -14,6 +14,7 @@ import (
 
 func newCreateCommand(e *env) *cobra.Command {
 	var compression string
+	var plain bool
 	cmd := &cobra.Command{
 		Use:   "create FILE",
 		Short: "Create an empty database",
@@ -33,7 +34,7 @@ without a key.`,
 				return err
 			}
 			if e.UsesBucket(args[0]) {
-				return createBucket(cmd.Context(), e, args[0], compression)
+				return createBucket(cmd.Context(), e, args[0], compression, plain)
 			}
 			if _, err := os.Lstat(args[0]); err == nil {
 				return ui.About(ui.Quote(args[0]), fs.ErrExist)
@@ -44,17 +45,23 @@ without a key.`,
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	e.Keys.AddNewFlags(cmd.Flags())
+	cmd.Flags().BoolVar(&plain, "plain", false, "for a bucket: accept a plain database there, although this machine knew the URL as encrypted")
+	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	return cmd
 }
 
-func createBucket(ctx context.Context, e *env, url, compression string) error {
+func createBucket(ctx context.Context, e *env, url, compression string, plain bool) error {
 	if compression != string(stardust.CompressionZstd) {
 		return ui.Usagef("--compression is for a file; a bucket compresses whatever shrinks")
 	}
-	if err := e.CreateBucket(ctx, url); err != nil {
+	if err := e.CreateBucket(ctx, url, plain); err != nil {
 		return err
+	}
+	if plain {
+		e.Notice("the database %s is plain, and this machine writes to it", open.Redacted(url))
+		return nil
 	}
 	e.Notice("created the database %s", open.Redacted(url))
 	return nil

@@ -32,6 +32,8 @@ type fsckOutcome struct {
 	Lost         []lostVersion `json:"lost,omitempty"`
 	// Repaired counts the problems that --repair has mended.
 	Repaired int64 `json:"repaired,omitempty"`
+	// Resent counts the lost commits that it has sent from the cache.
+	Resent int64 `json:"resent,omitempty"`
 }
 
 // lostVersion is a bucketdb.LostFile as --json prints it.
@@ -45,8 +47,9 @@ type lostVersion struct {
 type fsck struct {
 	read, json bool
 	repair     string
-	// nothingToMend says that a repair was asked for, and no file was at hand.
-	nothingToMend bool
+	// mends says that a repair was asked for, with or without a file.
+	mends  bool
+	resent *bucketdb.ResendReport
 }
 
 func newFsckCommand(e *env) *cobra.Command {
@@ -85,16 +88,45 @@ content is sent again, and a snapshot of the file replaces a damaged log.`,
 
 // check checks a bucket, and repairs it if the flags name a file.
 func (f *fsck) check(ctx context.Context, e *env, at open.Place) error {
+	f.mends, f.resent = f.mends || f.repair != "", new(bucketdb.ResendReport)
+	if at.Cache().File() != "" && (f.mends || e.AcceptMissingLog) {
+		f.settleLost(ctx, e, at)
+	}
 	if f.repair == "" {
 		return f.run(ctx, e, at, nil)
 	}
 	return e.ReadBeside(ctx, f.repair, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
 }
 
+// settleLost sends or gives up the commits that only the cache has. The check finds those that are left.
+func (f *fsck) settleLost(ctx context.Context, e *env, at open.Place) {
+	cache := at.Cache()
+	fromCache := f.repair == cache.File()
+	// The check also says why the bucket does not open.
+	_ = at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) (err error) {
+		if f.mends {
+			f.resent, err = cache.Resend(ctx, store)
+		}
+		if err != nil {
+			e.Warn("lost commits could not be sent again: %s", ui.Explain(err))
+		}
+		if e.AcceptMissingLog {
+			return cache.GiveUp(ctx, store)
+		}
+		return nil
+	})
+	if fromCache {
+		f.repair = cache.File()
+	}
+}
+
 // next returns the command to run for the damage that is left.
-func (f *fsck) next(at open.Place) string {
+func (f *fsck) next(at open.Place, left *bucketdb.CheckReport) string {
 	url := ui.ShellWord(open.Redacted(at.Text))
-	if f.repair == "" && !f.nothingToMend {
+	if f.mends && len(left.Problems) > 0 && errors.Is(left.Problems[0], bucketdb.ErrLostCommits) {
+		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
+	}
+	if !f.mends {
 		read := ""
 		if f.read {
 			read = " --read"
@@ -104,13 +136,14 @@ func (f *fsck) next(at open.Place) string {
 	return " still; unless another file has the content, take what is left: run stardust clone --salvage " + url + " rescued.stardust"
 }
 
-// run checks, and repairs from db unless that is nil.
+// run checks, or repairs. db may be nil.
 func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) error {
 	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
 		b := e.NewBar("fsck", 0)
 		options := checkOptions(b, f.read)
 		done := new(bucketdb.RepairReport)
-		if db == nil {
+		options.Cache = at.Cache()
+		if !f.mends {
 			done.Found, err = bucketdb.Check(ctx, store, options)
 			done.Left = done.Found
 		} else {
@@ -120,7 +153,7 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) 
 		if err != nil {
 			return ui.Stopped(ctx, err, "the check did not finish")
 		}
-		return f.report(e, done, f.next(at))
+		return f.report(e, done, f.next(at, done.Left))
 	})
 }
 
@@ -138,21 +171,32 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 
 func (f *fsck) report(e *env, done *bucketdb.RepairReport, advice string) (err error) {
 	r := done.Left
+	if f.resent.Replayed && f.resent.Commits > 0 {
+		e.Warn("warning: the lost commits now follow newer ones; run the backup again, so that the latest revision is exact")
+	}
+	if done.Unread > 0 {
+		e.Warn("warning: %s at the log's end could not be read; if a replica has later revisions than %d, push it or run check --repair on its machine",
+			ui.Plural(done.Unread, "batch", "batches"), r.Revision)
+	}
 	if f.json {
 		outcome := fsckOutcome{
 			r.Revision, r.Batches, r.Packs, r.Chunks, r.Payloads, r.Transactions,
-			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged),
+			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged), f.resent.Commits,
 		}
 		for _, problem := range r.Problems {
 			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
 		}
 		err = e.PrintJSON(outcome)
 	} else {
+		if f.resent.Commits > 0 {
+			e.Printf("Sent %s from this machine's cache again.\n", ui.Plural(f.resent.Commits, "lost commit", "lost commits"))
+		}
+		printConflicts(e, f.resent.Conflicts)
 		if done.Chunks > 0 {
 			e.Printf("Sent %s (%s) again.\n", ui.Plural(done.Chunks, "chunk", "chunks"), ui.Size(done.Bytes))
 		}
 		if done.Base {
-			e.Println("A snapshot of the file now stands for the damaged log.")
+			e.Println("A snapshot now stands for the damaged log.")
 		}
 		if printLost(e, r); r.Damaged == 0 {
 			e.Println(fscked(r, f.read))

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -63,7 +65,7 @@ func (g *collecting) run(ctx context.Context, e *env, at open.Place) error {
 		return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(g.repack))
 	}
 	return at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		return runGC(ctx, e, store, g.keep, packs, g.dryRun, g.json)
+		return runGC(ctx, e, store, at.Cache(), g.keep, packs, g.dryRun, g.json)
 	})
 }
 
@@ -109,12 +111,12 @@ retention rule keeps stays until a later gc.`,
 	return cmd
 }
 
-func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Duration, packs bucketdb.Repack, dryRun, asJSON bool) error {
+func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, keep time.Duration, packs bucketdb.Repack, dryRun, asJSON bool) error {
 	if keep == 0 {
 		keep = -1
 	}
 	b := e.NewBar("gc", 0)
-	options := &bucketdb.GCOptions{Grace: keep, Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set}
+	options := &bucketdb.GCOptions{Grace: keep, Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
 		switch {
@@ -134,6 +136,9 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, keep time.Durat
 	}
 	r, err := bucketdb.GC(ctx, store, options)
 	b.Done(r.Written)
+	if errors.Is(err, bucketdb.ErrLostCommits) {
+		return fmt.Errorf("%w; nothing was deleted, since stardust check --repair needs their packs to send them again", err)
+	}
 	if err != nil {
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}

@@ -159,6 +159,9 @@ func (p *pushing) run(ctx context.Context, file string, db *stardust.DB, to open
 			}
 		}
 		store, err := p.env.UnlockNew(ctx, store, db)
+		if err == nil {
+			store, err = p.env.GuardPush(ctx, to, store, db, p.plain)
+		}
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
@@ -9,6 +11,7 @@ import (
 // Only one goroutine may use it at a time.
 type env struct {
 	open.Opener
+	outageTimeout time.Duration
 	// indexes is where imports keep what they saw; empty means nowhere.
 	indexes string
 }

@@ -72,7 +72,29 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		return e.PrintJSON(out)
 	}
 	e.Println(carriedText("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
-	for _, c := range out.Conflicts {
+	printConflicts(e, out.Conflicts)
+	for _, path := range out.Purged {
+		e.Printf("purged again: %s\n", e.Name(path))
+	}
+	if r.Replayed == nil {
+		return nil
+	}
+	advice := "which you may delete"
+	if slices.ContainsFunc(out.Conflicts, isLeftOut) {
+		advice = "which alone has what was left out"
+	}
+	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",
+		ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original), advice)
+	return nil
+}
+
+// isLeftOut reports whether the file's side of a conflict is in the old file only.
+func isLeftOut(c replay.Conflict) bool {
+	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonExpired
+}
+
+func printConflicts(e *env, conflicts []replay.Conflict) {
+	for _, c := range conflicts {
 		name := e.Name(c.Name)
 		if c.Tag {
 			name = "the tag " + name
@@ -85,29 +107,11 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 		case c.Reason == replay.ReasonExpired:
 			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
 		case c.Reason == replay.ReasonPolicy:
-			e.Println("conflict: both sides changed the retention policy; the other side's holds, for every path; save yours again if you need it")
+			e.Printf("conflict: both sides changed the retention policy of %s; the other side's holds; save yours again if you need it\n", name)
 		case c.KeptAs == "":
 			e.Printf("conflict: %s: this file's change was left out\n", name)
 		default:
 			e.Printf("conflict: %s: this file's version is %s\n", name, e.Name(c.KeptAs))
 		}
 	}
-	for _, path := range out.Purged {
-		e.Printf("purged again: %s\n", e.Name(path))
-	}
-	if r.Replayed == nil {
-		return nil
-	}
-	advice := "which you may delete"
-	if slices.ContainsFunc(out.Conflicts, isLeftOut) {
-		advice = "which alone has what was left out; delete it once you have what you need"
-	}
-	e.Printf("Replayed %s after those; stardust push sends them. The file as it was is %s, %s.\n",
-		ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original), advice)
-	return nil
-}
-
-// isLeftOut reports whether the file's side of a conflict is in the old file only.
-func isLeftOut(c replay.Conflict) bool {
-	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonExpired
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
@@ -98,13 +97,10 @@ func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err 
 	if err != nil {
 		return false, ctx.Err()
 	}
-	if err = e.FetchFrom(ctx, db, url); err == nil {
-		for _, p := range report.DamagedPayloads {
-			if content, err := db.Tree().WithContext(ctx).Open(p.Digest); err == nil {
-				_, _ = content.WriteTo(io.Discard) // the next check tells what came of it
-				_ = content.Close()
-			}
-		}
+	if open.IsBucket(url) {
+		err = open.Place{Text: url}.InBucket(ctx, &e.Opener, db.DB, func(store objectstore.Store) error {
+			return bucketdb.Refetch(ctx, db.DB, store, report)
+		})
 	}
 	if err := errors.Join(err, db.Close()); err != nil {
 		return false, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
@@ -62,6 +64,7 @@ a/b. FILE may also be a bucket's URL, such as s3://backups/home.
 	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
+	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "let a job, such as import, export or push, wait this long for a bucket that does not answer")
 	e.Keys.AddFlags(flags)
 	addBandwidthFlags(e, flags)
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
@@ -154,7 +157,9 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			}
 			sayReadings(e, cmd)
 			e.TakesBuckets = takesBuckets(cmd)
-			return checkNewPaths(cmd, args)
+			outage, err := outageOf(e, cmd)
+			e.Outage = outage
+			return cmp.Or(err, checkNewPaths(cmd, args))
 		}
 		checkBeforeRunning(e, cmd)
 	}

@@ -36,6 +36,7 @@ func (r *replayer) findBase(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	r.basePolicies = base.Retentions
 	r.base, r.theirs = base.Tree().WithContext(ctx), theirs.Tree().WithContext(ctx)
 	return nil
 }

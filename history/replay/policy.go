@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -11,29 +12,42 @@ import (
 // attributePolicy is the root's attribute with the retention policies.
 const attributePolicy = "stardust/retention"
 
-// policy gives the target the source's latest retention policies, if only the source has changed them.
+// policy repeats the source's changes of retention policies, for each path whose policy the target has left alone.
 func (r *replayer) policy(ctx context.Context) error {
 	if changed, err := hasNoted(r.from, r.common, attributePolicy); err != nil || !changed {
 		return err
 	}
-	contested, err := hasNoted(r.to, r.common, attributePolicy)
-	ours, errOurs := r.from.Retentions()
-	theirs, errTheirs := r.to.Retentions()
-	if err := cmp.Or(err, errOurs, errTheirs); err != nil || slices.Equal(ours, theirs) {
+	base, errBase := byPath(r.basePolicies())
+	ours, errOurs := byPath(r.from.Retentions())
+	theirs, errTheirs := byPath(r.to.Retentions())
+	if err := cmp.Or(errBase, errOurs, errTheirs); err != nil {
 		return err
 	}
-	if contested {
-		r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: "/", Reason: ReasonPolicy})
-		return nil
+	either := maps.Clone(base)
+	maps.Copy(either, ours)
+	for _, in := range slices.Sorted(maps.Keys(either)) {
+		var err error
+		own, stored := ours[in]
+		switch {
+		case own == base[in], own == theirs[in]:
+		case theirs[in] != base[in]:
+			r.addConflict(Conflict{Name: cmp.Or(in, "/"), Reason: ReasonPolicy})
+		case stored:
+			err = r.to.SetRetention(ctx, &own)
+		default:
+			err = r.to.RemoveRetention(ctx, in)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	lost := slices.ContainsFunc(theirs, func(old stardust.ForgetOptions) bool {
-		return !slices.ContainsFunc(ours, func(o stardust.ForgetOptions) bool { return o.In == old.In })
-	})
-	if lost {
-		err = r.to.SetRetention(ctx, nil)
+	return nil
+}
+
+func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
+	found := make(map[string]stardust.ForgetOptions)
+	for _, policy := range policies {
+		found[policy.In] = policy
 	}
-	for i := 0; i < len(ours) && err == nil; i++ {
-		err = r.to.SetRetention(ctx, &ours[i])
-	}
-	return err
+	return found, err
 }

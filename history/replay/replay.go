@@ -44,7 +44,7 @@ const (
 	ReasonErased = "erased"
 	// ReasonExpired: the source is a partial file that lacks its content, and the bucket has forgotten that.
 	ReasonExpired = "expired"
-	// ReasonPolicy: both changed the stored retention policies. The name is that of the root.
+	// ReasonPolicy: both changed the retention policy of one path. The name is that path, or the root for the general policy.
 	ReasonPolicy = "policy"
 )
 
@@ -87,6 +87,7 @@ type replayer struct {
 
 	// base is the tree of the common revision, and theirs the target's before the replay.
 	base, theirs stardust.Tree
+	basePolicies func() ([]stardust.ForgetOptions, error)
 	// These say which side has purged since the common revision.
 	sourcePurged, targetPurged bool
 

@@ -273,7 +273,7 @@ func TestAPolicyThatBothChangedIsTheTargets(t *testing.T) {
 		must(0, errors.Join(ours.SetRetention(t.Context(), &general), ours.SetRetention(t.Context(), &photos), ours.RemoveRetention(t.Context(), "/old")))
 		if contested {
 			must(0, theirs.SetRetention(t.Context(), &stardust.ForgetOptions{KeepYearly: 10}))
-			want = must(theirs.Retentions())
+			want[0] = stardust.ForgetOptions{KeepYearly: 10}
 		}
 		report := must(replay.Commits(t.Context(), ours, theirs, common))
 		if got := must(theirs.Retentions()); !slices.Equal(got, want) || (len(report.Conflicts) == 1) != contested {

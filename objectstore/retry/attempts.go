@@ -45,6 +45,11 @@ func (a *attempts) again(ctx context.Context, err error) error {
 	if a.options.Timeout > 0 && a.options.Now().Add(wait).Sub(a.begin) > a.options.Timeout {
 		return a.giveUp(err)
 	}
+	if a.options.Failing != nil {
+		if final := a.options.Failing(a.options.Now().Sub(a.begin), err); final != nil {
+			return a.giveUp(final)
+		}
+	}
 	a.last = err
 	a.options.Logger.WarnContext(ctx, "object store call failed, trying again",
 		slog.String("op", a.op), slog.String("path", string(a.path)), slog.Int("attempt", a.failed),

@@ -37,6 +37,9 @@ type Options struct {
 	// would be ambiguous, the store reads the object back, and the write has
 	// succeeded if the bytes are its own.
 	UniqueBodies bool
+	// Failing, if not nil, is called before each wait, with the time since the call's first failure
+	// in a row. If it returns an error, the call ends with that. It may be called concurrently.
+	Failing func(since time.Duration, err error) error
 	// Sleep waits; nil means a timer that ends with the context.
 	Sleep func(ctx context.Context, d time.Duration) error
 	// Now is the clock of Timeout; nil means time.Now.

@@ -19,7 +19,7 @@
 //  1. It finds the database's identity: in the first object, in its spare, or in the log.
 //  2. It lists the snapshots and the log, and takes the base from the last batch that can be read.
 //  3. It applies the batches after the base that can be read. If rows are lost on the way, it goes on
-//     from the spare snapshot once it reaches that one's batch.
+//     from each snapshot that verifies, once it reaches that one's batch.
 //  4. It looks for every pack of that state, and on request compares every chunk with its digest.
 //  5. It compares the copies with the log: bundles and spares.
 //
@@ -87,6 +87,8 @@ type Result struct {
 	// lacks the rows of a batch or a snapshot.
 	State          *bucket.State
 	Whole, Partial bool
+	// Gapless says that it has all rows up to its own position, though later ones may be lost.
+	Gapless bool
 	// LostChunks has the rows of its chunks that cannot be read, and Spoiled the packs with wrong bytes.
 	LostChunks map[int64]bool
 	Spoiled    map[batch.Name]bool
@@ -101,6 +103,7 @@ type checker struct {
 
 	log        map[int64]int64         // the sizes of its objects, as listed
 	spares     []bucket.Snapshot       // ascending
+	named      []bucket.Snapshot       // the others, except images
 	introduced map[batch.Name]int64    // the batches that name the packs
 	objects    map[int64]digest.Digest // of batches, which bundles must agree with
 
@@ -196,6 +199,9 @@ func (c *checker) listSnapshots(ctx context.Context) error {
 			c.spares = append(c.spares, s)
 		} else {
 			c.Snapshots++
+		}
+		if s.Kind == bucket.Named {
+			c.named = append(c.named, s)
 		}
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -88,11 +89,16 @@ func (c *checker) batches(ctx context.Context) (err error) {
 		}
 	}
 	n, hasPrevious, expired := c.base().Number, c.Whole, false
-	c.Batches = n
+	c.Batches, c.Gapless = n, c.Whole
 	for l, err := range c.Bucket.Log.Scan(ctx, n+1, c.LastNumber) {
 		n++
 		if batchlog.IsExpired(err) && expired {
-			continue // the batch with their base is lost, and that was said
+			// The batch with their base is lost, and that was said.
+			c.Partial = true
+			if err := c.useSnapshot(ctx, n); err != nil {
+				return err
+			}
+			continue
 		}
 		expired = expired || batchlog.IsExpired(err)
 		if err != nil {
@@ -112,7 +118,7 @@ func (c *checker) batches(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		if err := c.useSpare(ctx, n); err != nil {
+		if err := c.useSnapshot(ctx, n); err != nil {
 			return err
 		}
 	}
@@ -123,22 +129,37 @@ func (c *checker) batches(ctx context.Context) (err error) {
 	return nil
 }
 
-// useSpare takes the state from the spare of batch n, if there is one and rows are lost.
-func (c *checker) useSpare(ctx context.Context, n int64) error {
-	for _, s := range c.spares {
+// useSnapshot takes the state from a snapshot of batch n, if there is one and rows are lost.
+func (c *checker) useSnapshot(ctx context.Context, n int64) error {
+	for _, s := range slices.Concat(c.spares, c.named) {
 		if s.Number != n || !c.Partial {
 			continue
 		}
 		state, err := c.Bucket.ReadSnapshot(ctx, s)
-		if err := c.foundInSpare(ctx, s, err); err != nil {
+		if s.Kind == bucket.Spare {
+			err = c.foundInSpare(ctx, s, err)
+		} else if errors.Is(err, damage.Err) || err == nil && !isPlaced(state) {
+			continue // no batch that can be read relies on it
+		}
+		if err != nil {
 			return err
 		}
-		// If the log once lost its end and went on, the spare is of another batch of that number.
+		// If the log once lost its end and went on, the snapshot is of another batch of that number.
 		if state != nil && (c.State.Number() != n || c.State.Last.After == state.Position) {
-			c.State, c.Partial = state, false
+			c.State, c.Partial, c.Gapless = state, false, true
 		}
 	}
 	return nil
+}
+
+// isPlaced reports whether a state says where its chunks are. That of a push leaves this to the batches.
+func isPlaced(s *bucket.State) bool {
+	for chunk := range s.AllChunks() {
+		if chunk.Pack == (batch.Name{}) {
+			return false
+		}
+	}
+	return true
 }
 
 // endOfLog checks the state that the log leads to, and whether a spare shows that the log was longer.
@@ -167,6 +188,7 @@ func (c *checker) endOfLog(ctx context.Context) error {
 		c.Beyond = state.Position
 		if state.Position.Reaches(c.State.Position.WithoutChunks()) {
 			c.State, c.Whole, c.Partial = state, false, false
+			c.Gapless = true
 		}
 	}
 	return nil
@@ -198,7 +220,9 @@ func (c *checker) batch(ctx context.Context, l *batchlog.Batch) error {
 	if r := l.Rows.Removal; r != nil && !c.Whole { // what it edits may be lost
 		r.Edits = slices.DeleteFunc(r.Edits, func(e catalog.Edit) bool { return !s.HasRecord(e.Transaction) })
 	}
+	follows := s.Position == l.Before || l.Abandons && !c.Partial
 	err := s.Take(ctx, l)
+	c.Gapless = c.Gapless && follows && err == nil
 	c.Partial = c.Partial || err != nil
 	if c.options.Read {
 		c.objects[l.Number] = digest.Of(l.Data)

@@ -26,6 +26,9 @@ func (c *checker) packs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := c.findMoved(ctx, listed); err != nil {
+		return err
+	}
 	compressor, err := batch.NewCompressor()
 	if err != nil {
 		return err

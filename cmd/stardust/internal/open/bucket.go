@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
@@ -31,13 +33,8 @@ func (o *Opener) UsesBucket(file string) bool {
 }
 
 // openBucket opens the database at a URL, which must exist, through its replica in the user's cache.
-// Unless the options are read-only, each commit is in the bucket before it returns.
-func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.Options) (_ *Database, err error) {
+func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.Options) (*Database, error) {
 	at, err := FindPlace(text)
-	if err != nil {
-		return nil, err
-	}
-	url, err := at.Absolute()
 	if err != nil {
 		return nil, err
 	}
@@ -46,34 +43,44 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 		return nil, err
 	}
 	db := &Database{ends: []func() error{end}}
-	c := cachedReplica{opener: o, url: url}
-	defer func() {
-		if err == nil {
-			return
-		}
-		err = errors.Join(err, db.Close())
-		if isFull(err) {
-			err = fullCache(err)
-		}
-		err = AboutStore(text, err)
-	}()
-	if err := checkBucket(ctx, store); err != nil { // before anybody is asked for a passphrase
-		return nil, err
+	err = checkBucket(ctx, store) // before anybody is asked for a passphrase
+	if err == nil {
+		err = o.openReplica(ctx, db, at, o.unlocking(store), options)
 	}
-	if c.store, err = o.unlock(ctx, store, nil); err != nil {
-		return nil, err
+	switch {
+	case err == nil:
+		return db, nil
+	case hasCode(err, stardust.CodeInUse):
+		err = errors.New("another command on this machine is writing to it; --lock-timeout says how long to wait for that")
+	case isFull(err):
+		err = fullCache(err)
 	}
-	if c.dir, err = makeCacheDir(url); err != nil { // it only saves time
-		if c.dir, err = os.MkdirTemp("", "stardust-"); err != nil {
-			return nil, err
-		}
-		db.ends = append(db.ends, func() error { return os.RemoveAll(c.dir) })
+	return nil, AboutStore(text, errors.Join(err, db.Close()))
+}
+
+// openReplica connects a database to a bucket: through its File, or else through the cache.
+func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, from bucketdb.StoreFunc, options *stardust.Options) error {
+	log := o.ServiceLogger()
+	var plain atomic.Bool
+	noting := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
+		store, err := from(ctx, file)
+		plain.Store(!isEncrypted(store))
+		return store, err
 	}
-	db.File = c.file()
-	if options.ReadOnly {
-		return db, c.read(ctx, db)
+	r, err := bucketdb.OpenReplica(ctx, noting, bucketdb.ReplicaOptions{
+		Cache: *at.Cache(), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.silence(),
+		Problem: func(err error) { log.Warn("bucket", "error", err) },
+		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(err)) },
+	})
+	if err != nil {
+		return err
 	}
-	return db, c.write(ctx, db, options)
+	db.DB, db.File, db.replica = r.DB, r.Path, r
+	db.ends = append(db.ends, r.Close, func() error { return o.audit(ctx, r) })
+	if !options.ReadOnly && plain.Load() && !r.Encrypted() {
+		o.WarnOfPlainCopy(Redacted(at.Text))
+	}
+	return nil
 }
 
 // checkBucket returns an error if a store has no database. No command but create makes one: the URL
@@ -86,8 +93,9 @@ func checkBucket(ctx context.Context, store objectstore.Store) error {
 	return err
 }
 
-// CreateBucket makes an empty database at a URL, with the keys that the flags name.
-func (o *Opener) CreateBucket(ctx context.Context, text string) error {
+// CreateBucket makes an empty database at a URL, with the keys that the flags name. With plain, this
+// machine accepts a plain one there, also one that exists, although it knew the URL as encrypted.
+func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) error {
 	at, err := FindPlace(text)
 	if err != nil {
 		return err
@@ -96,24 +104,26 @@ func (o *Opener) CreateBucket(ctx context.Context, text string) error {
 	if options.Encryption, err = o.NewEncryption(ctx); err != nil {
 		return err
 	}
-	if options.Encryption == nil {
+	if options.Encryption == nil && !plain {
 		if err := o.RefusePlain(Redacted(text), "add --encrypt, or leave the key out"); err != nil {
 			return err
 		}
 	}
 	return at.InStore(ctx, o, true, func(store objectstore.Store) error {
 		switch err := CheckDatabase(ctx, store); {
+		case err == nil && plain && opensPlain(ctx, store) && at.Cache().Observe(store) != nil:
+			return at.Cache().AllowPlain()
 		case err == nil:
 			return errors.New("a database already exists there")
 		case !errors.Is(err, bucketdb.ErrNoDatabase):
 			return err
 		}
-		return o.pushEmpty(ctx, store, options)
+		return o.pushEmpty(ctx, at, store, options, plain)
 	})
 }
 
 // pushEmpty begins a database in a store with a file that is made for that alone.
-func (o *Opener) pushEmpty(ctx context.Context, store objectstore.Store, options *stardust.Options) error {
+func (o *Opener) pushEmpty(ctx context.Context, at Place, store objectstore.Store, options *stardust.Options, plain bool) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err
@@ -123,6 +133,13 @@ func (o *Opener) pushEmpty(ctx context.Context, store objectstore.Store, options
 	if err != nil {
 		return err
 	}
-	_, err = bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{Now: o.Now, Problem: o.Problem})
+	store, err = o.GuardPush(ctx, at, store, db, plain)
+	if errors.Is(err, bucketdb.ErrWasEncrypted) { // an empty database gives nothing away
+		o.Warn("warning: this machine knew the URL as encrypted, and writes nothing to a plain database there until you repeat this command with --plain")
+		err = nil
+	}
+	if err == nil {
+		_, err = bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{Now: o.Now, Problem: o.Problem})
+	}
 	return errors.Join(err, db.Close())
 }

@@ -27,6 +27,8 @@ type Opener struct {
 	NoCreate bool // a missing database is an error
 	// Bandwidth limits each store that is opened.
 	Bandwidth objectstore.Bandwidth
+	// Outage is nil unless the command waits for a bucket that does not answer.
+	Outage *Outage
 	// TakesBuckets lets Read and Write take a bucket's URL in place of a file.
 	TakesBuckets bool
 }

@@ -104,6 +104,9 @@ func (p Place) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func
 		if err != nil {
 			return err
 		}
+		if isEncrypted(store) {
+			_ = p.Cache().Observe(store) // it objects only to a plain one
+		}
 		return fn(store)
 	})
 }

@@ -32,12 +32,18 @@ type Revision interface {
 
 // Read opens a database for reading and calls fn with an unchanging view: the
 // latest state, or an older one. It never makes the file.
-func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Session) error) error {
+func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Session) error) (err error) {
 	db, err := o.openToRead(ctx, file, o.Options(true))
 	if err != nil {
 		return err
 	}
-	defer db.Close()
+	defer func() {
+		// An export only counts its failures, so damage cannot be told from other causes.
+		if err != nil && ctx.Err() == nil && !errors.Is(err, fs.ErrNotExist) && !ui.IsUsage(err) {
+			db.distrust()
+		}
+		_ = db.Close()
+	}()
 	view, unpin, err := o.pinnedView(ctx, db.DB, at)
 	if err != nil {
 		return err
@@ -110,6 +116,9 @@ func (o *Opener) write(ctx context.Context, file string, create, guest bool, fn 
 		o.Notice("created the database %s", file)
 	}
 	err = fn(&Session{db.DB, db.Tree().WithContext(ctx), db.File})
+	if errors.Is(err, stardust.StatusEvaluationFailed) {
+		db.distrust()
+	}
 	if db.File != file && isFull(err) {
 		return fullCache(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 	"github.com/stardustdb/stardust/objectstore/prefix"
-	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/objectstore/storeurl"
 )
 
@@ -41,7 +40,7 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 // repeated up to retries times.
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	store, closer, err := registry(files, o.Bandwidth).Open(ctx, storeURL, &storeurl.Options{
-		Retry: &retry.Options{MaxRetries: retries},
+		Retry: o.Outage.retry(text, retries),
 	})
 	if err != nil {
 		return nil, nil, aboutOpening(text, err)

@@ -2,9 +2,12 @@ package open
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // Keys only open databases; nothing is encrypted without --encrypt. Whoever gives a key to a
@@ -72,4 +75,37 @@ func (o *Opener) WarnOfPlainCopy(name string) {
 	if o.Keys.Given() {
 		o.Warn("%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push", ui.Quote(name), o.Keys.source())
 	}
+}
+
+func isEncrypted(store objectstore.Store) bool {
+	_, encrypted := store.(*bucketdb.EncryptedStore)
+	return encrypted
+}
+
+// opensPlain reports whether the database in a store opens without a key.
+func opensPlain(ctx context.Context, store objectstore.Store) bool {
+	_, err := bucketdb.Encrypt(ctx, store, &stardust.Encryption{Optional: true})
+	return err == nil
+}
+
+// GuardPush returns the store as a push of a file will use it. It also returns bucketdb.ErrWasEncrypted,
+// unless plain says that a plain database is meant.
+func (o *Opener) GuardPush(ctx context.Context, to Place, store objectstore.Store, db *stardust.DB, plain bool) (_ objectstore.Store, err error) {
+	if db.Encrypted() && !plain {
+		store, err = bucketdb.Encrypt(ctx, store, &stardust.Encryption{Like: db})
+	}
+	if hasCode(err, stardust.CodeNotEncrypted) {
+		err = bucketdb.ErrEncrypted
+	}
+	if err != nil {
+		return nil, err
+	}
+	err = to.Cache().Observe(store)
+	switch {
+	case err != nil && plain:
+		err = to.Cache().AllowPlain()
+	case err == nil && !plain && !isEncrypted(store):
+		o.WarnOfPlainCopy(Redacted(to.Text))
+	}
+	return store, err
 }

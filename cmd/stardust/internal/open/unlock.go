@@ -26,6 +26,11 @@ func (o *Opener) unlock(ctx context.Context, store objectstore.Store, db *stardu
 	return bucketdb.Encrypt(ctx, store, with)
 }
 
+// unlocking returns a function that unlocks a store.
+func (o *Opener) unlocking(store objectstore.Store) bucketdb.StoreFunc {
+	return func(ctx context.Context, db *stardust.DB) (objectstore.Store, error) { return o.unlock(ctx, store, db) }
+}
+
 // UnlockNew is unlock for a push, which may create the database.
 func (o *Opener) UnlockNew(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
 	with, err := o.NewEncryption(ctx)

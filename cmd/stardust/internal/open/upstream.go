@@ -28,11 +28,17 @@ type Database struct {
 	// File is its local path. For a bucket that is the replica in the cache.
 	File string
 	ends []func() error // the last one first
-	// refreshed says that it is open for reading, and may pull new commits from
-	// --upstream.
-	refreshed bool
+	// replica is nil unless it was opened by a URL or with --upstream.
+	replica *bucketdb.Replica
 	// behind is set while it should follow --upstream, and cannot.
 	behind atomic.Bool
+}
+
+// distrust has a replica in the cache checked before its next use.
+func (db *Database) distrust() {
+	if db.replica != nil {
+		db.replica.Distrust()
+	}
 }
 
 // Close ends everything, and returns the first error.
@@ -48,6 +54,14 @@ func (db *Database) Close() (err error) {
 // OpenFile opens a database. If the passphrase that was typed for another one does not open
 // it, its own is asked for.
 func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, error) {
+	db, err := o.openAsking(file, options)
+	if err != nil {
+		return nil, Failure(file, err)
+	}
+	return &Database{DB: db, File: file, ends: []func() error{db.Close}}, nil
+}
+
+func (o *Opener) openAsking(file string, options *stardust.Options) (*stardust.DB, error) {
 	options.Upgraded = func(u stardust.Upgrade) { // even with --quiet
 		fmt.Fprintf(o.Err, "upgraded %s: its %s format is now version %d, not %d; earlier releases of stardust refuse it\n",
 			ui.Printable(ui.Quote(file)), u.Format, u.To, u.From)
@@ -59,10 +73,7 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 		db, err = stardust.Open(file, options)
 		o.Keys.other = ""
 	}
-	if err != nil {
-		return nil, Failure(file, err)
-	}
-	return &Database{DB: db, File: file, ends: []func() error{db.Close}}, nil
+	return db, err
 }
 
 // openToRead opens a database for reading. With --upstream it pulls new commits, if the
@@ -75,42 +86,29 @@ func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.
 	if err := o.GiveKeys(ctx, options); err != nil {
 		return nil, err
 	}
-	if o.Upstream == "" {
-		db, err := o.OpenFile(file, options)
-		if err != nil {
-			return nil, err
-		}
-		keep, err := bucketdb.Kept(ctx, db.DB)
-		if err != nil || keep == bucketdb.KeepAll {
-			return db, err
-		}
-		if err := db.Close(); err != nil {
-			return nil, err
-		}
+	if o.Upstream != "" {
+		return o.readUpstream(ctx, file, options)
 	}
-	// Content fetched from the bucket stays in the file, unless others are writing
-	// there.
-	if !Exists(file) {
-		return nil, o.noReplica(file)
-	}
-	writing := *options
-	writing.ReadOnly, writing.LockTimeout = false, 0
-	db, err := o.OpenFile(file, &writing)
-	if isKeyError(err) {
+	db, err := o.OpenFile(file, options)
+	if err != nil {
 		return nil, err
 	}
+	keep, err := bucketdb.Kept(ctx, db.DB)
+	if err != nil || keep == bucketdb.KeepAll {
+		return db, err
+	}
+	if err := db.Close(); err != nil {
+		return nil, err
+	}
+	// Content fetched from the bucket stays in the file, unless others are writing there.
+	writing := *options
+	writing.ReadOnly, writing.LockTimeout = false, 0
+	db, err = o.OpenFile(file, &writing)
+	if err != nil && !isKeyError(err) {
+		db, err = o.OpenFile(file, options)
+	}
 	if err != nil {
-		if db, err = o.OpenFile(file, options); err != nil {
-			return nil, err
-		}
-		if o.Upstream != "" {
-			o.Notice("%s is in use or cannot be written, so nothing was pulled; using the file as it is", file)
-		}
-	} else if o.Upstream != "" {
-		db.refreshed = true
-		if err := o.refresh(ctx, db); err != nil {
-			return nil, errors.Join(err, db.Close())
-		}
+		return nil, err
 	}
 	if err := o.fetchFor(ctx, db); err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -147,29 +145,6 @@ func (o *Opener) noReplica(file string) error {
 		file, o.Name(Redacted(o.Upstream)), file)
 }
 
-// refresh pulls new commits from --upstream. If that does not respond, the file is
-// unchanged.
-func (o *Opener) refresh(ctx context.Context, db *Database) error {
-	url, err := Place{Text: o.Upstream}.Absolute()
-	if err != nil {
-		return err
-	}
-	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
-	if err != nil {
-		return err
-	}
-	unlocked, err := o.unlock(ctx, store, db.DB)
-	if err == nil {
-		_, err = bucketdb.Pull(ctx, db.DB, unlocked, &bucketdb.PullOptions{URL: url, Problem: o.Problem})
-	}
-	err = errors.Join(err, end())
-	if ctx.Err() == nil && objectstore.IsTransient(err) {
-		o.Notice("%v; using the file as it is", AboutStore(o.Upstream, err))
-		return nil
-	}
-	return AboutStore(o.Upstream, err)
-}
-
 // fetchFor lets a database read missing content from the bucket. The bucket is not
 // contacted until then, or until something is to be evicted.
 func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
@@ -183,13 +158,9 @@ func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
 			return err
 		}
 	}
-	return o.FetchFrom(ctx, db, url)
-}
-
-// FetchFrom is fetchFor with the bucket's URL.
-func (o *Opener) FetchFrom(ctx context.Context, db *Database, url string) error {
 	log := o.ServiceLogger()
 	f, err := bucketdb.Fetch(ctx, db.DB, o.storeOnDemand(url, db), &bucketdb.FetchOptions{
+		Timeout: o.Outage.silence(),
 		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
 	})
 	if err != nil {
@@ -230,7 +201,7 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 		o.Notice("it does not follow later writes to the bucket; a replica from stardust clone --lazy does, with --upstream")
 	}
 	db, err := o.openToRead(ctx, file, options)
-	if err == nil && db.refreshed {
+	if err == nil && db.replica != nil && db.replica.Held {
 		o.track(ctx, db)
 	}
 	return db, err
@@ -266,26 +237,98 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 	if options.MustExist && !Exists(file) {
 		return nil, o.noReplica(file)
 	}
-	url, err := Place{Text: o.Upstream}.Absolute()
+	return o.writeUpstream(ctx, file, options)
+}
+
+// readUpstream opens a replica of --upstream for reading.
+func (o *Opener) readUpstream(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
+	if !Exists(file) {
+		return nil, o.noReplica(file)
+	}
+	// The file will do if the bucket does not answer, so only reads of missing content wait for it.
+	impatient, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
 	if err != nil {
 		return nil, err
 	}
+	db := &Database{File: file, ends: []func() error{end}}
+	patient := o.storeOnDemand(o.Upstream, db)
+	var opened atomic.Bool
+	from := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
+		if opened.Load() {
+			return patient(ctx)
+		}
+		return o.unlock(ctx, impatient, file)
+	}
+	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, from, options); err != nil {
+		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
+	}
+	opened.Store(true)
+	if !db.replica.Held {
+		o.Notice("%s is in use or cannot be written, so nothing was pulled; using the file as it is", file)
+	} else if db.replica.Offline != nil {
+		o.Notice("%v; using the file as it is", AboutStore(o.Upstream, db.replica.Offline))
+	}
+	return db, nil
+}
+
+// writeUpstream opens a live replica of --upstream.
+func (o *Opener) writeUpstream(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
 	store, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: o.NoCreate}, upstreamRetries)
 	if err != nil {
 		return nil, err
 	}
-	db, err := o.openLive(ctx, store, file, url, options)
-	if err != nil {
-		return nil, errors.Join(err, end())
+	db := &Database{File: file, ends: []func() error{end}}
+	if err := o.checkNewSide(ctx, store, file, options); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, o.unlocking(store), options); err != nil {
+		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
+	}
+	if db.replica.Cloned {
+		o.Notice("made %s, a replica without content; stardust pull --keep all brings that", file)
 	}
 	o.RecordPush(db.DB, Place{Text: o.Upstream})
-	audit := func() error { return o.audit(ctx, db) }
-	return &Database{DB: db.DB, File: file, ends: []func() error{end, db.Close, audit}}, nil
+	return db, nil
+}
+
+// upstreamFailure says why a file could not be opened with --upstream.
+func (o *Opener) upstreamFailure(file string, err error) error {
+	if errors.Is(err, bucketdb.ErrEncrypted) {
+		return fmt.Errorf("%s is encrypted, and the database in %s is not: push it with --plain instead", file, o.Name(Redacted(o.Upstream)))
+	}
+	if _, own := errors.AsType[*stardust.Error](err); own {
+		return Failure(file, err)
+	}
+	return AboutStore(o.Upstream, err)
+}
+
+// checkNewSide refuses to make the file, or the database at --upstream, against what the flags say.
+func (o *Opener) checkNewSide(ctx context.Context, store objectstore.Store, file string, options *stardust.Options) error {
+	encrypts := options.Encryption.Required()
+	if !o.Keys.Given() && !o.NoCreate && !encrypts {
+		return nil
+	}
+	err := CheckDatabase(ctx, store)
+	isEmpty := errors.Is(err, bucketdb.ErrNoDatabase)
+	switch {
+	case isEmpty && Exists(file):
+		if err := o.MayCreate(Redacted(o.Upstream)); err != nil || !o.OpensWithoutKey(file) {
+			return err
+		}
+		return o.CheckPlainCopy(Redacted(o.Upstream), "stardust push --encrypt makes an encrypted bucket")
+	case isEmpty && !encrypts:
+		return o.refusePlainFile(file)
+	case err != nil, Exists(file), !opensPlain(ctx, store):
+		return nil // opening says what else is wrong
+	case encrypts:
+		return AboutStore(o.Upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
+	}
+	return o.CheckPlainCopy(file, "")
 }
 
 // audit ends a command that wrote to a bucket. It fails if what the command wrote cannot be restored.
 // A command that was told to stop does not wait for it.
-func (o *Opener) audit(ctx context.Context, db *bucketdb.DB) error {
+func (o *Opener) audit(ctx context.Context, db *bucketdb.Replica) error {
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -297,59 +340,6 @@ func (o *Opener) audit(ctx context.Context, db *bucketdb.DB) error {
 		o.Notice("the bucket was not checked for lost objects: %s", ui.Explain(err))
 	}
 	return nil
-}
-
-func (o *Opener) openLive(ctx context.Context, store objectstore.Store, file, url string, options *stardust.Options) (*bucketdb.DB, error) {
-	unlocked, err := o.unlock(ctx, store, nil)
-	switch {
-	case err == nil:
-		store = unlocked
-	case !isKeyError(err) || !Exists(file): // the file may have the bucket's key
-		return nil, AboutStore(o.Upstream, err)
-	}
-	if !Exists(file) {
-		if _, encrypted := store.(*bucketdb.EncryptedStore); !encrypted && (o.Keys.Given() || options.Encryption.Required()) && CheckDatabase(ctx, store) == nil {
-			if options.Encryption.Required() {
-				return nil, AboutStore(o.Upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
-			}
-			if err := o.CheckPlainCopy(file, ""); err != nil {
-				return nil, err
-			}
-		}
-		// Writing one file should not wait for all the others to download.
-		_, err := bucketdb.Clone(ctx, store, file, &bucketdb.PullOptions{URL: url, Keep: bucketdb.KeepRead, Problem: o.Problem})
-		switch {
-		case err == nil:
-			o.Notice("made %s, a replica without content; stardust pull --keep all brings that", file)
-		case !errors.Is(err, bucketdb.ErrNoDatabase):
-			return nil, AboutStore(o.Upstream, err)
-		case !options.Encryption.Required():
-			if err := o.refusePlainFile(file); err != nil {
-				return nil, err
-			}
-		}
-	} else if (o.Keys.Given() || o.NoCreate) && errors.Is(CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
-		if err := o.MayCreate(Redacted(o.Upstream)); err != nil {
-			return nil, err
-		}
-		if o.OpensWithoutKey(file) {
-			if err := o.CheckPlainCopy(Redacted(o.Upstream), "stardust push --encrypt makes an encrypted bucket"); err != nil {
-				return nil, err
-			}
-		}
-	}
-	log := o.ServiceLogger()
-	db, err := bucketdb.Open(ctx, store, file, &bucketdb.LiveOptions{
-		Database: options, URL: url, Now: o.Now,
-		Problem: func(err error) { log.Warn("bucket", "error", err) },
-	})
-	if errors.Is(err, bucketdb.ErrEncrypted) {
-		return nil, fmt.Errorf("%s is encrypted, and the database in %s is not: push it with --plain instead", file, o.Name(Redacted(o.Upstream)))
-	}
-	if _, own := errors.AsType[*stardust.Error](err); own {
-		return nil, Failure(file, err)
-	}
-	return db, AboutStore(o.Upstream, err)
 }
 
 // RecordPush notes a place in the file, so that push and pull remember it.

@@ -35,6 +35,12 @@ func Explain(err error) string {
 	if err == bucketdb.ErrEncrypted {
 		return err.Error() + "; use --plain to allow that"
 	}
+	if err == bucketdb.ErrWasEncrypted {
+		return err.Error() + "; if a plain one is meant, say so with stardust create URL --plain"
+	}
+	if err == bucketdb.ErrLostCommits {
+		return err.Error() + "; this machine's cache keeps them until stardust check --repair URL sends them again"
+	}
 	switch e := err.(type) { //nolint:errorlint // each layer describes what it wraps
 	case *stardust.Error:
 		return explainStatus(e)

@@ -1,0 +1,217 @@
+package bucketdb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// cachedBucket is a bucket, and the cache of one machine.
+type cachedBucket struct {
+	*testing.T
+	store    objectstore.Store
+	cache    *Cache
+	warnings []error
+}
+
+func newCachedBucket(t *testing.T, names ...string) *cachedBucket {
+	b := &cachedBucket{T: t, store: newStore(), cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
+	mustPush(t, newDB(t), b.store)
+	for _, name := range names {
+		b.write(name)
+	}
+	return b
+}
+
+func (b *cachedBucket) open(readOnly bool) *Replica {
+	b.Helper()
+	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return b.store, nil }
+	r, err := OpenReplica(b.Context(), from, ReplicaOptions{
+		Cache: *b.cache, Database: *withObjects(readOnly), Warning: func(err error) { b.warnings = append(b.warnings, err) },
+	})
+	must(b, err)
+	return r
+}
+
+// contentFor returns a file's bytes. Those of a name of one letter lie in their batch.
+func contentFor(name string) []byte { return noise.Bytes(uint64(name[0]), 20_000*len(name)) }
+
+func (b *cachedBucket) write(name string) {
+	r := b.open(false)
+	put(b, r.DB, name, contentFor(name))
+	must(b, r.Close())
+}
+
+func (b *cachedBucket) lastBatch() objectstore.Path {
+	return batchlog.Path(int64(len(objectsOf(b.T, b.store, batchlog.Prefix))))
+}
+
+func (b *cachedBucket) mustHave(db *stardust.DB, names ...string) {
+	b.Helper()
+	for _, name := range names {
+		got, err := readFile(db, name)
+		if err != nil || !bytes.Equal(got, contentFor(name)) {
+			b.Fatalf("%s does not have its content: %v", name, err)
+		}
+	}
+}
+
+func (b *cachedBucket) mustFind(damaged int64) {
+	b.Helper()
+	report, err := Check(b.Context(), b.store, &CheckOptions{Read: true, Cache: b.cache})
+	if err != nil || report.Damaged != damaged {
+		b.Fatalf("the check found %v, want %d problems: %v", report.Problems, damaged, err)
+	}
+}
+
+func TestADamagedCacheIsMadeAgain(t *testing.T) {
+	b := newCachedBucket(t, "a-name-to-damage")
+	remade := func() bool {
+		r := b.open(true)
+		defer r.Close()
+		b.mustHave(r.DB, "a-name-to-damage")
+		return r.Cloned
+	}
+	damage := func(part []byte) {
+		whole, err := os.ReadFile(b.cache.File())
+		must(t, err, os.WriteFile(b.cache.File(), bytes.ReplaceAll(whole, part, make([]byte, len(part))), 0o600))
+		must(t, os.Chtimes(b.cache.File(), time.Time{}, time.Unix(1, 0))) // the clock of files may not have ticked
+	}
+	if remade() {
+		t.Error("a whole replica was made again")
+	}
+	damage([]byte("to-damage"))
+	must(t, os.WriteFile(filepath.Join(b.cache.dir(), "lock"), []byte("no database"), 0o600))
+	if !remade() {
+		t.Error("a replica that somebody changed was not made again")
+	}
+	b.write("cached")
+	damage(contentFor("cached")[:16])
+	b.cache.stamp() // as if the disk had done it
+	r := b.open(true)
+	if r.Cloned {
+		t.Error("the whole replica was read, although its stamp matched")
+	}
+	r.Distrust()
+	must(t, r.Close())
+	if !remade() {
+		t.Error("a distrusted replica was not made again")
+	}
+}
+
+func TestCommitsThatOnlyTheCacheHasAreSentAgain(t *testing.T) {
+	for name, meanwhile := range map[string]func(*cachedBucket){
+		"at once":       func(*cachedBucket) {},
+		"after a read":  func(b *cachedBucket) { must(b, b.open(true).Close()) },
+		"after a write": func(b *cachedBucket) { b.write("newer") },
+		"after another's write": func(b *cachedBucket) {
+			(&cachedBucket{T: b.T, store: b.store, cache: new(Cache)}).write("newer")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newCachedBucket(t, "first", "lost", "x")
+			for range 2 {
+				must(t, b.store.Delete(t.Context(), b.lastBatch()))
+			}
+			meanwhile(b)
+			b.mustFind(1)
+			if _, err := GC(t.Context(), b.store, &GCOptions{Grace: -1, Cache: b.cache}); !errors.Is(err, ErrLostCommits) {
+				t.Fatalf("gc: %v, want a refusal", err)
+			}
+			must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+			b.mustFind(0)
+			b.warnings = nil
+			b.write("then")
+			clone := mustClone(t, b.store)
+			b.mustHave(clone, "first", "lost", "x", "then")
+			if strings.HasSuffix(name, "write") {
+				b.mustHave(clone, "newer")
+			}
+			must(t, b.warnings...)
+		})
+	}
+}
+
+func TestRepairAndSalvageStartFromTheNewestSnapshotThatVerifies(t *testing.T) {
+	names := []string{"aa", "b", "cc", "dd", "ee", "ff", "g"}
+	for variant := range 16 {
+		garbled, withoutSpare, withFile, later := variant&1 > 0, variant&2 > 0, variant&4 > 0, variant&8 > 0
+		t.Run(fmt.Sprintf("garbled=%t,withoutSpare=%t,withFile=%t,later=%t", garbled, withoutSpare, withFile, later), func(t *testing.T) {
+			b, ctx := newCachedBucket(t, names...), t.Context()
+			r := b.open(false)
+			forget(t, r.DB, 1)
+			must(t, r.Close(), errOf(GC(ctx, b.store, &GCOptions{Grace: -1})))
+			if later {
+				b.write("later")
+			}
+			var file *stardust.DB
+			if withFile {
+				file = mustClone(t, b.store)
+			}
+			last := b.lastBatch()
+			must(t, b.store.Delete(ctx, last))
+			if garbled {
+				must(t, bucket.Create(ctx, b.store, last, objectstore.Bytes(make([]byte, 500))))
+			}
+			for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: bucket.SnapshotPrefix}) {
+				snapshot, _ := bucket.ParseSnapshot(meta.Path)
+				if withoutSpare && snapshot.Kind == bucket.Spare {
+					must(t, err, b.store.Delete(ctx, meta.Path))
+				}
+			}
+			salvaged := filepath.Join(need.FastDir(t), "salvaged")
+			must(t, errOf(Salvage(ctx, b.store, salvaged, nil)))
+			b.mustHave(openDB(t, salvaged), names...)
+
+			must(t, errOf(Repair(ctx, file, b.store, nil)), errOf(b.cache.Resend(ctx, b.store)))
+			b.mustFind(0)
+			b.write("then")
+			must(t, errOf(GC(ctx, b.store, &GCOptions{Grace: -1})))
+			b.mustFind(0)
+			clone := mustClone(t, b.store)
+			b.mustHave(clone, append(names, "then")...)
+			if later {
+				b.mustHave(clone, "later")
+			}
+		})
+	}
+}
+
+func TestAReplayKeepsThePoliciesOfUnrelatedPaths(t *testing.T) {
+	ctx, store, theirs := t.Context(), newStore(), newDB(t)
+	set := func(db *stardust.DB, last int, paths ...string) {
+		for _, in := range paths {
+			must(t, db.SetRetention(ctx, &stardust.ForgetOptions{In: in, KeepLast: last}))
+		}
+	}
+	set(theirs, 1, "/both", "/ours", "/removed", "/theirs")
+	mustPush(t, theirs, store)
+	ours := mustClone(t, store)
+	set(ours, 2, "/both", "/ours")
+	set(theirs, 3, "/both", "/theirs")
+	mustPush(t, theirs, store)
+	path := ours.Replica().Path()
+	must(t, ours.RemoveRetention(ctx, "/removed"), ours.Close())
+	report, err := Replay(ctx, path, store, nil)
+	must(t, err)
+	got, err := openDB(t, path).Retentions()
+	want := []stardust.ForgetOptions{{In: "/both", KeepLast: 3}, {In: "/ours", KeepLast: 2}, {In: "/theirs", KeepLast: 3}}
+	if err != nil || !slices.Equal(got, want) || !slices.Equal(report.Replayed.Conflicts, []replay.Conflict{{Name: "/both", Reason: replay.ReasonPolicy}}) {
+		t.Errorf("the policies are %+v, want %+v; conflicts %v, %v", got, want, report.Replayed.Conflicts, err)
+	}
+}

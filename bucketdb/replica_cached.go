@@ -1,0 +1,125 @@
+package bucketdb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// Processes take turns, by the cache's lock, at bringing its replica up to date. Then one may write
+// while others read.
+
+// openCached waits for another writer as long as for one of a named file.
+func (r *Replica) openCached(ctx context.Context) error {
+	o, cache := &r.options, &r.options.Cache
+	store, err := r.store(ctx, nil)
+	if err != nil {
+		return err
+	}
+	r.from = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	if !cache.makeDir() {
+		cache.Dir, err = os.MkdirTemp("", "stardust-")
+		r.temporary = cache.makeDir()
+	}
+	if err != nil {
+		return err
+	}
+	waiting, stop := context.WithTimeout(ctx, o.Database.LockTimeout)
+	defer stop()
+	r.Path, o.Database = replicaIn(cache.tables()), *cachedOptions(o.Database, store)
+	err = r.takeTurn(ctx, store)
+	for hasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPoll) == nil {
+		err = r.takeTurn(ctx, store)
+	}
+	if err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	origin, _, err := r.Replica().Origin(ctx)
+	if err == nil && len(cache.setAside(batch.Identity(origin.Identity).String())) > 0 {
+		o.Warning(ErrLostCommits)
+	}
+	return err
+}
+
+// takeTurn opens the replica, and makes it anew if need be. A writer gets CodeInUse if another has it.
+func (r *Replica) takeTurn(ctx context.Context, store objectstore.Store) error {
+	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
+	turn, err := cache.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer turn.Close()
+	err = r.update(ctx, cache.unstamp())
+	if hasCode(err, stardust.CodeInUse) && reads {
+		return r.openBeside() // the writer keeps it up to date
+	}
+	if err != nil && ctx.Err() == nil && isOfReplica(err) {
+		err = cache.remake(ctx, store, &r.options)
+		r.Cloned = err == nil
+		if err == nil && !reads {
+			err = r.update(ctx, true)
+		}
+	}
+	if err != nil || !reads {
+		return err
+	}
+	cache.stamp()
+	return r.openBeside()
+}
+
+// isOfReplica reports whether a new replica might not meet an error.
+func isOfReplica(err error) bool {
+	_, ofStore := errors.AsType[*objectstore.Error](err)
+	return errors.Is(err, ErrDamaged) || !ofStore && !objectstore.IsTransient(err) && !hasCode(err, stardust.CodeInUse) && !isDiskFull(err)
+}
+
+// update brings the replica up to date. It leaves it open only for a writer, and only without an error.
+func (r *Replica) update(ctx context.Context, trusted bool) error {
+	if err := r.hold(); err != nil {
+		return err
+	}
+	if !trusted {
+		report, err := r.Check(ctx, nil)
+		if err != nil || report.Damaged > 0 {
+			return errors.Join(errUnusable, err, r.closeFile())
+		}
+	}
+	r.erase = erasePurges(context.WithoutCancel(ctx), r.DB)
+	err := r.sync(ctx)
+	if r.live != nil {
+		return nil
+	}
+	r.erase()
+	return errors.Join(err, r.closeFile())
+}
+
+// closeCached closes the replica, and stamps that of a writer. The bucket has every commit, so a
+// failure to close is no loss: the next user checks the file.
+func (r *Replica) closeCached() error {
+	cache := &r.options.Cache
+	stamps := false
+	if r.live != nil && r.Held {
+		r.erase()
+		turn, err := cache.lock(context.Background())
+		stamps = err == nil
+		if stamps {
+			defer turn.Close()
+		}
+	}
+	if r.closeFile() == nil && stamps {
+		cache.stamp()
+	}
+	if r.distrusted {
+		cache.unstamp()
+	}
+	if r.temporary {
+		return os.RemoveAll(cache.Dir)
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package open
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
+)
+
+const (
+	// DefaultOutageTimeout is how long a job waits for a bucket.
+	DefaultOutageTimeout = 10 * time.Minute
+	// A job says that it waits after firstNotice, and again after each noticeEvery.
+	firstNotice, noticeEvery = time.Second, time.Minute
+	// longestWait is the longest time between two attempts, and so until Ctrl-C is noticed.
+	longestWait = 3 * time.Second
+)
+
+// Outage lets the calls of one job wait for a bucket that does not answer. It is safe for concurrent use.
+type Outage struct {
+	timeout time.Duration
+	stopped <-chan struct{}
+	notice  func(format string, args ...any)
+
+	mu           sync.Mutex
+	told, gaveUp time.Time
+}
+
+// NewOutage returns the Outage of a job that ends with ctx.
+func NewOutage(ctx context.Context, t *ui.Terminal, timeout time.Duration) *Outage {
+	return &Outage{timeout: timeout, stopped: ctx.Done(), notice: t.Notice}
+}
+
+// retry returns how the calls to a URL are repeated. A command that is no job has a nil Outage, and
+// counts its attempts.
+func (w *Outage) retry(url string, retries objectstore.Retries) *retry.Options {
+	if w == nil || retries == objectstore.NoRetries {
+		return &retry.Options{MaxRetries: retries}
+	}
+	return &retry.Options{
+		MaxRetries: objectstore.RetryForever, Timeout: -1, Backoff: objectstore.Backoff{Max: longestWait},
+		Failing: func(since time.Duration, err error) error { return w.failing(url, since, err) },
+	}
+}
+
+// failing implements retry.Options.Failing. Once one call has given up, those after it do so at
+// once, or each file of an export would wait anew.
+func (w *Outage) failing(url string, since time.Duration, err error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case <-w.stopped: // a commit does not end with the job's context
+		return objectstore.NonRetryable(err)
+	default:
+	}
+	if since >= w.timeout || time.Since(w.gaveUp) < w.timeout {
+		w.gaveUp = time.Now()
+		return objectstore.NonRetryable(err)
+	}
+	if since >= firstNotice && time.Since(w.told) >= noticeEvery {
+		w.told = time.Now()
+		w.notice("%v; waiting up to %v for the bucket (--outage-timeout)", AboutStore(url, err), (w.timeout - since).Round(time.Second))
+	}
+	return nil
+}
+
+// silence returns how long a read or a commit may go without progress; zero means the usual time. w may be nil.
+func (w *Outage) silence() time.Duration {
+	if w == nil {
+		return 0
+	}
+	return w.timeout + time.Minute
+}

@@ -1,0 +1,53 @@
+package open
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
+	"github.com/stardustdb/stardust/objectstore/retry"
+)
+
+// absentStore does not answer until a time.
+type absentStore struct {
+	objectstore.Store
+	until time.Time
+}
+
+func (s absentStore) Delete(context.Context, objectstore.Path) error {
+	if time.Now().Before(s.until) {
+		return syscall.ECONNREFUSED
+	}
+	return nil
+}
+
+func TestAJobWaitsForItsBucketOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage, interrupt, want time.Duration
+		fails                   bool
+	}{
+		"five minutes": {5 * time.Minute, time.Hour, 5 * time.Minute, false},
+		"too long":     {time.Hour, time.Hour, DefaultOutageTimeout, true},
+		"interrupted":  {time.Hour, time.Minute, time.Minute, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var said strings.Builder
+			job, stop := context.WithTimeout(t.Context(), c.interrupt)
+			defer stop()
+			began, outage := time.Now(), NewOutage(job, &ui.Terminal{Err: &said}, DefaultOutageTimeout)
+			store := retry.New(absentStore{memory.New(nil), began.Add(c.outage)}, outage.retry("s3://b", CommandRetries))
+			err := errors.Join(store.Delete(t.Context(), "a"), store.Delete(t.Context(), "b"))
+			took := time.Since(began).Truncate(time.Minute)
+			if (err != nil) != c.fails || took != c.want || !strings.Contains(said.String(), "waiting up to") {
+				t.Errorf("%s: took %v, want %v; returned %v; said %q", name, took, c.want, err, &said)
+			}
+		})
+	}
+}
