@@ -1,10 +1,10 @@
-# The commands of CONTRIBUTING.md. "make test" is what CI runs.
+# The commands of CONTRIBUTING.md. CI runs "make test" and "make ci".
 
 GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-deps deps clean \
+.PHONY: test ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-deps deps clean \
         library shared program install install-program install-library uninstall release
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
@@ -17,16 +17,24 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := test deps lint unit race serial encrypted small
+CHECKS  := test ci planted deps lint unit race serial encrypted small
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
-# Everything that must hold before a change lands. Two parts run at a time, since
-# many tests wait for other programs. It names what the machine lacks before the
-# tests and again at the end, after the packages whose tests took longest.
-test: deps
-	@$(GO) run ./tools/needs >$(BIN)/needs.txt; cat $(BIN)/needs.txt
-	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted lint small; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
+# The short tests of both halves. They need only Go, and install nothing.
+test: unit
+	@echo; echo "the short tests passed; make ci adds what was left out:"
+	@echo "  - tests with other programs: servers, clients, a browser, the mount, C, Python, Node and Rust"
+	@echo "  - the packages $(PROGRAM_PACKAGES)"
+	@echo "  - long tests and most seeds; the runs with the race detector, encryption and 32 bits"
+	@echo "  - linters and planted bugs"
+
+# Everything that must hold before a change lands. Two parts run at a time, since many tests
+# wait for other programs. A missing program stops it, unless STARDUST_WITHOUT names it. What
+# went untested is named again at the end, after the packages whose tests took longest.
+ci: deps
+	@$(GO) run ./tools/needs >$(BIN)/needs.txt; status=$$?; cat $(BIN)/needs.txt; exit $$status
+	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted lint small planted; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
 	@echo; echo "slowest packages, in seconds:"; \
 	  awk '$$1 == "ok" && $$3 ~ /s$$/ { printf "%7.1f  %s\n", $$3, $$2 }' $(BIN)/test.log | sort -rn | head -15
 	@echo; cat $(BIN)/needs.txt; \
@@ -74,9 +82,11 @@ $(BIN)/asuser: $(wildcard tools/asuser/*.go internal/need/*.go)
 MARKED       := $(GO) run ./tools/marked
 SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 
-# What takes long or runs other programs is left out.
+# What takes long or runs other programs is left out, as are the packages that build programs.
+PACKAGES         := ./...
+PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/compat
 unit:
-	STARDUST_WITHOUT=programs $(TEST) -short $(SKIP_NO_RACE) ./...
+	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -short $(SKIP_NO_RACE) $$($(GO) list $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
 
 # Every test runs once, under the race detector or without. Without run the tests that
 # say so, and these packages: one goroutine's arithmetic, programs in other languages, and
@@ -89,6 +99,7 @@ COMPUTING := github.com/ncruces/go-sqlite3-wasm github.com/klauspost/compress go
 UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
+# "make ci" allows that only with STARDUST_WITHOUT=race.
 race:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
 	  $(TEST) "$$@" $(SKIP_NO_RACE) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
@@ -105,6 +116,10 @@ encrypted:
 # about an hour.
 seeds:
 	tests=$$($(MARKED) Long) && STARDUST_LONG=1 $(GO) test -timeout 3h -v -run $$tests
+
+# That the seeded tests can fail.
+planted:
+	GO=$(GO) tools/planted.sh
 
 # What has no need of 64 bits, on 32.
 small:

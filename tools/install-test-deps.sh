@@ -10,6 +10,7 @@
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
+#   - Debian's shellcheck, and systemd for the check of the unit in deploy/
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
@@ -18,7 +19,7 @@
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #
 # It does nothing that is done already, and what it cannot install it names and
-# leaves out: tools/needs lists in the end what the tests go without.
+# leaves out: tools/needs then fails, unless STARDUST_WITHOUT names it.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 cd "$root"
@@ -73,6 +74,8 @@ packages() {
 	[ -x /usr/bin/python3 ] || missing="$missing python3"
 	[ -x /usr/bin/pip3 ] || missing="$missing python3-pip"
 	[ -x /usr/bin/mypy ] || missing="$missing mypy"
+	command -v shellcheck >/dev/null || missing="$missing shellcheck"
+	command -v systemd-analyze >/dev/null || missing="$missing systemd"
 	[ -x /usr/bin/valgrind ] || missing="$missing valgrind libc6-dbg"
 	[ -x /usr/bin/rclone ] || missing="$missing rclone"
 	[ -x /usr/bin/cadaver ] || missing="$missing cadaver"

@@ -22,7 +22,7 @@ const (
 
 // NoRace marks a test that the race detector would only slow down: one goroutine's
 // arithmetic, a simulation with its own schedule, or many bytes on paths that other tests
-// run watched. "make test" runs it without the detector, and "make unit" leaves it out.
+// run watched. "make ci" runs it without the detector, and "make test" leaves it out.
 func NoRace(testing.TB) {}
 
 // Long marks a test that does much more under [LongVariable]. "make seeds" runs it so.
@@ -31,13 +31,13 @@ func Long(testing.TB) {}
 // Identity is the age identity that opens the files of tests under [EncryptedVariable].
 const Identity = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33"
 
-// AlsoEncrypted marks a test that "make test" runs again under [EncryptedVariable].
+// AlsoEncrypted marks a test that "make ci" runs again under [EncryptedVariable].
 func AlsoEncrypted(testing.TB) {}
 
-// Also32Bit marks a test that "make test" runs again as a 32-bit program.
+// Also32Bit marks a test that "make ci" runs again as a 32-bit program.
 func Also32Bit(testing.TB) {}
 
-// AlsoAsRoot marks a test that checks more as root. When root runs "make test", tests run as
+// AlsoAsRoot marks a test that checks more as root. When root runs "make ci", tests run as
 // an ordinary user, and this one then runs again.
 func AlsoAsRoot(t testing.TB) {
 	t.Helper()

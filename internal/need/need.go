@@ -73,12 +73,13 @@ const (
 	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
 	Mypy            Thing = "mypy"               // Debian's checker of Python's types
 	ESLint          Thing = "eslint"             // the linter of JavaScript, by npm
+	Shellcheck      Thing = "shellcheck"         // Debian's linter of shell scripts
 	TSC             Thing = "tsc"                // checks JavaScript's types, by npm
 )
 
 // WithoutVariable names an environment variable with things, separated by
 // commas, that count as absent: it shows what a poorer machine would do. The name
-// "programs" stands for all that can be installed.
+// "programs" stands for all that can be installed, but excuses none; see [Answer.Missing].
 const WithoutVariable = "STARDUST_WITHOUT"
 
 // entry is what is known of a thing.
@@ -152,7 +153,8 @@ func entries() []entry {
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
 		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
 		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},
-		{ESLint, "the lint of JavaScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
+		{ESLint, "the lint of JavaScript and TypeScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
+		{Shellcheck, "the lint of shell scripts", "apt-get install shellcheck", program("shellcheck")},
 		{TSC, "the types of JavaScript", deps + ", with npm", module("tools/lint/node_modules/typescript")},
 	}
 }
@@ -190,6 +192,18 @@ type Answer struct {
 	Loses  string // what is not tested without it
 }
 
+// Missing reports whether the thing is a program that is absent, although this machine could run it
+// and [WithoutVariable] does not name it. "make ci" then fails.
+func (a Answer) Missing() bool {
+	installable := a.Thing.isProgram() || a.Thing == Race
+	return a.Absent != nil && installable && !errors.Is(a.Absent, errUnfit) && !isNamed(a.Thing)
+}
+
+// errUnfit says that installing a program would not help.
+var errUnfit = errors.New("not possible here")
+
+func unfit(err error) error { return fmt.Errorf("%w: %w", errUnfit, err) }
+
 // All asks for everything.
 func All() []Answer {
 	var answers []Answer
@@ -226,7 +240,8 @@ func (t Thing) isProgram() bool {
 	return !slices.Contains([]Thing{Race, Run386, Attributes, Mount, Ordinary, Case, Symlinks, Terminal}, t)
 }
 
-func without(thing Thing) bool {
-	absent := strings.Split(os.Getenv(WithoutVariable), ",")
-	return slices.Contains(absent, string(thing)) || slices.Contains(absent, "programs") && thing.isProgram()
+func without(thing Thing) bool { return isNamed(thing) || isNamed("programs") && thing.isProgram() }
+
+func isNamed(thing Thing) bool {
+	return slices.Contains(strings.Split(os.Getenv(WithoutVariable), ","), string(thing))
 }

@@ -1,6 +1,7 @@
 package need_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -31,7 +32,7 @@ func TestEveryAbsenceHasAName(t *testing.T) {
 	}
 }
 
-// "make unit" needs no programs: all installed ones are excluded, while properties of
+// "make test" needs no programs: all installed ones are excluded, while properties of
 // the machine are unaffected.
 func TestProgramsCanBeLeftOutAtOnce(t *testing.T) {
 	before := need.Here(need.Symlinks)
@@ -43,5 +44,19 @@ func TestProgramsCanBeLeftOutAtOnce(t *testing.T) {
 	}
 	if after := need.Here(need.Symlinks); (before == nil) != (after == nil) {
 		t.Errorf("symbolic links: %v, then %v", before, after)
+	}
+}
+
+func TestOnlyItsNameExcusesAProgram(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	for excused, want := range map[string]bool{"": true, "programs": true, "git": true, "git,rsync": false} {
+		t.Setenv(need.WithoutVariable, excused)
+		answer := need.Answer{Thing: need.Rsync, Absent: need.Here(need.Rsync)}
+		if answer.Missing() != want {
+			t.Errorf("without %q, missing is %v, want %v", excused, answer.Missing(), want)
+		}
+	}
+	if (need.Answer{Thing: need.Run386, Absent: errors.ErrUnsupported}).Missing() {
+		t.Error("what the kernel lacks counts as a missing program")
 	}
 }

@@ -23,7 +23,7 @@ func attributes() (string, error) {
 func fuse() (string, error) {
 	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
-		return "", err
+		return "", unfit(err)
 	}
 	_ = device.Close() // nothing was done with it
 	path, err := program("fusermount3")()
@@ -32,7 +32,7 @@ func fuse() (string, error) {
 	}
 	var helper syscall.Stat_t
 	if err := syscall.Stat(path, &helper); err != nil || helper.Uid != 0 || helper.Mode&syscall.S_ISUID == 0 {
-		return "", errors.Join(errors.New(path+" does not run as root"), err)
+		return "", unfit(errors.Join(errors.New(path+" does not run as root"), err))
 	}
 	return path, nil
 }
@@ -43,7 +43,7 @@ func davfs() (string, error) {
 		return "", err
 	}
 	if _, err := mount(); err != nil {
-		return "", err
+		return "", unfit(err)
 	}
 	return present("mount.davfs")()
 }
@@ -54,10 +54,10 @@ func exFAT() (string, error) {
 		return "", err
 	}
 	if _, err := mount(); err != nil {
-		return "", err
+		return "", unfit(err)
 	}
 	if _, err := output("losetup", "--find"); err != nil {
-		return "", err
+		return "", unfit(err)
 	}
 	if _, err := present("mkfs.exfat")(); err != nil {
 		return "", err

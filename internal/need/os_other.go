@@ -4,11 +4,11 @@ package need
 
 import "errors"
 
-func mount() (string, error) { return "", errors.New("the test is for Linux") }
+func mount() (string, error) { return "", unfit(errors.New("the test is for Linux")) }
 
-func fuse() (string, error) { return "", errors.New("the mount is for Linux") }
+func fuse() (string, error) { return "", unfit(errors.New("the mount is for Linux")) }
 
-func davfs() (string, error) { return "", errors.New("the test is for Linux") }
+func davfs() (string, error) { return "", unfit(errors.New("the test is for Linux")) }
 
 func attributes() (string, error) { return "", nil } // macOS has them, and Windows none of the tests
 

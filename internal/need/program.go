@@ -37,7 +37,7 @@ func program(names ...string) func() (string, error) {
 
 // output runs a short command. Its error has the first line of what it said.
 func output(name string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // it may compile on a busy machine
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	text := strings.TrimSpace(string(out))

@@ -1,12 +1,13 @@
 #!/bin/sh
-# Lints Python and JavaScript, and checks the types of all but tests. The files in
-# unchecked.txt are exempt. A tool that is absent is left out: tools/needs names it.
+# Lints Python, JavaScript, TypeScript and shell scripts, and checks the types of Python and
+# JavaScript but for tests. The files in unchecked.txt are exempt. A tool that is absent is left
+# out: "make ci" has asked tools/needs for it before.
 set -eu
 cd -- "$(dirname -- "$0")/../.."
 tools=tools/lint
 
 files() { # pattern of names
-	find . -type d \( -name node_modules -o -name dist -o -name '.?*' -o -path ./bin -o -path ./build \) -prune -o -type f -print |
+	find . -type d \( -name node_modules -o -name dist -o -name target -o -name '.?*' -o -path ./bin -o -path ./build \) -prune -o -type f -print |
 		cut -c3- | grep -E "$1" | grep -vxFf $tools/unchecked.txt || true
 }
 
@@ -26,6 +27,7 @@ check() { # thing of internal/need, files, command
 python='\.py$' javascript='\.[cm]?js$'
 check ruff "$(files "$python")" bin/ruff check --quiet --no-cache
 check mypy "$(sources "$python")" mypy --strict --follow-imports=silent --cache-dir=.lint-cache/mypy
-check eslint "$(files "$javascript")" $tools/node_modules/.bin/eslint --config $tools/eslint.config.js
+check eslint "$(files '\.[cm]?[jt]s$')" $tools/node_modules/.bin/eslint --config $tools/eslint.config.js
 check tsc "$(sources "$javascript")" $tools/types.sh
+check shellcheck "$(echo .ci/run && files '\.sh$')" shellcheck
 exit $failed
