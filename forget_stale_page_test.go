@@ -53,25 +53,27 @@ func TestNoStaleOrZeroedPageMakesAForgetTakeMore(t *testing.T) {
 		func() {
 			dump("third")
 			u.put("again", noise.Bytes(20, 100))
-			u.must(u.Forget(ctx, &ForgetOptions{KeepLast: 5}))
+			u.must(u.Forget(ctx, &ForgetOptions{KeepLast: 1}))
+			u.must(nil, u.RemoveTag(ctx, "kept"))
 		},
 	} {
 		act()
 		churn(session)
 		images = append(images, u.atRest())
 		if session > 0 {
-			sweepPages(u, images)
+			sweepPages(u, images, 1)
 		}
 		u.open(nil)
 	}
+	sweepPages(u, images, 6) // this reaches back to where forgotten revisions would count
 }
 
 // sweepPages damages the last of a file's images, one page at a time.
-func sweepPages(u *user, images [][]byte) {
+func sweepPages(u *user, images [][]byte, keep int) {
 	file := images[len(images)-1]
-	sound, err := forgetInCopy(u, file)
+	sound, err := forgetInCopy(u, file, keep)
 	u.must(nil, err)
-	if sound.Forgotten == 0 {
+	if keep == 1 && sound.Forgotten == 0 {
 		u.Fatal("there is nothing to forget")
 	}
 	for page := firstPage; page < pagesEnd(file); page += container.PageSize {
@@ -83,7 +85,7 @@ func sweepPages(u *user, images [][]byte) {
 		for age, state := range states[:len(states)-1] {
 			damaged := bytes.Clone(file)
 			copy(damaged[page:], state)
-			got, err := forgetInCopy(u, damaged)
+			got, err := forgetInCopy(u, damaged, keep)
 			if err != nil {
 				continue
 			}
@@ -100,7 +102,7 @@ func sweepPages(u *user, images [][]byte) {
 	}
 }
 
-func forgetInCopy(u *user, file []byte) (*ForgetReport, error) {
+func forgetInCopy(u *user, file []byte, keep int) (*ForgetReport, error) {
 	dir := need.FastDir(u.T)
 	defer os.RemoveAll(dir)
 	u.must(nil, os.WriteFile(dir+"/db", file, 0o600))
@@ -109,7 +111,7 @@ func forgetInCopy(u *user, file []byte) (*ForgetReport, error) {
 		return nil, err
 	}
 	defer db.Close()
-	report, err := db.Forget(u.Context(), &ForgetOptions{KeepLast: 1})
+	report, err := db.Forget(u.Context(), &ForgetOptions{KeepLast: keep})
 	if err != nil && !errors.Is(err, StatusEvaluationFailed) {
 		u.Errorf("the refusal does not tell of damage: %v", err)
 	}

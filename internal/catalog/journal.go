@@ -221,6 +221,9 @@ func (t *Tx) endForget(e *journalEntry, c *changes) (err error) {
 	if err := t.putJournal(e); err != nil {
 		return err
 	}
+	if err := t.noteJournaled(); err != nil {
+		return err
+	}
 	const rowBytes = 64
 	return t.conn.exec(`DELETE FROM journal WHERE last < ?1 AND last <= (SELECT last FROM
 		(SELECT last, sum(length(changes) + ?2) OVER (ORDER BY last DESC) AS total FROM journal)
@@ -235,7 +238,37 @@ func (t *Tx) putJournal(e *journalEntry) error {
 		e.last, e.first, e.id[:], e.gaps, e.through, e.changes, e.sum().sum())
 }
 
-// journal checks the rows' checksums.
+// settingJournaled is not empty if the journal has an entry from a time when software that keeps none
+// could no longer open the tables.
+const settingJournaled = "journaled"
+
+func (t *Tx) noteJournaled() error {
+	version, err := t.conn.version()
+	if err != nil || version < ownerVersion {
+		return err
+	}
+	return t.SetSetting(settingJournaled, "yes")
+}
+
+// journal checks the rows' checksums, and that the gaps are as the last forget left them. With a stale
+// page of gaps, forgotten revisions would count as runs, and push out kept ones. Software without a
+// journal may have made other gaps, but never earlier ones.
 func (c *checker) journal() error {
-	return c.view.journal(func(*journalEntry) (bool, error) { return true, nil })
+	var sums []int64
+	err := c.view.journal(func(e *journalEntry) (bool, error) {
+		sums = append(sums, e.gaps)
+		return true, nil
+	})
+	if err != nil || sums == nil {
+		return err
+	}
+	sum, err := c.view.gapsSum()
+	if err != nil || sum == sums[0] {
+		return err
+	}
+	journaled, err := c.view.Setting(settingJournaled)
+	if journaled != "" || slices.Contains(sums, sum) {
+		return corrupt("the forgotten revisions are not as the last forget left them")
+	}
+	return err
 }
