@@ -32,8 +32,8 @@ type Series struct {
 	// Idle says that the job may have stopped: the rules keep its newest run only for a series, and
 	// that run is its only one or over 35 days old.
 	Idle bool `json:"idle,omitempty"`
-	// Deleted is the path of one deleted file that the newest run has in its destination, if the rules
-	// keep that run only for a series. Only a [ForgetReport] has it.
+	// Deleted is the path of one deleted file that the newest run has, if the rules keep that run only
+	// for a series. The file is in its destination, or nothing else keeps it. Only a [ForgetReport] has it.
 	Deleted string `json:"deleted,omitempty"`
 }
 
@@ -77,7 +77,7 @@ func newSeries(all []retain.Series) (list []Series) {
 		list = append(list, Series{
 			ID: s.ID, Name: s.Name, Idle: s.Idle,
 			Host: s.Host, Destination: destination, File: s.Put, Rule: s.Policy.String(),
-			Runs: s.Runs, Kept: s.Kept, Newest: s.Newest, NewestTime: s.NewestTime,
+			Runs: s.Runs, Kept: len(s.Kept), Newest: s.Newest, NewestTime: s.NewestTime,
 		})
 	}
 	return list

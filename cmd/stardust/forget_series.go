@@ -111,8 +111,9 @@ func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
 // patternOf returns the pattern that matches just one path of the tree.
 func patternOf(path string) string {
 	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(localname.Unescape(path))
-	if strings.HasSuffix(pattern, " ") {
-		return strings.TrimSuffix(pattern, " ") + `\ `
+	pattern, endsInSpace := strings.CutSuffix(pattern, " ")
+	if endsInSpace {
+		return pattern + `\ `
 	}
 	return pattern
 }

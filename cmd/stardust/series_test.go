@@ -116,6 +116,13 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.keeps("/home/a[1]")
 			w.keeps("/home/a1", "other")
 		},
+		"the last put has another job's removed file": func(w *world) {
+			w.do("import", w.local(files{"large": "large"}), "/home")
+			w.putText("/note", "0")
+			w.putText("/note", "1")
+			w.importText("/home", "small")
+			w.says(0, w.forgetWith("--keep-last", "1"), "/home/large was deleted, but the last put", "--end-series")
+		},
 		"an unknown or empty name changes nothing": func(w *world) {
 			w.importText("/home", "0", "--series", "home")
 			latest := w.importText("/home", "1", "--series", "home")

@@ -10,7 +10,8 @@ import (
 
 // findDeleted returns, for each series that alone keeps its newest run, the path of a file of that run
 // which was deleted since. Other series get an empty one. It only informs the owner, and decides nothing.
-func findDeleted(v *catalog.View, series []retain.Series, purged map[int64]bool) ([]string, error) {
+func (c *Choice) findDeleted(v *catalog.View, purged map[int64]bool) ([]string, error) {
+	series := c.Series
 	deleted := make([]string, len(series))
 	var waiting []int
 	oldest := catalog.Live
@@ -23,13 +24,15 @@ func findDeleted(v *catalog.View, series []retain.Series, purged map[int64]bool)
 	if waiting == nil {
 		return deleted, nil
 	}
-	paths := tree.NewPastPaths(v)
+	paths, others := tree.NewPastPaths(v), c.keptForOthers()
 	err := v.RemovedFiles(oldest, func(file *catalog.Version) (more bool, err error) {
 		if purged[file.Entity] {
 			return true, nil
 		}
+		next, _ := slices.BinarySearch(others, file.Revision)
+		shared := next < len(others) && others[next] < file.Until
 		for _, i := range waiting {
-			deleted[i], err = deletedPath(v, paths, file, &series[i])
+			deleted[i], err = deletedPath(v, paths, file, &series[i], shared)
 			if err != nil {
 				return false, err
 			}
@@ -40,14 +43,30 @@ func findDeleted(v *catalog.View, series []retain.Series, purged map[int64]bool)
 	return deleted, err
 }
 
-// deletedPath returns where the newest run of a series has a removed file, unless that is outside of
-// the series' paths, or another file has taken its place.
-func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, s *retain.Series) (string, error) {
+// keptForOthers returns the states that stay, ascending, without the runs of the series that are Alone.
+func (c *Choice) keptForOthers() (revisions []int64) {
+	alone := make(map[int64]bool)
+	for _, s := range c.Series {
+		for _, revision := range s.Kept {
+			alone[revision] = alone[revision] || s.Alone
+		}
+	}
+	for i, commit := range c.Commits {
+		if c.Reasons[i] != nil && !alone[commit.ID] && (!commit.Same || commit.Run != nil) {
+			revisions = append(revisions, commit.ID)
+		}
+	}
+	return revisions
+}
+
+// deletedPath returns where the newest run of a series has a removed file, unless another has taken its
+// place. A file that is shared with other kept states counts only within the series' own paths.
+func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, s *retain.Series, shared bool) (string, error) {
 	if s.Newest < file.Revision || file.Until <= s.Newest {
 		return "", nil
 	}
 	path, err := paths.Join(file.Parent, file.Name, s.Newest)
-	if err != nil || !s.Covers(path) {
+	if err != nil || shared && !s.Covers(path) {
 		return "", err
 	}
 	_, replaced, err := tree.FileAt(v, path)

@@ -178,7 +178,7 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	if r.Remnants, err = findRemnants(v, r.Gone, f.keep); err != nil {
 		return err
 	}
-	r.Deleted, err = findDeleted(v, r.Series, f.also.Entities)
+	r.Deleted, err = r.findDeleted(v, f.also.Entities)
 	if err != nil {
 		return err
 	}

@@ -19,8 +19,9 @@ type Series struct {
 	// Put says that they are files.
 	Put    bool
 	Policy Policy
-	// Runs counts its readable runs, and Kept those of them that stay.
-	Runs, Kept int
+	// Runs counts its readable runs, and Kept has the revisions of those that stay.
+	Runs int
+	Kept []int64
 	// Newest is the revision of the run with the latest time, and NewestTime that time.
 	Newest     int64
 	NewestTime time.Time
@@ -166,7 +167,7 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 	s.Idle = s.Alone && (s.Runs == 1 || d.Now.Sub(s.NewestTime) > idleTime)
 	for _, run := range runs {
 		if d.stays(run.index) {
-			s.Kept++
+			s.Kept = append(s.Kept, d.Commits[run.index].ID)
 		}
 	}
 	return s
