@@ -2,6 +2,7 @@ package stardust
 
 import (
 	"cmp"
+	"context"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -146,4 +147,15 @@ func (m *meter) addChunk(c *catalog.Chunk, part int) {
 		m.parts[part-1].Unique += c.Size
 		m.parts[part-1].Stored += c.Kept()
 	}
+}
+
+// UnfinishedBytes returns the size in bytes of what uploads have sent to a bucket without finishing,
+// whether they were interrupted or are under way. The same upload would use it, and
+// [ForgetOptions.Unnamed] frees it. It reads the rows of all chunks, and returns the errors of [DB.Info].
+func (db *DB) UnfinishedBytes(ctx context.Context) (size int64, err error) {
+	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
+		size, err = v.LooseBytes()
+		return err
+	})
+	return size, withOp("info", err)
 }

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -21,6 +23,7 @@ const restoreLatency = 50 * time.Millisecond
 type restoreRun struct {
 	b        *bench
 	proxy    *countingProxy
+	packs    *atomic.Int64 // requests that read or write one of our packs
 	endpoint string
 	target   string
 }
@@ -45,8 +48,12 @@ func restoreFromBucket(b *bench) error {
 	if err != nil {
 		return err
 	}
+	packs := new(atomic.Int64)
 	endpoint, stop, err := b.serve(serveHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		<-time.After(restoreLatency)
+		if r.Method != http.MethodHead && strings.Contains(r.URL.Path, "/packs/") {
+			packs.Add(1)
+		}
 		proxy.ServeHTTP(w, r)
 	})))
 	if err != nil {
@@ -58,7 +65,7 @@ func restoreFromBucket(b *bench) error {
 		return err
 	}
 	defer os.RemoveAll(targets)
-	r := &restoreRun{b, proxy, endpoint, filepath.Join(targets, "restored")}
+	r := &restoreRun{b, proxy, packs, endpoint, filepath.Join(targets, "restored")}
 	sources, err := b.backupSources()
 	for i := 0; i < len(sources) && err == nil; i++ {
 		err = r.measure(sources[i])
@@ -126,8 +133,10 @@ func (r *restoreRun) measure(source backupSource) error {
 	compare("seconds", 0.8, median(took[0].wall), median(took[1].wall))
 	compare("seconds of CPU", 0, median(took[0].cpu), median(took[1].cpu))
 	compare("MB of memory", 0, float64(ours.peak)/1e6, float64(theirs.peak)/1e6)
+	r.packs.Store(0)
 	err = ours.stored.run([]string{"forget", ours.stored.path, "--keep-daily", "7", "--compact"})
-	r.b.add(row{what: source.name + ": MB that the first forget and compact move", ratio: float64(r.proxy.taken().bytes) / 1e6})
+	details := fmt.Sprintf("%.1f MB moved in all", float64(r.proxy.taken().bytes)/1e6)
+	r.b.add(row{what: source.name + ": packs that the first forget and compact move", ratio: float64(r.packs.Load()), details: details})
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -131,6 +132,9 @@ type ResendReport struct {
 // Resend sends the commits that the cache has and the bucket has lost. Their content comes from the
 // cache, or from packs that outlasted their batches. A log that is damaged needs a [Repair] first.
 //
+// If a lost purge would erase newer files, it reports those conflicts with an error, and the next call
+// goes ahead.
+//
 // It returns the errors of [Push] and [Replay]; the commits then stay in the cache. The report is never nil.
 func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
 	report := new(ResendReport)
@@ -190,10 +194,16 @@ func (r *ResendReport) resend(ctx context.Context, store objectstore.Store, path
 	if err != nil {
 		return err
 	}
-	if err := r.push(ctx, store, path); err != nil || done.Replayed == nil {
-		return err
+	if done.Replayed == nil {
+		return r.push(ctx, store, path)
 	}
 	r.Replayed, r.Conflicts = true, append(r.Conflicts, done.Replayed.Conflicts...)
+	if slices.ContainsFunc(done.Replayed.Conflicts, func(c replay.Conflict) bool { return c.Reason == replay.ReasonErased }) {
+		return errors.New("a lost purge would erase newer files; export those to keep them, and repair again")
+	}
+	if err := r.push(ctx, store, path); err != nil {
+		return err
+	}
 	return os.Remove(done.Original)
 }
 

@@ -147,6 +147,26 @@ func TestCommitsThatOnlyTheCacheHasAreSentAgain(t *testing.T) {
 	}
 }
 
+func TestALostPurgeErasesNoNewerFileUnannounced(t *testing.T) {
+	b := newCachedBucket(t, "other", "secret")
+	r := b.open(false)
+	must(t, errOf(r.Purge(t.Context(), []string{"/secret"}, nil)), r.Close())
+	for b.lastBatch() != batchlog.Path(2) {
+		must(t, b.store.Delete(t.Context(), b.lastBatch()))
+	}
+	r = b.open(false)
+	old, err := r.Tree().Resolve("secret")
+	must(t, err, r.Tree().Remove(old.Entity, 0), r.Close())
+	b.write("secret")
+	report, err := b.cache.Resend(t.Context(), b.store)
+	if err == nil || len(report.Conflicts) != 1 {
+		t.Errorf("%+v, %v; want an error and one conflict", report, err)
+	}
+	b.mustHave(mustClone(t, b.store), "secret")
+	must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+	b.mustFind(0)
+}
+
 func TestRepairAndSalvageStartFromTheNewestSnapshotThatVerifies(t *testing.T) {
 	names := []string{"aa", "b", "cc", "dd", "ee", "ff", "g"}
 	for variant := range 16 {

@@ -112,6 +112,7 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 		if snapshots, err = p.bucket.Snapshots(ctx); err != nil {
 			return err
 		}
+		p.bucket.Skim(ctx)
 	}
 	r, err := relate(ctx, p.db, p.bucket)
 	if err != nil {

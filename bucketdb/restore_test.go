@@ -122,6 +122,12 @@ func TestATreeIsReadByPacks(t *testing.T) {
 	costs("a second export", 0, 0)
 	must(t, tree.ExportTar(t.Context(), 0, io.Discard, nil))
 	costs("an archive", 1, size*count)
+	partial := openDB(t, cloneKeeping(t, store, KeepRead))
+	fetcher := mustFetch(t, partial, store)
+	must(t, partial.Backup(t.Context(), filepath.Join(out, "backup"), nil))
+	fetcher.Close()
+	costs("a backup", 4, size*count)
+	mustEqual(t, origin, openDB(t, filepath.Join(out, "backup")))
 
 	put(t, origin, "d0/f0", nil)
 	forget(t, origin, 1)
@@ -207,4 +213,20 @@ func writePatchwork(t *testing.T, random *rand.Rand, path string) (data []byte) 
 	}
 	must(t, file.Truncate(int64(len(data))), file.Close())
 	return data
+}
+
+func TestWhatAnInterruptedUploadLeftIsCounted(t *testing.T) {
+	ctx := t.Context()
+	db, err := Open(ctx, newStore(), filepath.Join(need.FastDir(t), "db"), &LiveOptions{Database: withObjects(false), Keep: 2 << 20})
+	must(t, err)
+	defer db.Close()
+	put(t, db.DB, "whole", noise.Bytes(1, 5<<20))
+	upload, err := db.Tree().Upload()
+	must(t, err, errOf(upload.Write(noise.Bytes(2, 40<<20))), upload.Close())
+	left, errLeft := db.UnfinishedBytes(ctx)
+	must(t, errLeft, errOf(db.Forget(ctx, &stardust.ForgetOptions{Unnamed: true})))
+	after, err := db.UnfinishedBytes(ctx)
+	if err != nil || left == 0 || after != 0 {
+		t.Errorf("%d bytes were left and %d after the forget, want some and none: %v", left, after, err)
+	}
 }

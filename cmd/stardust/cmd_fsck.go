@@ -107,6 +107,9 @@ func (f *fsck) settleLost(ctx context.Context, e *env, at open.Place) {
 		if f.mends {
 			f.resent, err = cache.Resend(ctx, store)
 		}
+		if isForgotten(err) {
+			err = errors.New("some of their content is neither in the cache nor in the bucket; a new backup of the same files brings it back")
+		}
 		if err != nil {
 			e.Warn("lost commits could not be sent again: %s", ui.Explain(err))
 		}

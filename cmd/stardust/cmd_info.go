@@ -35,6 +35,7 @@ func newInfoCommand(e *env) *cobra.Command {
 				kept := readRetention(cmd.Context(), e, s.DB)
 				if e.UsesBucket(args[0]) {
 					kept.Places = nil
+					noteUnfinished(cmd.Context(), e, s.DB)
 				}
 				if asJSON {
 					return e.PrintJSON(struct {
@@ -52,6 +53,14 @@ func newInfoCommand(e *env) *cobra.Command {
 	jsonFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
+}
+
+// noteUnfinished tells of the space in a bucket that no policy frees.
+func noteUnfinished(ctx context.Context, e *env, db *stardust.DB) {
+	size, _ := db.UnfinishedBytes(ctx) // damage is for a check to find
+	if size > 0 {
+		e.Notice("%s belong to unfinished uploads; stardust forget --unnamed frees that, once no machine is importing", ui.Size(size))
+	}
 }
 
 // retentionInfo is what info says about the stored policies, the jobs that they apply to, and the places.

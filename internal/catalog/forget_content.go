@@ -156,6 +156,16 @@ func (v *View) findChunks(f *Forgetting, going map[int64]bool, loose bool) error
 	return nil
 }
 
+// LooseBytes returns the size of the chunks that no payload has.
+func (v *View) LooseBytes() (size int64, _ error) {
+	var f Forgetting
+	err := v.findChunks(&f, nil, true)
+	for i := range f.Chunks {
+		size += f.Chunks[i].Size
+	}
+	return size, err
+}
+
 // findKeepers finds the payloads that stay and have chunks of purged files.
 func (v *View) findKeepers(f *Forgetting, going map[int64]bool) error {
 	chunks := make(map[int64]bool)

@@ -124,8 +124,11 @@ func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *Fi
 func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *File) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(runtime.GOMAXPROCS(0))
+	plan := b.engine.Payloads.NewPlan(ctx)
+	defer plan.Close()
+	reads := plan.AddMissing(batch)
 	for i := range batch {
-		group.Go(func() error { return b.copyChunk(ctx, &batch[i], target) })
+		group.Go(func() error { return b.copyChunk(ctx, &batch[i], reads[i], target) })
 	}
 	if err := group.Wait(); err != nil {
 		return err
@@ -133,7 +136,8 @@ func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *F
 	return target.Heap.Sync()
 }
 
-func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, target *File) error {
+// copyChunk copies one chunk. planned is nil unless that is on its way from the bucket.
+func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *payload.PlannedRead, target *File) error {
 	if err := payload.CheckSize(c); err != nil {
 		return err
 	}
@@ -142,7 +146,7 @@ func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, target *File) 
 		return err
 	}
 	defer buffer.Release()
-	location, gone, err := b.engine.Payloads.CopyStored(ctx, c, buffer.Data, target.Heap)
+	location, gone, err := b.engine.Payloads.CopyStored(ctx, c, planned, buffer.Data, target.Heap)
 	if gone {
 		err = fmt.Errorf("chunk %v %w", c.Digest, ErrOvertaken)
 	}

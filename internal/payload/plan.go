@@ -116,6 +116,24 @@ func (p *Plan) Add(reads []*PlannedRead) {
 	p.update(func() { p.waiting = append(p.waiting, reads) })
 }
 
+// AddMissing adds a read for each of some chunks that the file lacks, and returns them with nil for
+// the others. p may be nil.
+func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
+	all := make([]*PlannedRead, len(chunks))
+	if p == nil {
+		return all
+	}
+	var missing []*PlannedRead
+	for i, c := range chunks {
+		if !c.Local() {
+			all[i] = p.NewRead(c.Digest, &c)
+			missing = append(missing, all[i])
+		}
+	}
+	p.Add(missing)
+	return all
+}
+
 func (p *Plan) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

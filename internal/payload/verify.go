@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"bytes"
 	"context"
 	"io"
 
@@ -98,8 +99,16 @@ func (s *Store) WriteSmall(c *catalog.Chunk, to io.Writer) (bool, error) {
 }
 
 // CopyStored is ReadStored, and appends the chunk, as it is stored, to another heap.
-// The buffer must be of its size.
-func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, buffer []byte, to *heap.Heap) (copied heap.Location, gone bool, err error) {
+// The buffer must be of its size. planned is its read from the upstream, or nil.
+func (s *Store) CopyStored(ctx context.Context, c *catalog.Chunk, planned *PlannedRead, buffer []byte, to *heap.Heap) (copied heap.Location, gone bool, err error) {
+	if planned != nil {
+		data := bytes.NewBuffer(buffer[:0])
+		n, _ := planned.WriteTo(data) // the ordinary read comes across the error
+		if n == c.Size {
+			copied, err = to.Append(c.Digest, data.Bytes())
+			return copied, false, err
+		}
+	}
 	gone, err = s.withStored(ctx, c, func(c *catalog.Chunk) (err error) {
 		copied, err = s.heap.Copy(Place(c), c.Digest, buffer[:c.Stored], to)
 		return err

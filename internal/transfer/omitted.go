@@ -16,6 +16,7 @@ type Omitted struct {
 	Privileges int64 // with special bits, an access list, or other extended attributes of the system
 }
 
+// Add adds other counts to these.
 func (o *Omitted) Add(more Omitted) {
 	o.Owners += more.Owners
 	o.Xattrs += more.Xattrs

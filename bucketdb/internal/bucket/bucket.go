@@ -74,6 +74,20 @@ func (b *Bucket) Tell(err error) {
 // Near notes that the log probably has batch n.
 func (b *Bucket) Near(n int64) { b.known.Store(max(n, b.known.Load())) }
 
+// Skim lists one page of the log, so that Head need not search for the end of a short one. That
+// takes two round trips for each doubling of its length.
+func (b *Bucket) Skim(ctx context.Context) {
+	const page = 1000
+	known := b.known.Load()
+	for meta, err := range b.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(known))}) {
+		n, _ := batchlog.Number(meta.Path)
+		if err != nil || n != b.known.Load()+1 || n-known >= page {
+			return // Head comes across what is wrong
+		}
+		b.Near(n)
+	}
+}
+
 // Head returns the last batch, or nil when there is none.
 func (b *Bucket) Head(ctx context.Context) (*batchlog.Batch, error) {
 	head, err := b.Log.HeadNear(ctx, b.known.Load())

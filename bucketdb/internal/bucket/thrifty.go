@@ -8,7 +8,7 @@ import (
 )
 
 // longestRequest is the size in bytes from which a range is divided, so that several connections share it.
-const longestRequest = 8 << 20
+const longestRequest = 16 << 20
 
 // ThriftyRequests is [RequestsFor] for a reader that may need only a little of each pack. It saves
 // requests by reading across the narrowest gaps, until those add up to as much as the chunks.

@@ -193,7 +193,7 @@ func (ex *exporter) makeTop(entity int64, to string) (made bool, err error) {
 		hasMode = !node.File && node.Attributes.HasMode
 		break
 	}
-	parent, name := filepath.Split(strings.TrimRight(to, "/"+string(filepath.Separator)))
+	parent, name := filepath.Split(strings.TrimRight(to, string(filepath.Separator)))
 	parent = cmp.Or(parent, ".")
 	if err := os.MkdirAll(parent, 0o777); err != nil || !hasMode {
 		return true, cmp.Or(err, os.MkdirAll(to, 0o777))

@@ -19,7 +19,6 @@ type localDir interface {
 
 // localDirOf returns the directory behind os.DirFS or os.Root.FS, and nil for other file systems.
 func localDirOf(from fs.FS) localDir {
-
 	switch v := reflect.ValueOf(from); v.Type() {
 	case reflect.TypeOf(os.DirFS(".")):
 		if dir := v.String(); dir != "" { // which it refuses

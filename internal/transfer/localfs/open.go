@@ -19,9 +19,10 @@ func Reader(file *os.File) io.Reader {
 	return file
 }
 
+// ErrChangedMeanwhile says that a name no longer leads to the file that was examined.
 var ErrChangedMeanwhile = errors.New("something else took its place meanwhile")
 
-// OpenRegular opens a local file for reading. Like open it does not block. It fails if
+// OpenRegular opens a local file for reading. It does not block on a named pipe. It fails if
 // the file is not the one examined earlier.
 func OpenRegular(root *os.Root, name string, looked fs.FileInfo) (*os.File, error) {
 	file, err := root.OpenFile(name, os.O_RDONLY|OpenNonblock, 0)

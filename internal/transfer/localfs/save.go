@@ -14,14 +14,14 @@ import (
 // it appears complete or not at all. Old describes the existing file, or is nil. The
 // new file inherits the old one's permissions, or gets those in kept if there was none.
 // It is never readable by anyone who could not read the old one, unless kept says so:
-// everything in kept is applied, and [Preserve.Filter] removes what was not requested.
+// everything in kept is applied, and the caller removes what was not requested.
 // A file that had holes gets them where there are only zeros. A *LostAttributesError
 // means that the file is in place but some of its metadata could not be restored.
 func Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, write func(io.Writer) error) error {
 	return new(Restorer).Save(root, name, old, kept, false, write)
 }
 
-// Save is Save; sparse makes holes wherever there are only zeros.
+// Save is the function [Save]; sparse makes holes wherever there are only zeros.
 func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, sparse bool, write func(io.Writer) error) (err error) {
 	mode := NewMode(kept)
 	if old != nil {

@@ -16,14 +16,15 @@ var (
 	errNoArchive = errors.New("the input is not a tar archive")
 	errEmpty     = errors.New("the archive is empty, without even an end marker; the program that wrote it may have failed")
 	errTrailing  = errors.New("what follows the archive's end is not a tar archive, and was not imported")
-	ErrPadding   = errors.New("the padding after the archive's end is not all zeros")
+	// ErrPadding says that other bytes than zeros fill the last record, which loses nothing.
+	ErrPadding = errors.New("the padding after the archive's end is not all zeros")
 )
 
 // maxSparse bounds the sparse files of one input, in bytes and with their holes: a few
 // bytes can claim any size, and all of it must be hashed.
 const maxSparse = 1 << 40
 
-// Check reads the first header of an archive, and returns the error with which [ReadTar]
+// Check reads the first header of an archive, and returns the error with which an import
 // would refuse it, or a reader of all of the input.
 func Check(from io.Reader) (io.Reader, error) {
 	var begin bytes.Buffer
@@ -46,6 +47,7 @@ type Archive struct {
 	sparse int64 // bytes of sparse files so far
 }
 
+// NewArchive returns the archive that a reader yields.
 func NewArchive(from io.Reader) *Archive {
 	a := &Archive{from: bufio.NewReader(from)}
 	a.Reader = tar.NewReader(archiveBytes{a})

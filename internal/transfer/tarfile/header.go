@@ -14,6 +14,7 @@ func EscapeXattr(name string) string {
 	return strings.NewReplacer("%", "%25", "=", "%3D").Replace(name)
 }
 
+// UnescapeXattr undoes EscapeXattr.
 func UnescapeXattr(name string) string {
 	return strings.NewReplacer("%25", "%", "%3D", "=").Replace(name)
 }
