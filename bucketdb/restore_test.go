@@ -230,3 +230,21 @@ func TestWhatAnInterruptedUploadLeftIsCounted(t *testing.T) {
 		t.Errorf("%d bytes were left and %d after the forget, want some and none: %v", left, after, err)
 	}
 }
+
+// patientStore refuses a request that could not wait out an outage.
+type patientStore struct{ objectstore.Store }
+
+func (s patientStore) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	_, limited := ctx.Deadline()
+	if limited {
+		return nil, fmt.Errorf("the request for %s has a deadline of its own", path)
+	}
+	return s.Store.Get(ctx, path, options)
+}
+
+func TestAPullWaitsAsLongAsItsCaller(t *testing.T) {
+	store, origin := newStore(), newDB(t)
+	fill(t, origin)
+	mustPush(t, origin, store)
+	must(t, errOf(Pull(t.Context(), openDB(t, cloneKeeping(t, store, 1<<20)), patientStore{store}, nil)))
+}

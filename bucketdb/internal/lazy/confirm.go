@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
@@ -18,8 +17,6 @@ import (
 // Rule 13: no chunk is evicted without this. The protocol deletes nothing that is needed, but people
 // empty buckets and restore them from older copies (decision 0072).
 func confirm(ctx context.Context, b *bucket.Bucket, w replica.Whereabouts) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
 	there, err := holds(ctx, b, &w)
 	if err == nil && !there || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, damage.Err) {
 		return fmt.Errorf("%w: %q in %s is missing or changed; see stardust fsck", replica.ErrNotThere, bucket.PackPath(w.Places.Pack), b.Store)

@@ -62,7 +62,7 @@ func (w *Outage) failing(url string, since time.Duration, err error) error {
 	}
 	if since >= firstNotice && time.Since(w.told) >= noticeEvery {
 		w.told = time.Now()
-		w.notice("%v; waiting up to %v for the bucket (--outage-timeout)", AboutStore(url, err), (w.timeout - since).Round(time.Second))
+		w.notice("waiting up to %v for the bucket (--outage-timeout): %v", (w.timeout - since).Round(time.Second), AboutStore(url, err))
 	}
 	return nil
 }
