@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -83,7 +84,7 @@ func (b *body) Seek(offset int64, whence int) (int64, error) {
 
 // WriteTo copies in large pieces; io.Copy uses it.
 func (b *body) WriteTo(w io.Writer) (written int64, err error) {
-	buffer := make([]byte, min(copySize, max(0, b.size-b.at)))
+	buffer := make([]byte, min(source.CopySize, max(0, b.size-b.at)))
 	for b.at < b.size {
 		n, err := b.Read(buffer)
 		if n > 0 {
@@ -115,24 +116,15 @@ type plainReader struct {
 }
 
 func (r *plainReader) readAt(p []byte, off int64) error {
-	err := r.m.readCopy(r.h, p, off)
+	err := r.m.local.Files.Read(r.h, p, off)
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		r.forgetTruncated()
+		r.m.discard(r.path, reason{cause: truncated, of: r.h.Entry})
 	}
 	r.m.local.Tally.Errors.Add(1)
 	return r.m.fail("read", r.path, local.Fail("read the local copy", r.path, err))
-}
-
-// forgetTruncated drops a copy whose file somebody has truncated. Without its entry, the next fetch
-// and the next read that may download will bring it back.
-func (r *plainReader) forgetTruncated() {
-	if r.m.local.Forget(r.path, r.h.Entry) {
-		r.m.local.Tally.Dropped.Add(1)
-		r.m.logger.Warn("local copy is truncated", "path", r.path)
-	}
 }
 
 func (r *plainReader) close() error { return r.m.local.Files.Release(r.h) }
@@ -150,7 +142,7 @@ func (b *plainBody) File() *os.File {
 	// Whoever sends the file cannot tell us that it ended early. A seek within a regular file
 	// can't fail.
 	if size, _ := b.file.Seek(0, io.SeekEnd); size < b.reader.h.Entry.Size {
-		b.reader.forgetTruncated()
+		b.reader.m.discard(b.reader.path, reason{cause: truncated, of: b.reader.h.Entry})
 	}
 	_, _ = b.file.Seek(b.start, io.SeekStart)
 	return b.file

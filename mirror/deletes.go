@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,16 +22,13 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 		return err
 	}
 	defer leave()
-	release, err := m.takeTurn(ctx, turnDelete, path)
+	release, err := m.takeTurn(ctx, order.Delete, path)
 	if err != nil {
 		return m.fail(objectstore.OpDelete, path, err)
 	}
 	defer release()
 	removed := make(chan error, 1)
-	go func() {
-		_, err := m.local.Remove(path)
-		removed <- err
-	}()
+	go func() { removed <- m.discard(path, reason{cause: outdated}).err }()
 	err = m.remote.Delete(ctx, path)
 	localErr := <-removed
 	if isGone(err) {
@@ -96,7 +94,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 		return failAll(objectstore.ErrClosed)
 	}
 	defer leave()
-	release, err := m.takeTurn(ctx, turnDelete, paths...)
+	release, err := m.takeTurn(ctx, order.Delete, paths...)
 	if err != nil {
 		return failAll(err)
 	}
@@ -104,7 +102,7 @@ func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) m
 	left := map[objectstore.Path]bool{}
 	for _, path := range paths {
 		left[path] = true
-		if _, err := m.local.Remove(path); err != nil {
+		if err := m.discard(path, reason{cause: outdated}).err; err != nil {
 			errs[path] = m.fail(objectstore.OpDelete, path, err)
 		}
 	}

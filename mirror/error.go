@@ -143,15 +143,10 @@ func (m *Mirror) fail(op string, path objectstore.Path, err error) error {
 		return whole
 	}
 	var mine own
-	if errors.As(err, &mine) || isLocalFailure(err) {
+	if errors.As(err, &mine) || local.IsFailure(err) {
 		err = objectstore.NonRetryable(err)
 	}
 	return &objectstore.Error{Op: op, Store: m.name, Path: string(path), Err: err}
-}
-
-func isLocalFailure(err error) bool {
-	var failure *local.Error
-	return errors.As(err, &failure)
 }
 
 func isNotLocal(err error) bool {

@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"context"
 	"sync"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -11,8 +13,9 @@ import (
 // of each has come.
 type evictor struct {
 	local    *local.Dir
-	ordering *ordering
+	ordering *order.Lines
 	stats    *counters
+	discard  func(objectstore.Path, reason) discarded
 
 	wg     sync.WaitGroup
 	mu     sync.Mutex
@@ -23,7 +26,7 @@ type evictor struct {
 
 // eviction is the removal of one local copy.
 type eviction struct {
-	turn *turn
+	turn *order.Turn
 	// guarded removes the copy only if it is still the entry only, about which the
 	// decision was made; nil: a file without an entry.
 	guarded bool
@@ -40,32 +43,45 @@ type eviction struct {
 
 // evict queues the removal of the local copy of path.
 func (v *evictor) evict(path objectstore.Path) {
-	if !v.local.Contains(path) && v.ordering.idle(path) {
+	if !v.local.Contains(path) && v.ordering.Idle(path) {
 		return
 	}
 	v.enqueue(path, &eviction{})
 }
 
+// supersede queues the removal of a copy and waits for it, unless it has an ETag, which may be empty.
+func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag string) {
+	// Reads must not find it while the removal waits for its turn.
+	v.forget(path, etag)
+	// An operation may be in line that began before the write.
+	done := make(chan struct{})
+	v.enqueue(path, &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
 // enqueue takes the eviction's turn.
 func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
-	kind := turnEvict
+	kind := order.Evict
 	if e.binding {
-		kind = turnDelete
+		kind = order.Delete
 	}
-	e.turn = &turn{
-		path: path, kind: kind, merge: !e.guarded && e.done == nil,
-		start: func() { v.push(e) },
-		canceled: func() {
+	e.turn = &order.Turn{
+		Path: path, Kind: kind, Merge: !e.guarded && e.done == nil,
+		Start: func() { v.push(e) },
+		Canceled: func() {
 			bump(&v.stats.EvictionsCanceled, 1)
 			e.tell(false, nil)
 		},
 	}
 	if e.binding && !e.guarded {
 		// Reads must not find a copy that an earlier download brought, however long the line is.
-		e.turn.waits = func() { v.forget(path, e.keep) }
-		e.turn.start = func() { v.forget(path, e.keep); v.push(e) }
+		e.turn.Waits = func() { v.forget(path, e.keep) }
+		e.turn.Start = func() { v.forget(path, e.keep); v.push(e) }
 	}
-	v.ordering.enqueue(e.turn)
+	v.ordering.Enqueue(e.turn)
 }
 
 func (v *evictor) push(e *eviction) {
@@ -103,13 +119,13 @@ func (v *evictor) work() {
 // run ends an eviction's turn, unless it was canceled, and before the close
 // also evicts.
 func (v *evictor) run(e *eviction, closed bool) {
-	if v.ordering.begin(e.turn) {
+	if v.ordering.Begin(e.turn) {
 		var removed bool
 		var err error
 		if !closed || e.binding {
 			removed, err = v.remove(e)
 		}
-		v.ordering.finish(e.turn)
+		v.ordering.Finish(e.turn)
 		e.tell(removed, err)
 	}
 }
@@ -117,23 +133,24 @@ func (v *evictor) run(e *eviction, closed bool) {
 // forget drops from the map a copy with an ETag other than keep.
 func (v *evictor) forget(path objectstore.Path, keep string) {
 	if current := v.local.Index.Get(path); current != nil && !current.IsOf(keep) {
-		v.local.Forget(path, current)
+		v.discard(path, reason{cause: superseded, of: current})
 	}
 }
 
 func (v *evictor) remove(e *eviction) (bool, error) {
-	path := e.turn.path
+	path := e.turn.Path
 	if e.guarded && v.local.Index.Get(path) != e.only {
 		return false, nil
 	}
 	if current := v.local.Index.Get(path); e.binding && current != nil && current.IsOf(e.keep) {
 		return false, nil
 	}
-	had, err := v.local.Remove(path)
-	if had && !e.binding {
-		bump(&v.stats.Evictions, 1)
+	why := reason{cause: evicted}
+	if e.binding {
+		why.cause = outdated
 	}
-	return (had || e.guarded) && err == nil, err
+	result := v.discard(path, why)
+	return (result.had || e.guarded) && result.err == nil, result.err
 }
 
 func (e *eviction) tell(removed bool, err error) {

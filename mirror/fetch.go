@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -11,12 +12,11 @@ import (
 // was taken when it was made, and its downloads run whether or not someone
 // waits. Its methods may be called concurrently.
 type Fetch struct {
-	m    *Mirror
 	done chan struct{} // closed when err is final
 
 	mu      sync.Mutex
-	flights []*flight // those not landed yet, and others
-	left    int       // flights not landed
+	flights []*download.Flight // those not landed yet, and others
+	left    int                // flights not landed
 	waiters int
 	over    bool
 	err     error
@@ -24,7 +24,7 @@ type Fetch struct {
 
 // fetch implements Handle.Fetch.
 func (m *Mirror) fetch(paths []objectstore.Path) *Fetch {
-	f := &Fetch{m: m, done: make(chan struct{}), left: 1}
+	f := &Fetch{done: make(chan struct{}), left: 1}
 	if m.closed.Load() {
 		f.finish(m.fail("fetch", "", objectstore.ErrClosed))
 		return f
@@ -34,7 +34,7 @@ func (m *Mirror) fetch(paths []objectstore.Path) *Fetch {
 		f.mu.Lock()
 		f.left++
 		f.mu.Unlock()
-		flight := m.downloads.launch(path, demand{watcher: f})
+		flight := m.downloads.Launch(path, download.Demand{Watcher: fetchWatcher{f}})
 		f.mu.Lock()
 		switch {
 		case flight == nil:
@@ -95,9 +95,14 @@ func (f *Fetch) Cancel() {
 	f.flights = nil
 	f.mu.Unlock()
 	for _, flight := range flights {
-		flight.leave(f, f.m.ordering.cancel)
+		flight.Leave(fetchWatcher{f})
 	}
 }
+
+// fetchWatcher is a Fetch as a download.Watcher.
+type fetchWatcher struct{ fetch *Fetch }
+
+func (w fetchWatcher) Landed(err error) { w.fetch.landed(err) }
 
 // landed is told that a flight has ended.
 func (f *Fetch) landed(err error) {
@@ -129,6 +134,6 @@ func (m *Mirror) prefetch(paths []objectstore.Path) {
 		return
 	}
 	for _, path := range paths {
-		m.downloads.launch(path, demand{background: true, prefetch: true})
+		m.downloads.Launch(path, download.Demand{Background: true, Prefetch: true})
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -88,7 +90,7 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 		case k.isLasting(err):
 			a.among = &k.refused
 			a.due = now.Add(k.m.options.RemoteScanInterval)
-		case errors.Is(err, errDamagedRemote):
+		case errors.Is(err, download.ErrDamagedRemote):
 			a.due = now.Add(damagePause)
 		case !now.Before(a.due):
 			a.due = now.Add(keepBackoff.Bound(a.pauses))
@@ -102,7 +104,7 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 // isLasting reports whether the remote has refused an object for a reason that waiting does not remove.
 // A denial counts only beside copies of other objects: otherwise it is the credentials that are wrong.
 func (k *keeper) isLasting(err error) bool {
-	if len(k.Prefixes) == 0 || isLocalFailure(err) {
+	if len(k.Prefixes) == 0 || local.IsFailure(err) {
 		return false
 	}
 	copies, _, _ := k.m.local.Index.Totals()
@@ -212,7 +214,7 @@ func (k *keeper) keepListing(ctx context.Context) {
 }
 
 func (k *keeper) list(ctx context.Context) (failed error) {
-	retry := k.m.retry.atMost(detachedRetries)
+	retry := k.m.retry.AtMost(download.DetachedRetries)
 	for _, prefix := range k.Prefixes {
 		for object, err := range k.m.list(ctx, retry, objectstore.ListOptions{Prefix: prefix}) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -233,13 +235,13 @@ func (k *keeper) download(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		var f *flight
+		var f *download.Flight
 		if k.Keeps(path) { // the window may have been full for long
-			f = k.m.downloads.launch(path, demand{background: true, detached: true})
+			f = k.m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
 		}
 		k.work.Go(func() {
 			if f != nil {
-				<-f.done // as all are at Close
+				<-f.Done() // as all are at Close
 			}
 			<-k.window
 			k.mu.Lock()

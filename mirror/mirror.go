@@ -9,7 +9,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -29,16 +33,15 @@ type Mirror struct {
 	logger  *slog.Logger
 
 	local     *local.Dir
-	ordering  *ordering
-	downloads *downloader
+	ordering  *order.Lines
+	downloads *download.Queue
 	evictions *evictor
-	retry     *retrier
+	retry     *source.Retrier
 	scanner   *scanner
 	keeper    *keeper // nil without Options.Retention
-	drafts    *drafts
+	drafts    *draft.Table
 	reads     readCounts
-	dropped   pathSet // see drop
-	md5s      md5Tally
+	dropped   pathSet // see discard
 	startup   local.StartupResult
 	uploads   uploads
 	counters  counters
@@ -141,17 +144,19 @@ func (m *Mirror) stats() Stats {
 	s.LocalErrors, s.StaleEntriesDropped = m.local.Tally.Errors.Load(), m.local.Tally.Dropped.Load()
 	s.Objects, s.Bytes, _ = m.local.Index.Totals()
 	s.OpenFiles = m.local.Files.Count()
-	s.Downloads, _ = m.downloads.progress()
+	for _, running := range m.downloads.Progress() {
+		s.Downloads = append(s.Downloads, DownloadProgress(running))
+	}
 	s.Uploads, s.UploadBytes = m.uploads.totals()
 	s.ClaimedNames = m.local.Layout.Count()
-	s.PartialCopies = m.drafts.countIdle()
+	s.PartialCopies = m.drafts.CountIdle()
 	s.Leftovers = m.local.Leftovers.Count()
 	warmth := m.keeper.warmth()
 	s.Missing, s.Failing, s.Unmirrorable = warmth.Missing, warmth.Failing, warmth.Unmirrorable
-	paths, counts := m.ordering.load()
+	paths, counts := m.ordering.Load()
 	s.BusyPaths = paths
-	s.QueuedDownloads = max(0, counts[turnDownload]-len(s.Downloads))
-	s.PendingEvictions = counts[turnEvict]
+	s.QueuedDownloads = max(0, counts[order.Download]-len(s.Downloads))
+	s.PendingEvictions = counts[order.Evict]
 	return s
 }
 
@@ -166,35 +171,16 @@ func (m *Mirror) enter(op string, path objectstore.Path) (leave func(), err erro
 
 // takeTurn waits for the turn of a write or delete on every path, all taken at this moment. The
 // caller calls the function returned to end them.
-func (m *Mirror) takeTurn(ctx context.Context, kind turnKind, paths ...objectstore.Path) (release func(), err error) {
-	turns := make([]*turn, len(paths))
-	ready := make([]chan struct{}, len(paths))
-	for i, path := range paths {
-		ready[i] = make(chan struct{})
-		turns[i] = &turn{path: path, kind: kind, start: func() { close(ready[i]) }}
-	}
-	m.ordering.enqueue(turns...)
-	for i := range turns {
-		select {
-		case <-ready[i]:
-		case <-ctx.Done():
-		}
-		if ctx.Err() != nil { // even if the turn has come: select would choose at random
-			for _, t := range turns {
-				m.ordering.cancel(t)
-			}
-			return nil, ctx.Err()
-		}
-	}
-	for _, t := range turns {
-		// Only this function cancels them.
-		m.ordering.begin(t)
+func (m *Mirror) takeTurn(ctx context.Context, kind order.Kind, paths ...objectstore.Path) (release func(), err error) {
+	turns, err := m.ordering.Await(ctx, kind, paths...)
+	if err != nil {
+		return nil, err
 	}
 	return func() {
 		for _, t := range turns {
-			m.drafts.retire(t.path)
-			m.dropped.remove(t.path)
-			m.ordering.finish(t)
+			m.drafts.Retire(t.Path)
+			m.dropped.remove(t.Path)
+			m.ordering.Finish(t)
 		}
 	}, nil
 }
@@ -211,10 +197,10 @@ func (m *Mirror) Close() error {
 		return nil
 	}
 	m.stop()
-	m.downloads.close()
+	m.downloads.Close()
 	m.gate.close()
 	m.background.Wait()
-	m.drafts.close()
+	m.drafts.Close()
 	m.sweep()
 	m.evictions.close()
 	m.uploads.close()

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/draft"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -25,7 +28,7 @@ type miss struct {
 	m       *Mirror
 	path    objectstore.Path
 	options *objectstore.GetOptions
-	draft   *draft
+	draft   *draft.Draft
 }
 
 // getMiss answers a miss from the object's draft if that offers the first byte, and otherwise by a
@@ -37,22 +40,22 @@ func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *ob
 	x := miss{m: m, path: path, options: options}
 	lead := false
 	if options.Range == nil && options.IfNoneMatch == "" && options.IfModifiedSince.IsZero() {
-		x.draft, lead = m.drafts.join(ctx, path, func(d *draft) bool { return d.offers(span{0, d.object.Meta.Size}) })
+		x.draft, lead = m.drafts.Join(ctx, path, draft.FirstByte)
 	} else {
-		x.draft = m.drafts.acquire(path)
+		x.draft = m.drafts.Acquire(path)
 	}
-	defer func() { m.drafts.release(x.draft) }()
+	defer func() { m.drafts.Release(x.draft) }()
 	if lead {
-		defer x.draft.answered(ctx)
+		defer x.draft.Answered(ctx)
 	} else if result, err := x.fromDraft(ctx); result != nil || err != nil {
 		return result, err
 	}
 	if result, err := m.serve(ctx, path, options); result != nil && err == nil {
 		return result, nil // it has just been installed
 	}
-	if !lead && x.draft.holds(func() bool { return x.draft.retired }) {
-		m.drafts.release(x.draft)
-		x.draft = m.drafts.acquire(path)
+	if !lead && x.draft.IsRetired() {
+		m.drafts.Release(x.draft)
+		x.draft = m.drafts.Acquire(path)
 	}
 	return x.fromRemote(ctx)
 }
@@ -63,132 +66,83 @@ func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *ob
 // the others from an older version. So the remote is asked for the version first, unless one
 // running GET will bring the whole object.
 func (x *miss) fromDraft(ctx context.Context) (*objectstore.GetResult, error) {
-	d := x.draft
-	var bytes span
-	offered := func() bool {
-		if !d.usable() || x.options.Check(d.object.Meta) != nil {
-			return false
-		}
-		var err error
-		bytes.from, bytes.to, err = x.options.Range.Resolve(d.object.Meta.Size)
-		return err == nil && d.offers(bytes)
-	}
-	if !d.holds(offered) {
+	offered, fresh := x.draft.Offers(x.options)
+	if !offered {
 		return nil, nil
 	}
-	if x.options.Range != nil || !d.holds(d.bringsAll) {
-		if _, err := x.m.witness.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions}); err != nil {
+	if x.options.Range != nil || !fresh {
+		_, err := x.m.witness.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
+		if err != nil {
 			return nil, err
 		}
 	}
-	var result *objectstore.GetResult
-	d.change(func() {
-		// A download may have installed it meanwhile.
-		if !offered() {
-			return
-		}
-		r := d.newReader(ctx, bytes, x.options.Extensions)
-		r.follow(d.feedNear(d.present.skip(bytes.from), leadOf(bytes), anyFeed))
-		result = &objectstore.GetResult{
-			Meta: d.object.Meta, Attributes: d.object.Attributes.Clone(), Headers: d.object.Headers,
-			Start: bytes.from, End: bytes.to, Body: x.body(r, d.object.Meta.Size, r.closeAfter),
-		}
-	})
-	return result, nil
-}
-
-// bringsAll reports whether a running GET of the whole object feeds the draft. d.mu is held.
-func (d *draft) bringsAll() bool {
-	for _, f := range d.feeds {
-		if f.bytes == (span{0, d.object.Meta.Size}) {
-			return true
-		}
+	// A download may have installed it meanwhile.
+	result, r := x.draft.Read(ctx, x.options)
+	if r != nil {
+		result.Body = x.body(r, result.Meta.Size, r.CloseAfter)
 	}
-	return false
+	return result, nil
 }
 
 // fromRemote makes the read's own GET. Unless it is a short range, its bytes go through the draft.
 func (x *miss) fromRemote(ctx context.Context) (*objectstore.GetResult, error) {
-	m, d := x.m, x.draft
-	if from, to, err := x.options.Range.Resolve(math.MaxInt64); err != nil || to-from < minFeed {
+	m := x.m
+	from, to, err := x.options.Range.Resolve(math.MaxInt64)
+	if err != nil || to-from < draft.MinFeed {
 		result, err := m.witness.Get(ctx, x.path, x.options)
 		if err != nil {
 			return nil, err
 		}
 		m.keeper.note(x.path)
-		x.passOn(result, true, func() {})
-		return result, nil
+		return x.passOn(result, result.Body, true), nil
 	}
-	// A feed outlives the read that started it if others follow it.
-	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	detach := context.AfterFunc(ctx, cancel)
-	var src source
-	result, err := src.open(call, m.witness, x.path, x.options, 0)
+	answer, err := m.drafts.Get(ctx, x.path, x.options)
+	if err != nil && ctx.Err() != nil {
+		err = m.fail(objectstore.OpGet, x.path, ctx.Err())
+	}
 	if err != nil {
-		detach()
-		cancel()
-		if ctx.Err() != nil {
-			err = m.fail(objectstore.OpGet, x.path, ctx.Err())
-		}
 		return nil, err
 	}
 	m.keeper.note(x.path)
-	// Whether an object that did not fit fits now is for a download to find out.
-	shareable := isStrong(result.Meta.ETag) && !m.local.Room.Lacked(x.path)
-	var r *draftReader
-	if shareable && x.beginDraft(ctx, result) {
-		d.change(func() {
-			if d.usable() && detach() {
-				bytes := span{result.Start, result.End}
-				r = d.newReader(ctx, bytes, x.options.Extensions)
-				d.startFeed(call, cancel, r, bytes, src)
-			}
-		})
+	result := answer.Result
+	if !m.canShare(x.path, result.Meta) {
+		return x.passOn(result, answer, true), nil
 	}
-	if r != nil {
-		result.Body = x.body(r, result.Meta.Size, r.closeAfter)
-		return result, nil
+	r := x.draft.ReadAnswer(ctx, answer, x.options.Extensions)
+	if r == nil {
+		return x.passOn(result, answer, false), nil // an object that may have no draft needs no download
 	}
-	// An object that may have no draft needs no download.
-	x.passOn(result, !shareable, func() {
-		detach()
-		cancel()
-		src.call.Stop()
-	})
+	result.Body = x.body(r, result.Meta.Size, r.CloseAfter)
 	return result, nil
 }
 
-// beginDraft reports whether the draft is open for the bytes of an answer.
-func (x *miss) beginDraft(ctx context.Context, answer *objectstore.GetResult) bool {
-	err := x.draft.begin(ctx, answer, x.options.Range == nil)
-	if err != nil {
-		x.m.noteOutcome(x.path, answer.Meta.Size, err)
-	}
-	return err == nil
+// canShare reports whether reads of a version may write into a draft. Whether an object that did not
+// fit fits now is for a download to find out.
+func (m *Mirror) canShare(path objectstore.Path, object objectstore.ObjectMeta) bool {
+	return source.IsStrong(object.ETag) && !m.local.Room.Lacked(path)
 }
 
-// passOn makes the remote's body that of the miss. counts says that its bytes count towards a
-// download, and closed runs once it is closed.
-func (x *miss) passOn(result *objectstore.GetResult, counts bool, closed func()) {
-	body := result.Body
-	result.Body = x.body(body, result.Meta.Size, func(count func()) {
-		_ = body.Close() // it was only read
-		closed()
+// passOn makes the remote's body that of the miss, which closes get. counts says that its bytes count
+// towards a download.
+func (x *miss) passOn(result *objectstore.GetResult, get io.Closer, counts bool) *objectstore.GetResult {
+	result.Body = x.body(result.Body, result.Meta.Size, func(count func()) {
+		_ = get.Close() // it was only read
 		if counts {
 			count()
 		}
 	})
+	return result
 }
 
 // body returns the Body of a miss. end closes r, and calls count if the bytes that were taken
 // count towards a download of the object, which has size bytes.
 func (x *miss) body(r io.Reader, size int64, end func(count func())) io.ReadCloser {
 	m, path := x.m, x.path
-	b := &missBody{Reader: &timedReader{Reader: r, priority: &m.downloads.priority}}
+	b := &missBody{Reader: m.downloads.Prefer(r)}
 	b.end = sync.OnceFunc(func() {
 		end(func() {
 			if !m.local.Contains(path) && m.reads.worthDownloading(path, b.taken.Load(), size) {
-				m.downloads.launch(path, demand{background: true, detached: true})
+				m.downloads.Launch(path, download.Demand{Background: true, Detached: true})
 			}
 		})
 	})

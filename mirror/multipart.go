@@ -2,9 +2,12 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -104,7 +107,7 @@ func (u *mirroredUpload) Abort(ctx context.Context) error {
 // failPart returns the error of a part, after aborting the upload when the
 // local disk failed.
 func (m *Mirror) failPart(ctx context.Context, path objectstore.Path, p *parts, err error, abort func(context.Context) error) error {
-	if isLocalFailure(err) {
+	if local.IsFailure(err) {
 		m.local.Tally.Errors.Add(1)
 		m.abortAfter(ctx, path, p, err, abort)
 	}
@@ -134,7 +137,7 @@ func (m *Mirror) completeParts(
 	defer leave()
 	// The object is created here, so the write takes its turn only now: an upload that
 	// nobody completes must not hold up its path.
-	release, err := m.takeTurn(ctx, turnWrite, path)
+	release, err := m.takeTurn(ctx, order.Write, path)
 	if err != nil {
 		return nil, m.fail(op, path, err)
 	}
@@ -153,7 +156,7 @@ func (m *Mirror) completeParts(
 	}
 	result, err := complete(ctx)
 	if err != nil {
-		m.dropDoubtful(ctx, path, err)
+		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(op, path, err)
 	}
 	if p != nil {
@@ -177,20 +180,20 @@ func (m *Mirror) completeParts(
 // are not here. The path's turn is held.
 func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstore.Path, result *objectstore.PutResult) error {
 	if m.options.StreamMisses { // the writer need not wait: no read would
-		m.dropStale(path)
+		m.discard(path, reason{cause: outdated})
 		m.prefetch([]objectstore.Path{path})
 		return nil
 	}
 	err := m.local.Room.Check(path)
 	if err == nil {
-		_, err = m.downloads.download(ctx, &flight{path: path})
+		err = m.downloads.InTurn(ctx, path)
 	}
 	if err == nil {
 		bump(&m.counters.MirrorWrites, 1)
 		return nil
 	}
-	m.dropStale(path)
-	if isNotLocal(err) {
+	m.discard(path, reason{cause: outdated})
+	if errors.Is(err, draft.ErrNotKept) {
 		return nil // the policy has no room for it
 	}
 	return m.committed(op, path, result, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,12 +19,12 @@ func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options
 	whole := *options
 	whole.Range = nil
 	// The caller retries it, also after a stall.
-	var src source
-	result, err := src.open(ctx, m.witness, path, &whole, m.options.StallTimeout)
+	var src source.Get
+	result, err := src.Open(ctx, m.witness, path, &whole, m.options.StallTimeout)
 	if err != nil {
 		return nil, err
 	}
-	data, err := src.readAll()
+	data, err := src.ReadAll()
 	if err != nil {
 		return nil, &objectstore.Error{Op: objectstore.OpGet, Store: m.name, Path: string(path), Err: err}
 	}
@@ -56,15 +57,15 @@ func (memoryBody) Close() error { return nil }
 // getRemote implements Handle.GetRemote.
 func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	for retries := 0; ; {
-		var src source
-		_, err := src.open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
+		var src source.Get
+		_, err := src.Open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
 		if err == nil {
 			var data []byte
-			if data, err = src.readAll(); err == nil {
+			if data, err = src.ReadAll(); err == nil {
 				return data, nil
 			}
 		}
-		if err := m.retry.wait(ctx, &retries, err); err != nil {
+		if err := m.retry.Wait(ctx, &retries, err); err != nil {
 			if _, ok := errors.AsType[*objectstore.Error](err); !ok {
 				err = &objectstore.Error{Op: objectstore.OpGet, Store: m.name, Path: string(path), Err: err}
 			}

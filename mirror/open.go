@@ -69,51 +69,6 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	return m, nil
 }
 
-// assemble makes the parts of a Mirror, which do nothing yet.
-func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *Mirror {
-	m := &Mirror{
-		name:   "mirror of " + remote.String(),
-		remote: remote, policy: policy, options: o, logger: o.Logger,
-		ordering: newOrdering(),
-	}
-	m.witness, m.drafts = witness{remote, m}, newDrafts(m)
-	m.local = local.New(o.VFS, dir, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
-	if o.Retention != nil {
-		m.keeper = newKeeper(m, *o.Retention)
-	}
-	watcher, watches := policy.(LocalWatcher)
-	m.local.Installed = func(path objectstore.Path, size int64) {
-		m.keeper.drop(path)
-		m.dropped.remove(path)
-		if watches {
-			watcher.Installed(path, size, Handle{m})
-		}
-	}
-	m.local.Removed = func(path objectstore.Path) {
-		m.keeper.note(path)
-		if watches {
-			watcher.Removed(path)
-		}
-	}
-	m.retry = &retrier{
-		clock: o.Clock, backoff: o.Backoff, random: o.Random, max: o.MaxRetries,
-		shrink: m.local.Files.Shrink,
-		retried: func(err error) {
-			bump(&m.counters.DownloadRetries, 1)
-			o.Logger.Debug("retrying remote call", "error", err)
-		},
-	}
-	m.downloads = &downloader{
-		m: m, remote: remote, local: m.local, ordering: m.ordering, retry: m.retry,
-		stats: &m.counters, logger: o.Logger, fail: m.fail, limit: o.DownloadConcurrency, stall: o.StallTimeout,
-		running: map[*flight]context.CancelFunc{}, keeper: m.keeper, detach: o.DetachDownloads,
-		priority: priority{clock: o.Clock},
-	}
-	m.evictions = &evictor{local: m.local, ordering: m.ordering, stats: &m.counters}
-	m.scanner = &scanner{m: m}
-	return m
-}
-
 // recover reads the directory. What is left to clean up is in the recovery
 // returned.
 func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
@@ -147,8 +102,8 @@ func (m *Mirror) run(rest *local.Recovery) {
 	if m.keeper != nil {
 		m.background.Go(func() { m.keeper.run(ctx) })
 	}
-	if m.options.StreamMisses {
-		m.background.Go(func() { m.drafts.expire(ctx) })
+	if m.options.StreamMisses || m.options.Verify {
+		m.background.Go(func() { m.drafts.Expire(ctx) })
 	}
 	if m.options.RecreateDir {
 		m.background.Go(func() { m.watchDir(ctx) })

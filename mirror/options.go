@@ -65,8 +65,8 @@ type Options struct {
 	// called concurrently; nil means math/rand/v2.
 	Random func() float64
 	// Verify makes every local read check the CRC32C of the 64 KiB blocks
-	// that it touches. A damaged copy is dropped, and the read goes on in the remote,
-	// in the same version. With it, a read's Body is not an objectstore.FileBody, since the
+	// that it touches. A damaged copy is dropped, and the read goes on with the remote's
+	// bytes of the same version. With it, a read's Body is not an objectstore.FileBody, since the
 	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: those
 	// are compared with the remote's CRC, or else with an ETag that is an MD5.
 	Verify bool

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -72,7 +73,7 @@ func (m *Mirror) newParts(ctx context.Context, path objectstore.Path, attributes
 	d, keep := m.local, m.options.KeepUploads
 	s, err := d.Stage(ctx, path)
 	if err != nil {
-		if keep && isLocalFailure(err) {
+		if keep && local.IsFailure(err) {
 			d.Room.Note(path, err)
 			return nil, nil
 		}
@@ -164,7 +165,7 @@ func (p *parts) end(to *part, sent, written error) error {
 		return sent
 	case written != nil:
 		p.drop(to)
-		if !isLocalFailure(written) {
+		if !local.IsFailure(written) {
 			return written // the body could not be read
 		}
 		return p.fail(written)
@@ -196,7 +197,7 @@ func (p *parts) fail(err error) error {
 // side. p.mu is held.
 func (p *parts) makeRoom(more int64) bool {
 	p.written += more
-	if p.room.growTo(p.written) {
+	if p.room.GrowTo(p.written) {
 		return true
 	}
 	p.expired = true
@@ -319,7 +320,7 @@ func (unclosed) Close() error { return nil }
 // already, and returns the checksums of the blocks of the whole.
 func (p *parts) sum(s *local.Staged, list []*part, shared io.ReaderAt, inPlace bool) ([]uint32, error) {
 	var sums local.BlockSummer
-	buffer := make([]byte, copySize)
+	buffer := make([]byte, source.CopySize)
 	off := int64(0)
 	for _, x := range list {
 		r := shared
@@ -327,7 +328,7 @@ func (p *parts) sum(s *local.Staged, list []*part, shared io.ReaderAt, inPlace b
 			r = x.w
 		}
 		for done := int64(0); done < x.size; {
-			data := buffer[:min(copySize, x.size-done)]
+			data := buffer[:min(source.CopySize, x.size-done)]
 			if n, err := r.ReadAt(data, x.off+done); n < len(data) {
 				if err == nil || err == io.EOF {
 					err = io.ErrUnexpectedEOF
@@ -416,5 +417,5 @@ func (p *parts) removeFiles() {
 		p.whole.s.Discard()
 	}
 	p.s.Discard()
-	p.room.release()
+	p.room.Release()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -124,7 +125,7 @@ func (m *Mirror) answer(path objectstore.Path, e *local.Entry, options *objectst
 // getDownloaded downloads the object again and answers from the new copy.
 func (m *Mirror) getDownloaded(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	for range maxReadTries {
-		if err := m.await(ctx, m.downloads.launch(path, demand{force: true})); err != nil {
+		if err := m.await(ctx, m.downloads.Launch(path, download.Demand{Force: true})); err != nil {
 			return nil, err
 		}
 		result, err := m.serve(ctx, path, options)
@@ -156,7 +157,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 			result, err = m.serve(ctx, path, options)
 		}
 		switch {
-		case isLocalFailure(err):
+		case local.IsFailure(err):
 			return m.getAround(ctx, path, options, err)
 		case err != nil:
 			return nil, m.fail(objectstore.OpGet, path, err)
@@ -179,13 +180,13 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 		if m.options.StreamMisses {
 			return m.getMiss(ctx, path, options)
 		}
-		if err := m.await(ctx, m.downloads.launch(path, demand{})); err != nil {
+		if err := m.await(ctx, m.downloads.Launch(path, download.Demand{})); err != nil {
 			switch {
 			case isNotLocal(err):
 				return m.witness.Get(ctx, path, options) // not admitted
 			case options.Version != "" && errors.Is(err, objectstore.ErrNotFound):
 				return m.witness.Get(ctx, path, options) // a deleted object may keep its versions
-			case isLocalFailure(err):
+			case local.IsFailure(err):
 				return m.getAround(ctx, path, options, err)
 			}
 			return nil, err
@@ -205,15 +206,15 @@ func (m *Mirror) getAround(ctx context.Context, path objectstore.Path, options *
 }
 
 // await waits for a flight, which may be nil, and leaves it when ctx ends.
-func (m *Mirror) await(ctx context.Context, f *flight) error {
+func (m *Mirror) await(ctx context.Context, f *download.Flight) error {
 	if f == nil {
 		return nil
 	}
 	select {
-	case <-f.done:
-		return f.err
+	case <-f.Done():
+		return f.Err()
 	case <-ctx.Done():
-		f.leave(nil, m.ordering.cancel)
-		return m.fail(objectstore.OpGet, f.path, ctx.Err())
+		f.Leave(nil)
+		return m.fail(objectstore.OpGet, f.Path(), ctx.Err())
 	}
 }

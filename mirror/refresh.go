@@ -5,6 +5,8 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -14,7 +16,7 @@ import (
 // are the remote's. It may be called concurrently.
 func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	// The draft comes first: it may become the copy in between.
-	if m.drafts.find(path) == nil && !m.local.Contains(path) {
+	if m.drafts.Find(path) == nil && !m.local.Contains(path) {
 		return nil, nil
 	}
 	options = cmp.Or(options, &objectstore.GetOptions{})
@@ -41,7 +43,7 @@ func (m *Mirror) tryRelabel(ctx context.Context, path objectstore.Path, e *local
 		return
 	}
 	defer m.gate.leave()
-	release, ok := m.ordering.tryTurn(path)
+	release, ok := m.ordering.TryTurn(path)
 	if !ok {
 		return
 	}
@@ -67,7 +69,7 @@ func (m *Mirror) relabel(ctx context.Context, path objectstore.Path) bool {
 		return false
 	}
 	defer m.gate.leave()
-	release, err := m.takeTurn(ctx, turnDelete, path)
+	release, err := m.takeTurn(ctx, order.Delete, path)
 	if err != nil {
 		return false
 	}
@@ -87,5 +89,5 @@ func standsFor(e *local.Entry, object *objectstore.GetResult) bool {
 			return false // it cannot be read
 		}
 	}
-	return isStrong(object.Meta.ETag) && e.IsOf(object.Meta.ETag) && e.Size == object.Meta.Size
+	return source.IsStrong(object.Meta.ETag) && e.IsOf(object.Meta.ETag) && e.Size == object.Meta.Size
 }

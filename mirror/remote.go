@@ -5,13 +5,14 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // list lists the remote, and resumes where it left off after a transient error. A remote that
 // refuses offsets, as S3's directory buckets do, may list in any order. It is listed from its
 // start each time, so an object may be yielded again.
-func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		rest, retries, whole := options, 0, m.refusesOffsets.Load()
 		see := func(object objectstore.ObjectMeta) bool {
@@ -33,7 +34,7 @@ func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.L
 				whole = true
 				continue
 			}
-			if err := retry.wait(ctx, &retries, err); err != nil {
+			if err := retry.Wait(ctx, &retries, err); err != nil {
 				yield(objectstore.ObjectMeta{}, err)
 				return
 			}
@@ -43,11 +44,11 @@ func (m *Mirror) list(ctx context.Context, retry *retrier, options objectstore.L
 
 // listOnce makes one list call, and shows its objects to see until that returns false.
 func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, see func(objectstore.ObjectMeta) bool) error {
-	call := watch(ctx, m.options.StallTimeout)
+	call := source.Watch(ctx, m.options.StallTimeout)
 	defer call.Stop()
 	for object, err := range m.remote.List(call, &options) {
 		if err != nil {
-			return explainStall(call, err)
+			return source.ExplainStall(call, err)
 		}
 		call.Pause()
 		if !see(object) {
@@ -59,13 +60,13 @@ func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, 
 }
 
 // head asks the remote for an object's metadata, and retries transient errors.
-func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path) (objectstore.ObjectMeta, error) {
+func (m *Mirror) head(ctx context.Context, retry *source.Retrier, path objectstore.Path) (objectstore.ObjectMeta, error) {
 	for retries := 0; ; {
 		result, err := m.headOnce(ctx, path, objectstore.Extensions{})
 		if err == nil {
 			return result.Meta, nil
 		}
-		if err := retry.wait(ctx, &retries, err); err != nil {
+		if err := retry.Wait(ctx, &retries, err); err != nil {
 			return objectstore.ObjectMeta{}, err
 		}
 	}
@@ -73,8 +74,5 @@ func (m *Mirror) head(ctx context.Context, retry *retrier, path objectstore.Path
 
 // headOnce is one attempt to get an object's metadata and attributes.
 func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions) (*objectstore.GetResult, error) {
-	call := watch(ctx, m.options.StallTimeout)
-	defer call.Stop()
-	result, err := m.remote.Get(call, path, &objectstore.GetOptions{Head: true, Extensions: extensions})
-	return result, explainStall(call, err)
+	return source.Head(ctx, m.remote, path, extensions, m.options.StallTimeout)
 }

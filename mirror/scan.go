@@ -10,7 +10,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -18,8 +20,8 @@ import (
 // 0034, Remote Scan) or that were overwritten there.
 type scanner struct {
 	m     *Mirror
-	mu    sync.Mutex // one scan at a time
-	retry *retrier   // of that scan
+	mu    sync.Mutex      // one scan at a time
+	retry *source.Retrier // of that scan
 
 	resultMu sync.Mutex
 	result   ScanResult
@@ -31,7 +33,7 @@ const scanRetries = 10
 
 // loop scans at once and then every interval, until ctx ends.
 func (s *scanner) loop(ctx context.Context, interval time.Duration) {
-	retry := s.m.retry.atMost(scanRetries)
+	retry := s.m.retry.AtMost(scanRetries)
 	for {
 		if s.m.keeper != nil {
 			s.m.local.ForgetVanished()
@@ -70,7 +72,7 @@ type suspect struct {
 	entry *local.Entry // nil: the map has lost track of it
 }
 
-func (s *scanner) scan(ctx context.Context, retry *retrier) (ScanResult, error) {
+func (s *scanner) scan(ctx context.Context, retry *source.Retrier) (ScanResult, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retry = retry
@@ -277,7 +279,7 @@ func justBefore(path objectstore.Path) string {
 
 // differsFrom reports whether the copy is of another version.
 func (x suspect) differsFrom(object *objectstore.ObjectMeta) bool {
-	return x.entry != nil && differs(x.entry.Meta(x.path), *object)
+	return x.entry != nil && source.Differs(x.entry.Meta(x.path), *object)
 }
 
 // renew refetches a copy that was listed as another version, and counts it in result. It
@@ -292,16 +294,16 @@ func (s *scanner) renew(ctx context.Context, x suspect, result *ScanResult) erro
 		return err
 	case !x.differsFrom(&object) || m.local.Index.Get(x.path) != x.entry:
 		return nil
-	case !m.ordering.idle(x.path):
+	case !m.ordering.Idle(x.path):
 		return nil // a refetch would undo a queued eviction; the next scan looks again
 	default:
 		m.logger.Warn("refetching overwritten object", "path", x.path)
 		ctx, giveUp := context.WithCancelCause(ctx)
 		defer giveUp(nil)
-		f := m.downloads.launch(x.path, demand{force: true})
-		if s.retry.max != m.retry.max {
+		f := m.downloads.Launch(x.path, download.Demand{Force: true})
+		if s.retry.Max != m.retry.Max {
 			// Only the scan leaves: whoever has joined the download keeps its retries.
-			f.whenFailing(giveUp)
+			f.WhenFailing(scanRetries, giveUp)
 		}
 		if m.await(ctx, f) == nil {
 			result.Refetched++

@@ -3,11 +3,10 @@ package mirror
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -19,12 +18,8 @@ import (
 //   - An entry of a listing is a hint, and so is a caller's If-Match. Some stores spell an ETag
 //     differently in listings, and a page may be older than the copy. A HEAD decides.
 
-const (
-	// confirmations is how many HEADs are made at a time for one listing.
-	confirmations = 16
-	// maxDropped bounds the paths that are remembered as dropped.
-	maxDropped = 100_000
-)
+// confirmations is how many HEADs are made at a time for one listing.
+const confirmations = 16
 
 // witness is the remote as reads call it: it compares each answer with what is local.
 type witness struct {
@@ -41,37 +36,30 @@ func (w witness) Get(ctx context.Context, path objectstore.Path, options *object
 		return result, err
 	}
 	// The draft comes first: it may be installed until it is retired.
-	d := m.drafts.find(path)
+	d := m.drafts.Find(path)
 	if err == nil {
 		if d != nil {
-			d.compare(result.Meta)
+			d.Compare(result.Meta)
 		}
-		if e := m.local.Index.Get(path); e != nil && differs(e.Meta(path), result.Meta) {
-			m.dropOverwritten(path, e)
+		if e := m.local.Index.Get(path); e != nil && source.Differs(e.Meta(path), result.Meta) {
+			m.discard(path, overwritten(e))
 		}
 		return result, nil
 	}
 	if d != nil {
-		if version, ok := d.version(); ok && refutes(err, options, version) {
-			d.retire()
+		if version, ok := d.Version(); ok && refutes(err, options, version) {
+			d.Retire()
 		}
 	}
 	// A copy that has appeared since the call began may be newer than the refusal.
 	switch {
 	case before == nil || !refutes(err, options, before.Meta(path)):
 	case !errors.Is(err, objectstore.ErrNotFound):
-		m.dropOverwritten(path, before)
-	case m.remove(path, before):
-		bump(&m.counters.StaleCopies, 1)
-		m.keeper.deleted(path)
+		m.discard(path, overwritten(before))
+	default:
+		m.discard(path, reason{cause: deletedByOthers, of: before})
 	}
 	return nil, err
-}
-
-// differs reports whether two descriptions of an object show different versions.
-func differs(a, b objectstore.ObjectMeta) bool {
-	return a.Size != b.Size || a.ETag != "" && b.ETag != "" && a.ETag != b.ETag ||
-		a.Version != "" && b.Version != "" && a.Version != b.Version
 }
 
 // refutes reports whether the remote's error shows that it does not have a version.
@@ -87,10 +75,7 @@ func refutes(err error, options *objectstore.GetOptions, version objectstore.Obj
 
 // confirm asks the remote for the version of an object, which drops what differs.
 func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
-	call := watch(ctx, m.options.StallTimeout)
-	defer call.Stop()
-	result, err := m.witness.Get(call, path, &objectstore.GetOptions{Head: true})
-	return result, explainStall(call, err)
+	return source.Head(ctx, m.witness, path, objectstore.Extensions{}, m.options.StallTimeout)
 }
 
 // Compare tells the mirror what the remote has said of some objects in an answer that went past it,
@@ -100,14 +85,14 @@ func (m *Mirror) confirm(ctx context.Context, path objectstore.Path) (*objectsto
 func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta) {
 	var asking *errgroup.Group
 	for _, object := range objects {
-		d, e := m.drafts.find(object.Path), m.local.Index.Get(object.Path)
-		doubted := e != nil && differs(e.Meta(object.Path), object)
+		d, e := m.drafts.Find(object.Path), m.local.Index.Get(object.Path)
+		doubted := e != nil && source.Differs(e.Meta(object.Path), object)
 		if d != nil {
-			version, known := d.version()
+			version, known := d.Version()
 			if !known {
-				d.compare(object)
+				d.Compare(object)
 			}
-			doubted = doubted || known && differs(version, object)
+			doubted = doubted || known && source.Differs(version, object)
 		}
 		if !doubted {
 			continue
@@ -118,9 +103,9 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 		}
 		asking.Go(func() error {
 			if _, err := m.confirm(ctx, object.Path); !isGone(err) && ctx.Err() == nil {
-				m.drafts.retire(object.Path)
-				if e := m.local.Index.Get(object.Path); e != nil && differs(e.Meta(object.Path), object) {
-					m.dropOverwritten(object.Path, e)
+				m.drafts.Retire(object.Path)
+				if e := m.local.Index.Get(object.Path); e != nil && source.Differs(e.Meta(object.Path), object) {
+					m.discard(object.Path, overwritten(e))
 				}
 			}
 			return nil
@@ -134,14 +119,14 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 // CompareETag is [Mirror.Compare] for the answer to a GET or HEAD of the latest version, which needs
 // no second question. etag is empty if the remote has no object.
 func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
-	if d := m.drafts.find(path); d != nil {
-		version, _ := d.version()
+	if d := m.drafts.Find(path); d != nil {
+		version, _ := d.Version()
 		if version.ETag != etag || etag == "" {
-			d.retire()
+			d.Retire()
 		}
 	}
 	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
-		m.dropOverwritten(path, e)
+		m.discard(path, overwritten(e))
 	}
 }
 
@@ -158,70 +143,4 @@ func (m *Mirror) Revalidate(ctx context.Context, path objectstore.Path) (grown b
 		return false, nil
 	}
 	return err == nil && now.Meta.Size > e.Size, err
-}
-
-func (m *Mirror) dropOverwritten(path objectstore.Path, e *local.Entry) {
-	if m.drop(path, e) {
-		bump(&m.counters.StaleCopies, 1)
-		m.logger.Warn("dropping local copy of overwritten object", "path", path)
-	}
-}
-
-// drop gives up a copy that is stale or damaged, and reports whether it was still the path's. The
-// policy has not asked for that, so even a ReadLocal of the path reads through until it is local
-// again. Without StreamMisses any read would wait for the whole object, so its download begins.
-func (m *Mirror) drop(path objectstore.Path, e *local.Entry) bool {
-	if m.local.Index.Get(path) != e {
-		return false
-	}
-	idle := m.ordering.idle(path) // or a download would cancel an eviction that waits
-	m.dropped.add(path)
-	if !m.remove(path, e) {
-		return false
-	}
-	if idle && !m.options.StreamMisses {
-		m.prefetch([]objectstore.Path{path})
-	}
-	return true
-}
-
-// remove hides a copy from reads at once, and has its files removed in their turn. It reports
-// whether it was still the path's copy.
-func (m *Mirror) remove(path objectstore.Path, e *local.Entry) bool {
-	if !m.gate.enter() {
-		return false // the directory may be another mirror's by now
-	}
-	defer m.gate.leave()
-	if !m.local.Forget(path, e) {
-		return false
-	}
-	m.evictions.enqueue(path, &eviction{binding: true, guarded: true})
-	return true
-}
-
-// pathSet is a bounded set of paths. The zero value is empty. It may be used concurrently.
-type pathSet struct {
-	mu    sync.Mutex
-	paths map[objectstore.Path]bool
-}
-
-func (s *pathSet) add(path objectstore.Path) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.paths == nil || len(s.paths) >= maxDropped {
-		s.paths = map[objectstore.Path]bool{}
-	}
-	s.paths[path] = true
-}
-
-func (s *pathSet) remove(path objectstore.Path) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.paths, path)
-}
-
-func (s *pathSet) has(path objectstore.Path) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.paths[path]
 }

@@ -186,3 +186,34 @@ func TestETagsThatOnlyLookLikeMD5sSoonCostNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestByDefaultALocalReadDoesNotWaitForTheRemoteAfterAnOverwrite(t *testing.T) {
+	bubble(t, func(e *env) {
+		e.put("x", "old")
+		e.store("x", "newer")
+		open := e.gateOn("get", "x")
+		e.m.CompareETag("x", "another")
+		e.policy.routeReads(mirror.ReadLocal)
+		_, err := e.read("x", nil)
+		if !errors.As(err, new(*mirror.NotLocal)) {
+			t.Errorf("got %v, want NotLocal", err)
+		}
+		open(nil)
+		synctest.Wait()
+		e.wantLocal("x", "newer")
+	})
+}
+
+func TestRefreshedMetadataOutlastsARestart(t *testing.T) {
+	bubbleWith(t, verifying, func(e *env) {
+		e.put("x", "bytes")
+		e.remote.body = func(_ call, result *objectstore.GetResult) { result.Attributes.ContentType = "text/new" }
+		e.m.Refresh(e.Context(), "x")
+		e.reopen()
+		e.wantLocal("x", "bytes")
+		result, err := e.m.Get(e.Context(), "x", &objectstore.GetOptions{Head: true})
+		if err != nil || result.Attributes.ContentType != "text/new" || e.remote.count("get", "x") > 0 {
+			t.Errorf("%+v, %v; want the new type without a GET", result, err)
+		}
+	})
+}

@@ -110,6 +110,9 @@ type counters struct {
 // bump adds to one of the counters.
 func bump(counter *int64, n int64) { atomic.AddInt64(counter, n) }
 
+// received counts bytes that have arrived for copies.
+func (c *counters) received(n int64) { bump(&c.DownloadedBytes, n) }
+
 // load reads every number, one at a time.
 func (c *counters) load() Counters {
 	var now Counters

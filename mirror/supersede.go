@@ -70,15 +70,15 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 	return err != nil || !now.Attributes.Equal(*cmp.Or(e.Attributes, &objectstore.Attributes{}))
 }
 
-// dropDoubtful drops the local copy of path after a remote write of it that
+// afterFailedWrite drops the local copy of path after a remote write of it that
 // failed, unless the copy is known to be right. The path's turn is held.
-func (m *Mirror) dropDoubtful(ctx context.Context, path objectstore.Path, err error) {
+func (m *Mirror) afterFailedWrite(ctx context.Context, path objectstore.Path, err error) {
 	e := m.local.Index.Get(path)
 	if e == nil || isRefusal(err) || e.IsOf(m.validETag(ctx, path, nil, err)) {
 		return
 	}
 	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
-	m.dropStale(path)
+	m.discard(path, reason{cause: outdated})
 }
 
 // supersede makes sure that no local copy of path stays that a remote write has
@@ -93,7 +93,7 @@ func (m *Mirror) supersede(ctx context.Context, path objectstore.Path, result *o
 	if e := m.local.Index.Get(path); e != nil && !e.IsOf(etag) {
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
-	m.removeAllBut(ctx, path, etag)
+	m.evictions.supersede(ctx, path, etag)
 }
 
 // Invalidate tells the mirror of a request that went past it, may have changed the object at path,
@@ -105,7 +105,7 @@ func (m *Mirror) Invalidate(ctx context.Context, path objectstore.Path, err erro
 	}
 	defer m.gate.leave()
 	if m.mayHaveCopy(path) {
-		m.removeAllBut(ctx, path, "")
+		m.evictions.supersede(ctx, path, "")
 	}
 	m.keeper.note(path)
 }
@@ -119,21 +119,8 @@ func (m *Mirror) Deleted(ctx context.Context, path objectstore.Path) {
 // mayHaveCopy retires the draft of a path whose object has changed, and reports whether the path
 // has a copy, or an operation that may bring one.
 func (m *Mirror) mayHaveCopy(path objectstore.Path) bool {
-	m.drafts.retire(path)
-	return !m.ordering.settled(path, func() bool { return !m.local.Contains(path) })
-}
-
-// removeAllBut removes the copy of a path, unless it has an ETag, which may be empty.
-func (m *Mirror) removeAllBut(ctx context.Context, path objectstore.Path, etag string) {
-	// Reads must not find it while the removal waits for its turn.
-	m.evictions.forget(path, etag)
-	// An operation may be in line that began before the write.
-	done := make(chan struct{})
-	m.evictions.enqueue(path, &eviction{binding: true, keep: etag, done: func(bool, error) { close(done) }})
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+	m.drafts.Retire(path)
+	return !m.ordering.Settled(path, func() bool { return !m.local.Contains(path) })
 }
 
 // remoteUpload is an upload to the remote only.

@@ -8,13 +8,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // settle forgets the local side of an upload that is over, as the error of its
 // last call tells: it was completed, aborted, or is unknown to the remote.
 func (m *Mirror) settle(key uploadKey, p *parts, err error, completed bool) {
-	if completed || isCommitted(err) || isLocalFailure(err) || errors.Is(err, objectstore.ErrUploadNotFound) {
+	if completed || isCommitted(err) || local.IsFailure(err) || errors.Is(err, objectstore.ErrUploadNotFound) {
 		if p != nil {
 			p.discard()
 		}

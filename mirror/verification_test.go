@@ -32,8 +32,8 @@ func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
 				t.Errorf("%v: wrong bytes, %v", r, err)
 			}
 		}
-		// One GET for each of the two copies, and one for the rest of the read.
-		if s := e.h.Stats(); s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") != 3 {
+		// One GET for each of the two copies, and at most one for the rest of the read.
+		if s := e.h.Stats(); s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") > 3 {
 			t.Errorf("stats: %+v, %d GETs", s.Counters, e.remote.count("get", "a/x"))
 		}
 	})
@@ -144,36 +144,58 @@ func TestVerificationHealsWhatAPowerCutLeaves(t *testing.T) {
 	}
 }
 
-func Test500ReadersOfACorruptFileShareOneDownload(t *testing.T) {
-	bubbleWith(t, verifying, func(e *env) {
-		data := big(300_000)
-		e.store("a/x", data)
-		e.fetch("a/x")
-		e.damage(".x.obj", 100)
-		gets := e.remote.count("get", "a/x")
+func Test500ReadersOfADamagedCopyMakeAtMostThreeGETs(t *testing.T) {
+	for _, streaming := range []bool{false, true} {
+		for _, together := range []bool{false, true} {
+			for size, at := range map[int]int64{300_000: 100, 3_000_000: 2_900_000} {
+				bubbleWith(t, func(o *mirror.Options) { o.Verify, o.StreamMisses, o.DetachDownloads = true, streaming, streaming }, func(e *env) {
+					gets := e.readDamaged(big(size), at, together)
+					if gets > 3 {
+						t.Errorf("streaming %v, together %v, damage at %d: %d GETs", streaming, together, at, gets)
+					}
+				})
+			}
+		}
+	}
+}
+
+// readDamaged opens 500 readers of a copy, damages it, has them read, and returns how many GETs that made.
+func (e *env) readDamaged(data string, at int64, together bool) int {
+	e.put("a/x", data)
+	var reads []func()
+	for i := range 500 {
+		ranges := []*objectstore.Range{objectstore.Bounded(at, at+1000), objectstore.From(max(0, at-100_000))}
+		result, err := e.m.Get(e.Context(), "a/x", &objectstore.GetOptions{Range: ranges[i%2]})
+		if err != nil {
+			e.Fatal(err)
+		}
+		reads = append(reads, func() {
+			defer result.Body.Close()
+			got := make([]byte, result.End-result.Start)
+			_, err := io.ReadFull(result.Body, got)
+			if err != nil || string(got) != data[result.Start:result.End] {
+				e.Errorf("reader %d: wrong bytes, %v", i, err)
+			}
+		})
+	}
+	e.damage(".x.obj", int(at))
+	if together {
 		open := e.gateOn("get", "a/x")
 		var readers sync.WaitGroup
-		for i := range 500 {
-			readers.Go(func() {
-				options := &objectstore.GetOptions{}
-				if i%2 == 0 {
-					options.Range = objectstore.Bounded(0, 1000)
-				}
-				got, err := e.read("a/x", options)
-				if err != nil || got != data[:len(got)] || len(got) < 1000 {
-					t.Errorf("reader %d: %d bytes, %v", i, len(got), err)
-				}
-			})
+		for _, read := range reads {
+			readers.Go(read)
 		}
 		synctest.Wait()
 		open(nil)
 		readers.Wait()
-		synctest.Wait()
-		// Those that had opened the file go on in the remote.
-		if n, s := e.remote.count("get", "a/x")-gets, e.h.Stats(); int64(n) != 1+s.Heals || s.Counters.Downloads != 2 {
-			t.Errorf("%d GETs, %+v", n, s.Counters)
+	} else {
+		for _, read := range reads {
+			read()
 		}
-	})
+	}
+	synctest.Wait()
+	e.wantLocal("a/x", data)
+	return e.remote.count("get", "a/x")
 }
 
 func TestReadersThatFindTheDamageLaterDoNotDropTheNewCopy(t *testing.T) {
@@ -424,4 +446,40 @@ func TestVerifyNamesTheDamagedCopies(t *testing.T) {
 			t.Errorf("yielded %d times", n)
 		}
 	})
+}
+
+func TestAReadOfADamagedCopyFailsOnlyIfBytesThatWereTakenBackWereWrong(t *testing.T) {
+	for _, wrong := range []bool{false, true} {
+		bubbleWith(t, verifying, func(e *env) {
+			data := big(200_000)
+			e.put("a/x", data)
+			e.damage(".x.obj", 5)
+			first, sender := io.Pipe()
+			var once sync.Once
+			e.remote.body = func(_ call, result *objectstore.GetResult) {
+				if result.Body != nil {
+					once.Do(func() { result.Body = first })
+				}
+			}
+			done := background(func() error {
+				got, err := e.read("a/x", nil)
+				if err == nil && got != data {
+					t.Error("the read ended well with wrong bytes")
+				}
+				return err
+			})
+			sent := []byte(data)
+			if wrong {
+				sent[0] ^= 1
+			}
+			synctest.Wait()
+			_, _ = sender.Write(sent[:100_000])
+			synctest.Wait()
+			_, _ = sender.Write(sent[100_000:])
+			sender.CloseWithError(io.ErrUnexpectedEOF)
+			if err := <-done; (err != nil) != wrong {
+				t.Errorf("wrong bytes %v: the read ended with %v", wrong, err)
+			}
+		})
+	}
 }

@@ -48,8 +48,8 @@ func (m *Mirror) verify(ctx context.Context, path objectstore.Path) error {
 }
 
 // Heal checks the files of one copy as another process finds them, and drops a copy that is missing
-// or damaged, as a verified read does. It reports whether it did. It reads the whole copy, makes no
-// remote call, and may be called concurrently.
+// or damaged, as a verified read does. It reports whether it did. It reads the whole copy, does not
+// wait for the new one, and may be called concurrently.
 func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
 	e := m.local.Index.Get(path)
 	if e == nil {
@@ -62,7 +62,7 @@ func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
 	if err == nil || ctx.Err() != nil || local.IsTooManyFiles(err) || m.local.Index.Get(path) != e {
 		return false
 	}
-	m.dropDamaged(path, e, err)
+	m.discard(path, damaged(e, err))
 	bump(&m.counters.Heals, 1)
 	return true
 }

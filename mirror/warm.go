@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/mirror/internal/download"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -34,11 +36,11 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 	var failed WarmError
 	waiters, ctx := errgroup.WithContext(ctx)
 	waiters.SetLimit(1 + warmWindow)
-	wait := func(f *flight) error {
+	wait := func(f *download.Flight) error {
 		switch err := mirror.m.awaitBackground(ctx, f); {
 		case isGone(err), isNotLocal(err): // the policy may not want it
 		case ctx.Err() == nil && errors.Is(err, context.Canceled): // it gave way to a write or a delete
-		case ctx.Err() != nil, isLocalFailure(err), errors.Is(err, objectstore.ErrClosed):
+		case ctx.Err() != nil, local.IsFailure(err), errors.Is(err, objectstore.ErrClosed):
 			return err
 		default:
 			mu.Lock()
@@ -53,7 +55,7 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 				return err
 			}
 			if wanted(object.Path) && !mirror.Contains(object.Path) {
-				f := mirror.m.downloads.launch(object.Path, demand{background: true})
+				f := mirror.m.downloads.Launch(object.Path, download.Demand{Background: true})
 				waiters.Go(func() error { return wait(f) })
 			}
 		}
@@ -68,14 +70,14 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 
 // awaitBackground is await for a flight that was launched in the background, in which a
 // caller has an interest to give up only if downloads are not detached.
-func (m *Mirror) awaitBackground(ctx context.Context, f *flight) error {
+func (m *Mirror) awaitBackground(ctx context.Context, f *download.Flight) error {
 	if f == nil || !m.options.DetachDownloads {
 		return m.await(ctx, f)
 	}
 	select {
-	case <-f.done:
-		return f.err
+	case <-f.Done():
+		return f.Err()
 	case <-ctx.Done():
-		return m.fail(objectstore.OpGet, f.path, ctx.Err())
+		return m.fail(objectstore.OpGet, f.Path(), ctx.Err())
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
+	"github.com/stardustdb/stardust/mirror/internal/source"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -68,18 +70,18 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	if err := body.Validate(); err != nil {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	release, err := m.takeTurn(ctx, turnWrite, path)
+	release, err := m.takeTurn(ctx, order.Write, path)
 	if err != nil {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	defer release()
 	room := reservation{m: m}
-	defer room.release()
-	if !room.growTo(body.Size()) {
+	defer room.Release()
+	if !room.GrowTo(body.Size()) {
 		return m.putWithoutCopy(ctx, path, body, options)
 	}
 	s, err := m.local.Stage(ctx, path)
-	if err != nil && !isLocalFailure(err) {
+	if err != nil && !local.IsFailure(err) {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	tee := &tee{err: err} // a file that can't be made is reported in the end
@@ -93,7 +95,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return err
 	})
 	if err != nil {
-		m.dropDoubtful(ctx, path, err)
+		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes, Blocks: tee.sums.Sum()}
@@ -108,10 +110,10 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 func (m *Mirror) putWithoutCopy(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := m.remote.Put(ctx, path, body, options)
 	if err != nil {
-		m.dropDoubtful(ctx, path, err)
+		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	m.dropStale(path)
+	m.discard(path, reason{cause: outdated})
 	return result, nil
 }
 
@@ -137,18 +139,12 @@ func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Pa
 	}
 	m.noteOutcome(path, md.Size, failed)
 	if failed != nil {
-		m.dropStale(path)
+		m.discard(path, reason{cause: outdated})
 		m.keeper.failed(path, failed)
 		return m.committed(op, path, result, failed)
 	}
 	bump(&m.counters.MirrorWrites, 1)
 	return nil
-}
-
-// dropStale removes a local copy that may be older than the remote object.
-func (m *Mirror) dropStale(path objectstore.Path) {
-	// A failure is logged there, and the copy has left the map anyway.
-	_, _ = m.local.Remove(path)
 }
 
 // tee copies a body to the local disk while the remote reads it. A local
@@ -194,7 +190,7 @@ func (t *tee) copy(r io.Reader) {
 		}
 		return
 	}
-	buffer := make([]byte, copySize)
+	buffer := make([]byte, source.CopySize)
 	for t.err == nil {
 		n, err := r.Read(buffer)
 		_, _ = t.Write(buffer[:n])
@@ -215,7 +211,7 @@ func (t *tee) Write(p []byte) (int, error) {
 		case <-t.stop:
 			t.err = errStopped
 		default:
-			piece := rest[:min(copySize, len(rest))]
+			piece := rest[:min(source.CopySize, len(rest))]
 			if t.err = t.write(piece, t.at); t.err == nil {
 				t.sums.Write(piece)
 				t.at += int64(len(piece))

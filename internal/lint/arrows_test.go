@@ -68,6 +68,8 @@ var rules = []rule{
 	{"objectstore/memory", clouds, "a store in memory needs no cloud"},
 	{"objectstore/file", clouds, "a store in a directory needs no cloud"},
 	{"mirror", []string{module + "/slatedb", module + "/gateway", "github.com/aws/"}, "the mirror knows neither SlateDB nor clouds"},
+	{"mirror/internal/order", []string{module + "/mirror/"}, "the lines know only paths"},
+	{"mirror/internal/draft", []string{module + "/mirror/internal/download"}, "a download is one user of a draft among others"},
 	{"mirror/internal/local", []string{module + "/slatedb", module + "/gateway", "github.com/aws/", "net/http"}, "the directory of local copies knows no remote"},
 	{"gateway/s3/internal/auth", []string{module + "/objectstore", module + "/internal/"}, "signatures and bodies are checked without a store"},
 	{"gateway/s3/internal/checksum", []string{module + "/objectstore", module + "/internal/"}, "checksums know no store"},

@@ -83,7 +83,8 @@ func (s *simulation) check(fresh bool) {
 		s.failf("stuck: %+v", stats)
 	}
 	// An upload whose Complete failed may have joined its parts in a second file.
-	if least := int(stats.Objects) + stats.PartialCopies + stats.Uploads; stats.ClaimedNames < least || stats.ClaimedNames > least+stats.Uploads {
+	least := int(stats.Objects) + stats.PartialCopies + stats.Uploads
+	if stats.ClaimedNames < least || stats.ClaimedNames > min(least+stats.Uploads, len(entries(l.mirror))+s.countTemporary()) {
 		s.failf("leak: %d local names are in use, for %d local copies and %d uploads", stats.ClaimedNames, stats.Objects, stats.Uploads)
 	}
 	if stats.OpenFiles > max(s.config.maxIdle, 0) {
@@ -107,6 +108,7 @@ func (s *simulation) check(fresh bool) {
 		if s.mustBePrefetched(ob) && !is {
 			s.fail(fmt.Sprintf("prefetch: %q was prefetched, but is not local", path))
 		}
+		s.checkDropped(l, ob, ob.refuted)
 		if len(ob.calls) > 0 {
 			s.fail(fmt.Sprintf("leak: %v of %q are still in progress", ob.calls, path))
 		}
@@ -155,11 +157,13 @@ func (s *simulation) checkFiles(l *life, local map[objectstore.Path]objectstore.
 		return
 	}
 	// Open leaves alone what it could not read: two files each.
-	unread := 2 * l.mirror.Handle().Stats().Startup.Unreadable
-	partial := l.mirror.Handle().Stats().PartialCopies
+	unread := 2 * l.openFaults
+	drafts := map[objectstore.Path]bool{}
 	for _, name := range slices.Sorted(maps.Keys(extra)) {
-		if isTemporary(name) && partial > 0 {
-			partial--
+		// Reads may leave one temporary file of their path, for a while.
+		path := s.names[strings.TrimSuffix(name, filepath.Ext(name))]
+		if isTemporary(name) && path != "" && s.objects[path].drafted && !drafts[path] {
+			drafts[path] = true
 			continue
 		}
 		if !isTemporary(name) && unread > 0 {

@@ -52,6 +52,10 @@ func (s *simulation) endOp(l *life, o *op, err error) {
 	}
 	s.mu.Lock()
 	o.done = true
+	if o.kind == opGet || o.kind == opReadMutable {
+		ob := s.object(o.path())
+		ob.drafted = ob.drafted || s.config.beyond || s.config.verify && (ob.rotten || l.localFaults > 0)
+	}
 	for i, other := range s.active {
 		if other == o {
 			s.active = append(s.active[:i:i], s.active[i+1:]...)

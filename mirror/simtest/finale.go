@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 	"testing/synctest"
+	"time"
 )
 
 // finale checks that everything ends clean: after a scan, after Close, and
 // after another start.
 func (s *simulation) finale() {
-	if !s.checkWarm() || !s.scanNow() {
+	if !s.checkWarm() || !s.checkDraftsExpire() || !s.scanNow() {
 		return
 	}
 	s.checkScanned(false)
@@ -22,6 +23,20 @@ func (s *simulation) finale() {
 	}
 	s.checkScanned(true)
 	s.closeNow()
+}
+
+// checkDraftsExpire checks that the temporary files which reads have left go within two minutes.
+func (s *simulation) checkDraftsExpire() bool {
+	limit := s.sched.time().Add(2 * time.Minute)
+	for s.drain() && s.life.uploads == 0 && s.life.removeFaults == 0 && s.countTemporary() > 0 {
+		sleepers, _ := s.sched.gates()
+		if len(sleepers) == 0 || s.sched.time().After(limit) {
+			s.failf("leak: a temporary file is left after two minutes")
+			break
+		}
+		s.advance(sleepers[0])
+	}
+	return !s.failed()
 }
 
 // closeNow closes the mirror and waits for it.

@@ -69,6 +69,7 @@ type life struct {
 	exited             int  // clients
 	uploads            int  // that may have left a local side
 	localFaults        int  // of the disk
+	openFaults         int  // those of them during Open: each may leave a copy unread
 	removeFaults       int  // of removals: files may be left
 }
 
@@ -218,7 +219,7 @@ func (s *simulation) closedLife(l *life) {
 	if l.closeErr != nil && l.localFaults == 0 {
 		s.failf("Close failed without a fault: %v", l.closeErr)
 	}
-	s.before = &restart{local: entries(l.mirror), exact: l.removeFaults == 0 && l.mirror.Handle().Stats().Startup.Unreadable == 0}
+	s.before = &restart{local: entries(l.mirror), exact: l.removeFaults == 0 && l.openFaults == 0}
 	s.checkClosed(l)
 	s.mu.Lock()
 	s.life = nil

@@ -57,6 +57,7 @@ func (s *simulation) isQuiet(l *life, op vfs.Op, base string) bool {
 		if object := strings.TrimSuffix(base, ".meta"); strings.HasSuffix(object, ".obj") {
 			s.published = object
 			if !isMeta {
+				s.checkPair(object)
 				s.moment++
 				ob := s.object(s.names[object])
 				ob.installed, ob.vanished = s.moment, false
@@ -164,6 +165,9 @@ func (s *simulation) localFault(g *gate) error {
 	}
 	s.result.Faults++
 	s.life.localFaults++
+	if !s.life.built {
+		s.life.openFaults++
+	}
 	if strings.HasPrefix(g.label, "disk remove") {
 		s.life.removeFaults++
 	}

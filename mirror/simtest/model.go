@@ -43,12 +43,14 @@ type object struct {
 	loose, looseEnded int
 	remote            bool // it is in the remote
 	deletions         int
-	stores            int  // each gives it another ETag
-	deleted           bool // by anyone, since the last quiet moment or before
-	rotten            bool // its local copy may have been damaged
-	rotted            int  // when it was last
-	vanished          bool // somebody else removed its local copy's file
-	installed         int  // when a copy was last renamed into place
+	deleted           bool      // by anyone, since the last quiet moment or before
+	rotten            bool      // its local copy may have been damaged
+	rotted            int       // when it was last
+	vanished          bool      // somebody else removed its local copy's file
+	installed         int       // when a copy was last renamed into place
+	answered          string    // the ETag in the remote's last answer about it
+	refuted           localCopy // the copy that an answer has last shown to be stale
+	drafted           bool      // a read of this life may have left a temporary file
 	// Single flight: GETs of downloads, and how many there may be. group is
 	// set while a new download may join one in line.
 	gets, allowed int
@@ -124,6 +126,7 @@ func (s *simulation) forgetLife() {
 	defer s.mu.Unlock()
 	for _, ob := range s.objects {
 		ob.line, ob.calls = nil, nil
+		ob.refuted, ob.drafted = localCopy{}, false
 		ob.loose, ob.looseEnded, ob.gets, ob.allowed, ob.group = 0, 0, 0, 0, false
 	}
 	s.active = nil
@@ -225,7 +228,6 @@ func (s *simulation) stored(o *op, path objectstore.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.object(path).remote = true
-	s.object(path).stores++
 	s.mutated(path)
 	if o != nil {
 		o.committed = true
@@ -250,20 +252,6 @@ func (s *simulation) removed(path objectstore.Path) {
 	ob.remote, ob.deleted = false, true
 	ob.deletions++
 	s.mutated(path)
-}
-
-// versionAsked is told of a HEAD or a read, whose answer has the object's ETag. If the object was
-// written more than once, the mirror may drop its copy and fetch it again.
-func (s *simulation) versionAsked(l *life, path objectstore.Path) {
-	if s.hasEnded(l) {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if ob := s.object(path); ob.stores > 1 {
-		ob.allowed++
-		ob.deleted = true // the version that is local was
-	}
 }
 
 // downloadBegins is told of a GET that a download makes.

@@ -22,6 +22,7 @@ type mutable struct {
 	last int // version that a write was given
 	// stored are the versions that the remote has had, in order; 0: none.
 	stored []int
+	byETag map[string]int
 	// base is where in stored the oldest version is that a read may see now.
 	base   int
 	writes int // in progress
@@ -55,7 +56,7 @@ func versionOf(path objectstore.Path, data []byte) int {
 func (s *simulation) mutable(path objectstore.Path) *mutable {
 	m := s.mutables[path]
 	if m == nil {
-		m = &mutable{stored: []int{0}}
+		m = &mutable{stored: []int{0}, byETag: map[string]int{}}
 		s.mutables[path] = m
 	}
 	return m
@@ -68,10 +69,12 @@ func (s *simulation) mutated(path objectstore.Path) {
 		return
 	}
 	now := 0
-	if data, _, err := objectstore.ReadAll(context.Background(), s.store, path); err == nil {
-		now = versionOf(path, data)
-	}
 	m := s.mutable(path)
+	data, object, err := objectstore.ReadAll(context.Background(), s.store, path)
+	if err == nil {
+		now = versionOf(path, data)
+		m.byETag[object.ETag] = now
+	}
 	if m.stored[len(m.stored)-1] != now {
 		m.stored = append(m.stored, now)
 	}

@@ -65,6 +65,8 @@ type op struct {
 	holds      int   // how often it pauses
 	number     int64 // any
 
+	listed string // the ETag that a listing has yielded last
+
 	cancel context.CancelFunc
 	// Guarded by simulation.mu.
 	canceled, committed, done bool
@@ -143,6 +145,10 @@ func (s *simulation) draw(client int) *op {
 	}
 	o.read = []mirror.ReadRoute{mirror.ReadLocal, mirror.ReadLocal, mirror.ReadLocal, mirror.ReadRefetch, mirror.ReadThrough, mirror.ReadThrough}[random.IntN(6)]
 	switch kind {
+	case opGet, opHead:
+		if o.number%7 == 0 {
+			o.read = mirror.ReadRemote // its answer meets the copy
+		}
 	case opOverwrite, opReadMutable, opDropMutable:
 		o.paths[0] = mutablePath(o.number)
 		o.update = random.IntN(4) == 0

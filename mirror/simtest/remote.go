@@ -116,9 +116,7 @@ func (r *remote) Get(ctx context.Context, path objectstore.Path, options *object
 		r.s.downloadBegins(r.l, path)
 	}
 	result, v, err := r.get(ctx, op, path, detail, options)
-	if !download {
-		r.s.versionAsked(r.l, path)
-	}
+	r.witness(opOf(ctx), path, options, result, err)
 	if err != nil {
 		if download {
 			r.s.downloadWent(path, false, true)
@@ -299,7 +297,13 @@ func (r *remote) List(ctx context.Context, options *objectstore.ListOptions) ite
 			yield(objectstore.ObjectMeta{}, err)
 			return
 		}
-		r.Store.List(ctx, options)(yield)
+		o := opOf(ctx)
+		r.Store.List(ctx, options)(func(object objectstore.ObjectMeta, err error) bool {
+			if err != nil || o == nil || o.kind != opList {
+				return yield(object, err)
+			}
+			return r.showListed(o, object, func() bool { return yield(object, nil) })
+		})
 	}
 }
 

@@ -113,3 +113,14 @@ func localName(files map[string]localFile, path objectstore.Path) (name string, 
 func isTemporary(name string) bool {
 	return !strings.HasSuffix(name, ".obj") && !strings.HasSuffix(name, ".meta") && name != "LOCK" && !strings.HasPrefix(name, "INDEX")
 }
+
+// countTemporary returns how many temporary files the directory has.
+func (s *simulation) countTemporary() (count int) {
+	files, _ := s.directory()
+	for name := range files {
+		if isTemporary(name) {
+			count++
+		}
+	}
+	return count
+}

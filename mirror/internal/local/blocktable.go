@@ -152,3 +152,34 @@ func (o *OpenFiles) Buffer() *[]byte {
 	b := make([]byte, BlockSize)
 	return &b
 }
+
+// Read fills p from an open copy, and checks it if reads are verified. An error means that the
+// copy is damaged.
+func (o *OpenFiles) Read(h *OpenFile, p []byte, off int64) error {
+	if !o.verify {
+		n, err := h.File.ReadAt(p, off)
+		switch {
+		case n == len(p):
+			return nil
+		case err == io.EOF:
+			return fmt.Errorf("the file ends at byte %d, the object has %d: %w", off+int64(n), h.Entry.Size, io.ErrUnexpectedEOF)
+		}
+		return err
+	}
+	for len(p) > 0 {
+		block := off / BlockSize
+		from := off - block*BlockSize
+		var n int64
+		if from == 0 && len(p) > BlockSize {
+			n = o.ReadWhole(h, p[:len(p)-len(p)%BlockSize], block)
+		}
+		if n == 0 {
+			n = min(int64(len(p)), BlockSize-from)
+			if err := o.ReadChecked(h, p[:n], block, from); err != nil {
+				return err
+			}
+		}
+		p, off = p[n:], off+n
+	}
+	return nil
+}

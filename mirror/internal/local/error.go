@@ -52,3 +52,9 @@ type RefusedError struct {
 
 func (r *RefusedError) Error() string { return r.Message }
 func (r *RefusedError) Unwrap() error { return r.Source }
+
+// IsFailure reports whether err has an Error in it.
+func IsFailure(err error) bool {
+	_, failed := errors.AsType[*Error](err)
+	return failed
+}

@@ -104,6 +104,10 @@ func (o *OpenFiles) open(ctx context.Context, e *Entry, name string) (*OpenFile,
 // closes idle ones and tries again, and then waits for a while for others to
 // be closed: slower is better than failing.
 func (o *OpenFiles) Spare(ctx context.Context, open func() error) error {
+	return o.spare(ctx, fileWaits, open)
+}
+
+func (o *OpenFiles) spare(ctx context.Context, maxWaits int, open func() error) error {
 	for waits := 0; ; {
 		err := open()
 		if !IsTooManyFiles(err) {
@@ -112,7 +116,7 @@ func (o *OpenFiles) Spare(ctx context.Context, open func() error) error {
 		if o.Shrink(1) > 0 {
 			continue
 		}
-		if waits++; waits > fileWaits {
+		if waits++; waits > maxWaits {
 			return err
 		}
 		if o.Clock.Sleep(ctx, fileWait) != nil {

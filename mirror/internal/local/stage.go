@@ -42,6 +42,15 @@ func (s *Staged) Revoke() {
 // Stage begins a local copy of path. The error is a Local, or wraps
 // objectstore.ErrInvalidPath.
 func (d *Dir) Stage(ctx context.Context, path objectstore.Path) (*Staged, error) {
+	return d.stage(ctx, path, fileWaits)
+}
+
+// StageAtOnce is Stage that does not wait for a file descriptor.
+func (d *Dir) StageAtOnce(ctx context.Context, path objectstore.Path) (*Staged, error) {
+	return d.stage(ctx, path, 0)
+}
+
+func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*Staged, error) {
 	name, hashed, err := d.Layout.claim(path)
 	if err != nil {
 		if errors.Is(err, objectstore.ErrInvalidPath) {
@@ -51,7 +60,7 @@ func (d *Dir) Stage(ctx context.Context, path objectstore.Path) (*Staged, error)
 	}
 	s := &Staged{d: d, Path: path, Name: name, hashed: hashed, Number: d.Counter.Add(1)}
 	s.Temp = d.Join(name.Temp(s.Number))
-	err = d.Files.Spare(ctx, func() (err error) {
+	err = d.Files.spare(ctx, maxWaits, func() (err error) {
 		s.W, err = d.FS.Create(s.Temp)
 		return err
 	})

@@ -1,4 +1,4 @@
-package mirror
+package draft
 
 import (
 	"math/rand/v2"
@@ -8,9 +8,9 @@ import (
 func TestSpansAgreeWithABitmap(t *testing.T) {
 	const size = 40
 	random := rand.New(rand.NewPCG(1, 2))
-	draw := func() span {
+	draw := func() Span {
 		from := random.Int64N(size)
-		return span{from, from + random.Int64N(min(size-from, 9)+1)}
+		return Span{from, from + random.Int64N(min(size-from, 9)+1)}
 	}
 	var set spans
 	var has [size + 1]bool
@@ -21,23 +21,23 @@ func TestSpansAgreeWithABitmap(t *testing.T) {
 		} else {
 			set.remove(changed)
 		}
-		for at := changed.from; at < changed.to; at++ {
+		for at := changed.From; at < changed.To; at++ {
 			has[at] = add
 		}
 		asked := draw()
-		want := span{asked.from, 0}
-		for want.from < asked.to && has[want.from] {
-			want.from++
+		want := Span{asked.From, 0}
+		for want.From < asked.To && has[want.From] {
+			want.From++
 		}
-		want.to = want.from
-		for want.to < asked.to && !has[want.to] {
-			want.to++
+		want.To = want.From
+		for want.To < asked.To && !has[want.To] {
+			want.To++
 		}
-		if got := set.gap(asked.from, asked.to); got != want {
+		if got := set.gap(asked.From, asked.To); got != want {
 			t.Fatalf("%v has the gap %v in %v, want %v", set, got, asked, want)
 		}
 		for i := 1; i < len(set); i++ {
-			if set[i-1].to >= set[i].from {
+			if set[i-1].To >= set[i].From {
 				t.Fatalf("%v touch", set)
 			}
 		}

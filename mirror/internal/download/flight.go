@@ -1,4 +1,4 @@
-package mirror
+package download
 
 import (
 	"context"
@@ -6,17 +6,30 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/order"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A flight is one download of a path, shared by all who asked for it while it was next
+// A Watcher is told when a flight that it waits for has ended.
+type Watcher interface{ Landed(err error) }
+
+// Progress describes a flight that runs; mirror.DownloadProgress has the meanings.
+type Progress struct {
+	Path       objectstore.Path
+	Size, Done int64
+	Retries    int
+	Err        error
+}
+
+// A Flight is one download of a path, shared by all who asked for it while it was next
 // to them in line. It goes on as long as one of them is interested.
 //
-// Its mutex may be locked with ordering.mu held, never the other way round.
-type flight struct {
-	path objectstore.Path
-	turn *turn
-	done chan struct{} // closed when entry and err are final
+// Its mutex may be locked under that of the lines, never the other way round.
+type Flight struct {
+	path      objectstore.Path
+	turn      *order.Turn
+	leaveLine func()        // takes the turn out of its line
+	done      chan struct{} // closed when entry and err are final
 
 	entry *local.Entry // the local copy, when err is nil
 	err   error
@@ -26,18 +39,19 @@ type flight struct {
 	force      bool // download even if there is a local copy
 	background bool // nobody waits: others go first
 	prefetched bool // somebody prefetches: a failure is to be counted
-	queued     bool // with the downloader
+	queued     bool // for a slot
 	joined     bool // somebody joined since the remote was asked
 	interest   int
-	watchers   []*Fetch
+	watchers   []Watcher
 	cancel     context.CancelFunc // while running
-	impatient  func(error)        // see whenFailing; may be nil
+	impatient  func(error)        // see WhenFailing; may be nil
+	patience   int
 
 	// detached: it goes on without interest, until another operation waits for its path.
 	detached bool
 	failure  error // what the last retry was for
 
-	slotted                 bool // it runs in one of the downloader's slots; set before it begins
+	slotted                 bool // it runs in one of the queue's slots; set before it begins
 	size, received, retries atomic.Int64
 }
 
@@ -50,9 +64,18 @@ const (
 	flightEnded
 )
 
+// Path returns the path that is downloaded.
+func (f *Flight) Path() objectstore.Path { return f.path }
+
+// Done returns a channel that is closed when the flight has ended.
+func (f *Flight) Done() <-chan struct{} { return f.done }
+
+// Err returns how a flight has ended, once it has.
+func (f *Flight) Err() error { return f.err }
+
 // join adds other, which isn't in line yet, to the flight. It returns false when it
 // can't: the flight is over, abandoned, or will not download what a forced one must.
-func (f *flight) join(other *flight, promote func(*flight)) bool {
+func (f *Flight) join(other *Flight, promote func(*Flight)) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != flightWaiting && f.state != flightRunning {
@@ -78,13 +101,13 @@ func (f *flight) join(other *flight, promote func(*flight)) bool {
 
 // satisfied reports whether a local copy, nil if there is none, makes the
 // download needless. f.mu is held, or f is not in line yet.
-func (f *flight) satisfied(current *local.Entry) bool {
+func (f *Flight) satisfied(current *local.Entry) bool {
 	return current != nil && !f.force
 }
 
 // replaces reports whether the download is to replace a copy, which a read waits
 // for.
-func (f *flight) replaces() bool {
+func (f *Flight) replaces() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.force
@@ -93,7 +116,7 @@ func (f *flight) replaces() bool {
 // begin starts the download; cancel is called when nobody is interested in it
 // any more. It returns false, with the flight's end decided, when there is
 // nothing to download: current is a local copy that will do, or all have left.
-func (f *flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
+func (f *Flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -112,7 +135,7 @@ func (f *flight) begin(cancel context.CancelFunc, current *local.Entry) bool {
 // askAgain is called when the remote has said that there is no object. It reports
 // whether somebody has joined since the request: the object may have been written in
 // between. If not, nobody can join any more.
-func (f *flight) askAgain() bool {
+func (f *Flight) askAgain() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	again := f.joined
@@ -123,36 +146,35 @@ func (f *flight) askAgain() bool {
 	return again
 }
 
-// whenFailing has tell called with the remote's error once the download has been
-// retried more than scanRetries times without progress. Only the scan asks for it.
-func (f *flight) whenFailing(tell func(error)) {
+// WhenFailing has tell called with the remote's error once the download has been
+// retried more than patience times without progress. Only the scan asks for it.
+func (f *Flight) WhenFailing(patience int, tell func(error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.impatient = tell
+	f.impatient, f.patience = tell, patience
 }
 
 // retrying counts a retry after err, the nth without progress.
-func (f *flight) retrying(n int, err error) {
+func (f *Flight) retrying(n int, err error) {
 	f.retries.Add(1)
 	f.mu.Lock()
-	tell := f.impatient
+	tell, patience := f.impatient, f.patience
 	f.failure = err
 	f.mu.Unlock()
-	if tell != nil && n > scanRetries {
+	if tell != nil && n > patience {
 		tell(err)
 	}
 }
 
 // awaited reports whether more than its being detached keeps the flight going.
-func (f *flight) awaited() bool {
+func (f *Flight) awaited() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.interest > 0 || !f.detached
 }
 
-// leave ends one caller's interest. cancelTurn takes the flight's turn out of
-// the line.
-func (f *flight) leave(watcher *Fetch, cancelTurn func(*turn) bool) {
+// Leave ends one caller's interest. watcher may be nil.
+func (f *Flight) Leave(watcher Watcher) {
 	f.mu.Lock()
 	for i, w := range f.watchers {
 		if w == watcher {
@@ -161,19 +183,19 @@ func (f *flight) leave(watcher *Fetch, cancelTurn func(*turn) bool) {
 		}
 	}
 	f.interest--
-	f.stopIfUnwanted(cancelTurn)
+	f.stopIfUnwanted()
 }
 
-// yield is called when another operation waits for the path: a flight for which nobody
+// Yield is called when another operation waits for the path: a flight for which nobody
 // waits must not hold that up.
-func (f *flight) yield(cancelTurn func(*turn) bool) {
+func (f *Flight) Yield() {
 	f.mu.Lock()
 	f.detached = false
-	f.stopIfUnwanted(cancelTurn)
+	f.stopIfUnwanted()
 }
 
 // stopIfUnwanted stops a flight in which nobody is interested. It unlocks f.mu.
-func (f *flight) stopIfUnwanted(cancelTurn func(*turn) bool) {
+func (f *Flight) stopIfUnwanted() {
 	if f.interest > 0 || f.detached || f.state == flightEnded || f.state == flightLeft {
 		f.mu.Unlock()
 		return
@@ -184,13 +206,13 @@ func (f *flight) stopIfUnwanted(cancelTurn func(*turn) bool) {
 	if cancel != nil {
 		cancel()
 	} else {
-		cancelTurn(f.turn)
+		f.leaveLine()
 	}
 }
 
 // end makes the flight's outcome known. release ends its turn; it runs when
 // nobody can join any more, and before those who wait are told.
-func (f *flight) end(e *local.Entry, err error, release func()) {
+func (f *Flight) end(e *local.Entry, err error, release func()) {
 	f.mu.Lock()
 	f.state = flightEnded
 	f.entry, f.err = e, err
@@ -200,13 +222,19 @@ func (f *flight) end(e *local.Entry, err error, release func()) {
 	release()
 	close(f.done)
 	for _, w := range watchers {
-		w.landed(err)
+		w.Landed(err)
 	}
 }
 
 // progress describes a flight that runs.
-func (f *flight) progress() DownloadProgress {
+func (f *Flight) progress() Progress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return DownloadProgress{Path: f.path, Size: f.size.Load(), Done: f.received.Load(), Retries: int(f.retries.Load()), Err: f.failure}
+	return Progress{Path: f.path, Size: f.size.Load(), Done: f.received.Load(), Retries: int(f.retries.Load()), Err: f.failure}
+}
+
+func (f *Flight) outcome(err error) Outcome {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return Outcome{Path: f.path, Size: f.size.Load(), Err: err, Awaited: !f.background, Prefetched: f.prefetched}
 }

@@ -1,10 +1,12 @@
-package mirror
+package download
 
 import (
 	"context"
 	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/stardustdb/stardust/mirror/internal/local"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 // priority lets slow reads of objects that are not local go ahead of warming, with which they
 // share a link. It may be used concurrently.
 type priority struct {
-	clock Clock
+	clock local.Waiter
 	until atomic.Pointer[time.Time] // nil before the first slow read
 }
 
@@ -31,6 +33,9 @@ func (p *priority) giveWay(ctx context.Context, awaited func() bool) {
 		}
 	}
 }
+
+// Prefer returns a reader of a miss's body, to which downloads give way while it is slow.
+func (d *Queue) Prefer(r io.Reader) io.Reader { return &timedReader{Reader: r, priority: &d.priority} }
 
 // timedReader reads the body of a miss, and tells a priority when it is slow.
 type timedReader struct {

@@ -1,4 +1,4 @@
-package mirror
+package download
 
 import (
 	"context"
@@ -8,12 +8,12 @@ import (
 	"github.com/stardustdb/stardust/mirror/internal/local"
 )
 
-func newFlight(force bool) *flight {
-	return &flight{done: make(chan struct{}), interest: 1, force: force}
+func newFlight(force bool) *Flight {
+	return &Flight{done: make(chan struct{}), interest: 1, force: force, leaveLine: func() {}}
 }
 
 func TestNobodyJoinsAFlightThatIsOverOrLeft(t *testing.T) {
-	none := func(*flight) { t.Error("promoted") }
+	none := func(*Flight) { t.Error("promoted") }
 	ended := newFlight(false)
 	ended.end(nil, nil, func() {
 		if ended.join(newFlight(false), none) {
@@ -21,7 +21,7 @@ func TestNobodyJoinsAFlightThatIsOverOrLeft(t *testing.T) {
 		}
 	})
 	left := newFlight(false)
-	left.leave(nil, func(*turn) bool { return true })
+	left.Leave(nil)
 	if left.join(newFlight(false), none) {
 		t.Error("joined a flight that everybody left")
 	}
@@ -33,15 +33,15 @@ func TestNobodyJoinsAFlightThatIsOverOrLeft(t *testing.T) {
 func TestAForcedNewcomerForcesAFlightThatWaits(t *testing.T) {
 	current := &local.Entry{}
 	for name, c := range map[string]struct {
-		join []*flight
+		join []*Flight
 		want bool // to be downloaded although current is local
 	}{
-		"plain":  {[]*flight{newFlight(false)}, false},
-		"forced": {[]*flight{newFlight(true)}, true},
+		"plain":  {[]*Flight{newFlight(false)}, false},
+		"forced": {[]*Flight{newFlight(true)}, true},
 	} {
 		f := newFlight(false)
 		for _, newcomer := range c.join {
-			if !f.join(newcomer, func(*flight) {}) {
+			if !f.join(newcomer, func(*Flight) {}) {
 				t.Fatalf("%s: did not join", name)
 			}
 		}
@@ -53,14 +53,15 @@ func TestAForcedNewcomerForcesAFlightThatWaits(t *testing.T) {
 
 func TestAFlightStopsWhenTheLastLeaves(t *testing.T) {
 	f := newFlight(false)
-	f.join(newFlight(false), func(*flight) {})
+	f.join(newFlight(false), func(*Flight) {})
 	stopped := false
 	f.begin(func() { stopped = true }, nil)
-	f.leave(nil, func(*turn) bool { t.Error("the turn had begun"); return false })
+	f.leaveLine = func() { t.Error("the turn had begun") }
+	f.Leave(nil)
 	if stopped {
 		t.Error("stopped while one was interested")
 	}
-	f.leave(nil, func(*turn) bool { return false })
+	f.Leave(nil)
 	if !stopped {
 		t.Error("goes on for nobody")
 	}

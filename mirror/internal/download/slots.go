@@ -1,4 +1,4 @@
-package mirror
+package download
 
 import (
 	"context"
@@ -11,7 +11,7 @@ const maxResting = 64
 
 // rest gives up the caller's slot while it backs off, and returns the function that waits for
 // another.
-func (d *downloader) rest(ctx context.Context) (resume func()) {
+func (d *Queue) rest(ctx context.Context) (resume func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.resting >= maxResting {
@@ -25,7 +25,7 @@ func (d *downloader) rest(ctx context.Context) (resume func()) {
 
 // resume takes a slot after a rest. When ctx ends it takes one beyond the limit, since its
 // caller makes no further call.
-func (d *downloader) resume(ctx context.Context) {
+func (d *Queue) resume(ctx context.Context) {
 	turn := make(chan struct{})
 	d.mu.Lock()
 	d.resuming = append(d.resuming, turn)

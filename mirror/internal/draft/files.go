@@ -1,0 +1,130 @@
+package draft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/source"
+	"github.com/stardustdb/stardust/mirror/vfs"
+)
+
+// files are what a draft has on the disk.
+type files struct {
+	room   Room
+	staged *local.Staged
+	// Once it is installed, the readers that are left read the copy, or else the spare.
+	copy  *local.OpenFile
+	spare vfs.File
+	// removing has an element while the temporary file is being removed.
+	removing chan struct{}
+}
+
+// removeTemporary removes the temporary file, unless it was installed. Nobody writes to it any more.
+// The last user and the table's Close may both call it.
+func (f *files) removeTemporary() {
+	f.removing <- struct{}{}
+	defer func() { <-f.removing }()
+	if f.staged != nil {
+		f.staged.Discard()
+	}
+	f.room.Release()
+}
+
+// free gives everything back, after the last user.
+func (f *files) free(dir *local.Dir) {
+	f.removeTemporary()
+	if f.copy != nil {
+		_ = dir.Files.Release(f.copy) // it was only read
+	}
+	if f.spare != nil {
+		_ = f.spare.Close() // likewise
+	}
+}
+
+// Install makes the verified draft the local copy. The path's turn is held. The error is
+// source.ErrReplaced if the draft was retired.
+func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
+	blocks, err := d.blockSums()
+	if err != nil {
+		return nil, err
+	}
+	var md local.Metadata
+	d.change(func() {
+		if !d.usable() {
+			err = cmp.Or(d.failure, source.ErrReplaced)
+			return
+		}
+		d.enter(installing)
+		md = local.MetadataOf(&d.object)
+	})
+	if err != nil {
+		return nil, err
+	}
+	// If the copy cannot be installed, this lets the readers finish all the same.
+	var spare vfs.File
+	if d.IsRead() {
+		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
+	}
+	md.Blocks = blocks
+	e, err := d.files.staged.Install(ctx, md)
+	if errors.Is(err, local.ErrRevoked) {
+		err = source.ErrReplaced
+	}
+	d.files.room.Release()
+	// Opened within the turn, the copy lets its readers finish whatever is written next.
+	var opened *local.OpenFile
+	var unopened error
+	if err == nil && d.IsRead() {
+		opened, unopened = d.table.Dir.Open(ctx, d.path, e)
+	}
+	d.change(func() {
+		d.files.copy, d.files.spare = opened, spare
+		if opened == nil && (spare == nil || err == nil) {
+			d.failure = cmp.Or(err, unopened)
+			d.enter(failed)
+			return
+		}
+		d.enter(installed)
+	})
+	d.Retire()
+	return e, err
+}
+
+// blockSums returns the checksums of all blocks of a complete draft. It reads those blocks that
+// several feeds wrote.
+func (d *Draft) blockSums() ([]uint32, error) {
+	object, _ := d.Version()
+	sums := make([]uint32, local.BlockCount(object.Size))
+	for i := range sums {
+		block := int64(i)
+		d.mu.Lock()
+		sum, known := d.content.blocks[block]
+		d.mu.Unlock()
+		if !known {
+			var summer local.BlockSummer
+			bytes := Span{block * local.BlockSize, min((block+1)*local.BlockSize, object.Size)}
+			if err := d.scan(bytes, summer.Write); err != nil {
+				return nil, err
+			}
+			sum = summer.Sum()[0]
+		}
+		sums[i] = sum
+	}
+	return sums, nil
+}
+
+// scan shows present bytes to a function, piece by piece.
+func (d *Draft) scan(bytes Span, see func([]byte)) error {
+	buffer := d.table.buffer()
+	defer d.table.buffers.Put(buffer)
+	for at := bytes.From; at < bytes.To; at += source.CopySize {
+		p := (*buffer)[:min(source.CopySize, bytes.To-at)]
+		if n, err := d.files.staged.W.ReadAt(p, at); n < len(p) {
+			return local.Fail("read the temporary file", d.path, err)
+		}
+		see(p)
+	}
+	return nil
+}

@@ -1,0 +1,25 @@
+package simtest_test
+
+import (
+	"testing"
+
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/plant"
+)
+
+func TestTheSimulationCatchesPlantedBugs(t *testing.T) {
+	need.Long(t)
+	for name, bug := range map[string]plant.Bug{
+		"a stale copy is never dropped": {
+			File: "../discard.go", Right: "!= why.of ||", Wrong: "!= why.of || why.cause == overwrittenByOthers ||",
+		},
+		"every answer drops the copy": {
+			File: "../stale.go", Right: " && source.Differs(e.Meta(path), result.Meta)", Wrong: "",
+		},
+		"the earlier object file stays until the rename": {
+			File: "../internal/local/stage.go", Right: "err := s.removeEarlier();", Wrong: "err := error(nil);",
+		},
+	} {
+		t.Run(name, func(t *testing.T) { bug.Check(t, "TestEverySeedKeepsTheGuarantees") })
+	}
+}
