@@ -42,8 +42,8 @@ func forgetCost(b *bench) error {
 		return err
 	}
 	b.add(row{
-		what:  fmt.Sprintf("forgetting three small versions among %d files, CPU of that among %d", 10*b.files, b.files),
-		ratio: median(ratios(took[1].cpu, took[0].cpu)),
+		what:    fmt.Sprintf("forgetting three small versions among %d files, CPU of that among %d", 10*b.files, b.files),
+		ratio:   median(ratios(took[1].cpu, took[0].cpu)),
 		details: fmt.Sprintf("%.3f s and %.3f s", median(took[1].cpu), median(took[0].cpu)),
 	})
 	return nil

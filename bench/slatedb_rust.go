@@ -28,7 +28,7 @@ func slateRust(b *bench) error {
 	if !b.installed(peer{name: "cargo"}) {
 		return nil
 	}
-	target := cmp.Or(os.Getenv("CARGO_TARGET_DIR"), "bench/rust/target")
+	target := cmp.Or(os.Getenv("CARGO_TARGET_DIR"), "bin/_cargo")
 	_, err := timedCommand(b.command("cargo", "build", "--release", "--locked", "--manifest-path", "bench/rust/Cargo.toml", "--target-dir", target))
 	if err != nil {
 		return err

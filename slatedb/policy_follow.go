@@ -42,13 +42,20 @@ func (p *Policy) follow(ctx context.Context, handle mirror.Handle) error {
 			return err
 		}
 		err := p.observeLatest(ctx, handle, p.state.view().newest)
-		if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
-			p.followErr.Store(nil)
-			continue
+		if p.noteLook(ctx, err) {
+			p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
 		}
-		p.followErr.Store(new(fmt.Errorf("cannot follow the manifests: %w", err)))
-		p.options.Logger.Warn("cannot follow the manifests; will try again", slog.Any("error", err))
 	}
+}
+
+// noteLook records for [Policy.Err] how a look for the newest manifest has ended.
+func (p *Policy) noteLook(ctx context.Context, err error) (failed bool) {
+	if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
+		p.followErr.Store(nil)
+		return false
+	}
+	p.followErr.Store(new(fmt.Errorf("cannot follow the manifests: %w", err)))
+	return true
 }
 
 // Warm processes the newest manifest as if a caller had read it, which downloads its SSTs. The root
@@ -58,7 +65,9 @@ func (p *Policy) Warm(ctx context.Context, handle mirror.Handle) error {
 	if !p.state.view().rootKnown {
 		return fmt.Errorf("%w: the root of the database is not known", objectstore.ErrInvalidOption)
 	}
-	return p.observeLatest(ctx, handle, nil)
+	err := p.observeLatest(ctx, handle, nil)
+	p.noteLook(ctx, err)
+	return err
 }
 
 // observeLatest processes the newest manifest after a known one, which may be nil.

@@ -65,6 +65,7 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	if !advanced {
 		return p.warmOlder(ctx, handle, m, own, current)
 	}
+	p.followErr.Store(nil)
 	if own.partial && !noticed {
 		p.options.Logger.Warn(formatNotice(m), slog.Uint64("manifest", m.ID))
 	}

@@ -1,6 +1,7 @@
 package rust_test
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"os/exec"
@@ -39,6 +40,9 @@ func needRust(t *testing.T) {
 		t.Skip("compiles for minutes")
 	}
 	need.Ask(t, need.Cargo)
+	target, err := filepath.Abs("../../bin/_cargo")
+	must(t, err)
+	t.Setenv("CARGO_TARGET_DIR", cmp.Or(os.Getenv("CARGO_TARGET_DIR"), target))
 }
 
 func TestTheCratePassesItsTests(t *testing.T) {

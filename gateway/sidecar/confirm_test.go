@@ -147,6 +147,16 @@ func TestObjectsThatCannotBeMirroredAreCountedAndLeftUntilTheNextScan(t *testing
 	}
 }
 
+func TestADatabaseUnderACustomersKeyDoesNotKeepTheSidecarUnready(t *testing.T) {
+	for _, refused := range []string{".manifest", ".sst"} {
+		inScene(t, func(s *scene) {
+			s.fail(refused, objectstore.ErrInvalidOption)
+			s.start()
+			s.wantState(time.Second, http.StatusOK, "degraded", objectstore.ErrInvalidOption.Error())
+		})
+	}
+}
+
 // unordered lists as a directory bucket may: backwards, and without offsets.
 type unordered struct{ objectstore.Store }
 

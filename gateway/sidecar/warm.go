@@ -62,7 +62,16 @@ func (s *Sidecar) warmOnce(ctx context.Context) (found bool, err error) {
 	if errors.Is(err, slatedb.ErrNoDatabase) {
 		return false, nil
 	}
+	if isUnmirrorable(err) {
+		return true, nil // the policy reports it, and tries again
+	}
 	return err == nil, err
+}
+
+// isUnmirrorable reports whether the upstream has refused an object that a client may still read, with
+// its own key or after a restore.
+func isUnmirrorable(err error) bool {
+	return errors.Is(err, objectstore.ErrInvalidOption) || errors.Is(err, objectstore.ErrArchived)
 }
 
 // triedAll reports whether waiting longer for the first downloads is of no use to clients.
@@ -72,7 +81,7 @@ func (s *Sidecar) triedAll() bool {
 	switch {
 	case !w.Listed && !errors.Is(w.Err, objectstore.ErrPermissionDenied), w.Missing > w.Failing:
 		return false
-	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound):
+	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound), isUnmirrorable(w.Err):
 		return true
 	}
 	// An upstream that has delivered nothing would fail the clients too.
