@@ -74,6 +74,7 @@ if has push; then
 	mkdir ../many && (cd ../many && touch $(seq 660) && tar -c --transform "s|\$|$(printf '/a%.0s' $(seq 100))|" -- *) |
 		stardust untar ../long.db many
 	stardust push ../long.db "$bucket"
+	[ -d bucket/snapshots ] || stardust gc "$bucket" # from a38e37b7 on, only gc writes one: the spare
 	ls bucket/bundles/* bucket/snapshots/* >/dev/null
 fi
 
