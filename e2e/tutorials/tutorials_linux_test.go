@@ -25,6 +25,10 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	program := peertest.Program(t)
+	// The shell has no proxy, and a workspace reads the go.mod of modules that no build needs.
+	if out, err := exec.CommandContext(t.Context(), "go", "mod", "download").CombinedOutput(); err != nil {
+		t.Fatalf("go mod download: %v\n%s", err, out)
+	}
 	for page, things := range map[string][]need.Thing{
 		"README.md":                 nil,
 		"docs/tutorials/embed.md":   nil,
