@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"slices"
@@ -110,18 +111,9 @@ func (db *DB) Patch(entity int64, patch *Document, expectedRevision int64) (*Doc
 // PatchContext is Patch with a context: StatusCanceled when it ends first.
 func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, expectedRevision int64) (*Document, error) {
 	const op = "patch"
-	value, err := patch.value()
-	if err != nil {
-		return nil, withOp(op, err)
-	}
-	if err := checkWrite(entity, expectedRevision); err != nil {
-		return nil, withOp(op, err)
-	}
-	if value.Kind() != dust.Object {
-		return nil, withOp(op, invalid("the patch is %v, want an object", value.Kind()))
-	}
-	changes, err := db.changes(value.Members())
-	if err != nil {
+	_, closed := patch.value()
+	changes, err := db.patchChanges(patch)
+	if err := cmp.Or(closed, checkWrite(entity, expectedRevision), err); err != nil {
 		return nil, withOp(op, err)
 	}
 	if err := db.writable(); err != nil {
@@ -137,6 +129,18 @@ func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, e
 		return nil, withOp(op, err)
 	}
 	return newDocument(after), nil
+}
+
+// patchChanges converts a merge patch to changes.
+func (db *DB) patchChanges(patch *Document) ([]commit.Change, error) {
+	value, err := patch.value()
+	if err != nil {
+		return nil, err
+	}
+	if value.Kind() != dust.Object {
+		return nil, invalid("the patch is %v, want an object", value.Kind())
+	}
+	return db.changes(value.Members())
 }
 
 // changes converts a patch's members to changes, rejecting any that no patch may write.

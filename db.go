@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -20,14 +21,16 @@ import (
 type DB struct {
 	options Options
 	engine  *engine.Engine
+	// held is the same file, open for writing, once this guest has taken over; see findHolder.
+	held *DB
 
 	// calls counts the calls and streams under way, so that Close can wait
 	// for them; mu guards closing and streams.
 	mu     sync.Mutex
 	closed atomic.Bool
 	calls  sync.WaitGroup
-	// streams holds the open streams; Close ends any that callers left open.
-	streams map[*PluginStream]struct{}
+	// streams holds the open streams and batches; Close ends any that callers left open.
+	streams map[resource]struct{}
 	ctx     context.Context //nolint:containedctx // ends when the database closes; owned by it
 	cancel  context.CancelCauseFunc
 }
@@ -62,7 +65,11 @@ func (db *DB) Close() error {
 	db.cancel(commit.ErrClosed)
 	db.calls.Wait()
 	db.closeStreams()
-	return withOp("close", db.engine.Close())
+	err := withOp("close", db.engine.Close())
+	if db.held != nil {
+		err = cmp.Or(db.held.Close(), err)
+	}
+	return err
 }
 
 // HoldWrites makes every write return StatusConflict with CodeWritesHeld until

@@ -4,7 +4,39 @@
 // every write is an atomic commit with a revision, and every earlier version
 // stays readable.
 //
-// There are only a few nouns:
+//	db, tree, err := stardust.OpenTree("notes.stardust", nil)
+//	if err != nil {
+//		return err
+//	}
+//	defer db.Close()
+//	if _, err := tree.WriteFile("/hello.txt", []byte("Hello"), nil); err != nil {
+//		return err
+//	}
+//	text, err := tree.ReadFile("/hello.txt")
+//
+// # Calls by task
+//
+//   - Open a database: [OpenTree], with [Options.Shared] for several processes.
+//   - Write a file: [Tree.WriteFile], or [Tree.Put] from a reader.
+//   - Read one: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
+//   - Look around: [Tree.Stat], [Tree.List], [Tree.Walk].
+//   - Arrange: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
+//   - Change several files at once: [Tree.Transact], with the revisions of [Tree.ReadVersion].
+//   - Read the past: [DB.AsOf], and package history.
+//   - Copy directories in and out: [Tree.Import], [Tree.Export].
+//   - Get space back: [DB.Forget] and [DB.Compact], or [DB.Maintain].
+//   - Look after the file: [DB.Backup], [DB.Check].
+//
+// # Caveats
+//
+//   - Deleting or replacing a file frees no space. Every version stays until it is forgotten.
+//   - Each write waits for the disk. Store many files in one [Batch], or from several goroutines.
+//   - An open database has a log beside its file. Copy it with Backup, or after Close.
+//   - Without Options.Shared, one process writes a file at a time. Others may read it meanwhile.
+//   - [Open] gives a database no tree unless its options enable the objects plugin.
+//   - [DB.Run] only groups commits for the history. It is no transaction.
+//
+// # Nouns
 //
 //   - A [DB] is an open database file.
 //   - A [Tree] is its operations on files, directories and payloads: a
@@ -22,6 +54,5 @@
 // Open. Go programs use the Tree, which adds what Go expects, such as Put, Walk
 // and FS; documents are for requests and results that travel as text.
 //
-// A DB, its Tree and its Objects may be used by many goroutines. One process writes a
-// file at a time; others may read it meanwhile.
+// A DB, its Tree and its Objects may be used by many goroutines.
 package stardust

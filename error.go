@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/addressspace"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
@@ -93,6 +94,12 @@ const (
 	CodeNotLocal = status.CodeNotLocal
 	// CodeUnpublished: a digest names no published payload.
 	CodeUnpublished = "not_published"
+	// CodeNotDirectory: a path leads through a file, or names one where a directory must be.
+	CodeNotDirectory = "not_a_directory"
+	// CodeIsDirectory: a path names a directory where a file must be.
+	CodeIsDirectory = "is_a_directory"
+	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
+	CodeUnknownOutcome = status.CodeUnknownOutcome
 )
 
 // Error is what every call of this package returns when it fails. With errors.Is it
@@ -166,7 +173,7 @@ func asError(err error) error {
 		return &Error{Status: StatusClosed, Message: err.Error()}
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return &Error{Status: StatusCanceled, Err: err}
-	case errors.Is(err, payload.ErrNoMemory):
+	case errors.Is(err, payload.ErrNoMemory), errors.Is(err, addressspace.ErrExhausted):
 		return &Error{Status: StatusOutOfMemory, Message: err.Error()}
 	case errors.Is(err, payload.ErrGone):
 		return conflict("", "%v", err)
@@ -201,6 +208,10 @@ func refused(r *tree.RefusedError) error {
 		e.Status, e.Code = StatusConflict, CodeStaleRevision
 	case tree.NotEmpty:
 		e.Status, e.Code = StatusInvalidArgument, CodeNotEmpty
+	case tree.NotDirectory:
+		e.Status, e.Code = StatusInvalidArgument, CodeNotDirectory
+	case tree.IsDirectory:
+		e.Status, e.Code = StatusInvalidArgument, CodeIsDirectory
 	default:
 		e.Status = StatusInvalidArgument
 	}
@@ -226,6 +237,7 @@ func withOp(op string, err error) error {
 // The names of the plugin's operations in [Error.Op].
 const (
 	opAttributes   = "objects.attributes"
+	opBatch        = "objects.batch"
 	opChildren     = "objects.children"
 	opCreate       = "objects.create"
 	opExport       = "objects.export"

@@ -1,21 +1,22 @@
 package stardust
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"io/fs"
-	"math"
-	"time"
+	"path"
+
+	"github.com/stardustdb/stardust/internal/catalog"
 )
 
 // FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat, ReadFile
 // and Sub. Its files seek and read at offsets, so http.FS serves ranges of them. Every
 // call sees the latest state, or a snapshot's own; take the FS of a [Snapshot] for a
-// stable view. Modes are 0444 and 0555, and modification times are zero. Info.Sys
-// returns a [Record].
+// stable view. Files are read as by [Tree.OpenFile], and described as by [Tree.Stat], so
+// http.FileServerFS can answer 304. Info.Sys returns a [Record].
 //
-// Its errors are *fs.PathError around an [Error].
+// Its errors are *fs.PathError around an [Error]. Test them with errors.Is, which unlike
+// os.IsNotExist looks inside.
 func (v Tree) FS() fs.FS { return treeFS{tree: v} }
 
 // treeFS is the tree beneath a directory.
@@ -31,73 +32,58 @@ var (
 	_ fs.SubFS      = treeFS{}
 )
 
-func (t treeFS) resolve(op, name string) (Record, error) {
-	if !fs.ValidPath(name) {
-		return Record{}, &fs.PathError{Op: op, Path: name, Err: fs.ErrInvalid}
+// inFS runs a call by path for a name of io/fs, and gives its error that package's form.
+func inFS[T any](t treeFS, op, name string, call func(path string) (T, error)) (result T, err error) {
+	switch {
+	case !fs.ValidPath(name):
+		err = fs.ErrInvalid
+	case name == ".":
+		result, err = call(t.root)
+	default:
+		result, err = call(t.root + "/" + name)
 	}
-	path := t.root
-	if name != "." {
-		path += "/" + name
+	if err == nil {
+		return result, nil
 	}
-	r, err := t.tree.Resolve(path)
-	var e *Error
-	if errors.As(err, &e) && e.Status == StatusInvalidArgument {
+	e, ok := errors.AsType[*Error](err)
+	if ok && e.Status == StatusInvalidArgument && e.Code != CodeIsDirectory {
 		// A file in the middle of a path: for io/fs, the path does not exist.
 		err = &Error{Status: StatusNotFound, Op: e.Op, Message: e.Message}
 	}
-	if err != nil {
-		return r, &fs.PathError{Op: op, Path: name, Err: err}
-	}
-	return r, nil
+	return result, &fs.PathError{Op: op, Path: name, Err: err}
 }
 
 // Open opens a file or directory.
 func (t treeFS) Open(name string) (fs.File, error) {
-	r, err := t.resolve("open", name)
-	if err != nil {
-		return nil, err
-	}
-	info := fileInfo{r, base(name)}
-	if r.Kind == KindDirectory {
-		return &openDirectory{fs: t, path: name, info: info}, nil
-	}
-	stream, err := t.tree.Open(r.Digest)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
-	}
-	return &openFile{stream, info}, nil
+	return inFS(t, "open", name, func(at string) (fs.File, error) {
+		file, info, err := t.tree.openFile(at)
+		info.name = path.Base(name)
+		switch {
+		case info.IsDir():
+			return &openDirectory{fs: t, path: name, info: info}, nil
+		case err != nil:
+			return nil, err
+		}
+		return &File{file, info}, nil
+	})
 }
 
 // Stat describes a file or directory.
 func (t treeFS) Stat(name string) (fs.FileInfo, error) {
-	r, err := t.resolve("stat", name)
+	info, err := inFS(t, "stat", name, t.tree.Stat)
 	if err != nil {
 		return nil, err
 	}
-	return fileInfo{r, base(name)}, nil
+	info.name = path.Base(name)
+	return info, nil
 }
 
 // ReadFile returns the whole content of a file.
-func (t treeFS) ReadFile(name string) ([]byte, error) {
-	f, err := t.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	file, ok := f.(*openFile)
-	if !ok {
-		return nil, &fs.PathError{Op: "read", Path: name, Err: errors.New("is a directory")}
-	}
-	data, err := file.readAll()
-	if err != nil {
-		return nil, &fs.PathError{Op: "read", Path: name, Err: err}
-	}
-	return data, nil
-}
+func (t treeFS) ReadFile(name string) ([]byte, error) { return inFS(t, "open", name, t.tree.ReadFile) }
 
 // ReadDir lists a directory in name order.
 func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	r, err := t.resolve("readdir", name)
+	r, err := inFS(t, "readdir", name, t.tree.Resolve)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +95,7 @@ func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 		if err != nil {
 			return entries, &fs.PathError{Op: "readdir", Path: name, Err: err}
 		}
-		entries = append(entries, fs.FileInfoToDirEntry(fileInfo{child, child.Name}))
+		entries = append(entries, &dirEntry{t.tree, child})
 	}
 	return entries, nil
 }
@@ -126,67 +112,38 @@ func (t treeFS) Sub(name string) (fs.FS, error) {
 	return t, nil
 }
 
-func base(name string) string {
-	for i := len(name) - 1; i >= 0; i-- {
-		if name[i] == '/' {
-			return name[i+1:]
-		}
+// dirEntry is a child of a directory. Its time and mode are read when they are asked for.
+type dirEntry struct {
+	tree   Tree
+	record Record
+}
+
+func (e *dirEntry) Name() string      { return e.record.Name }
+func (e *dirEntry) IsDir() bool       { return e.record.Kind == KindDirectory }
+func (e *dirEntry) Type() fs.FileMode { return plainInfo(e.record).mode.Type() }
+func (e *dirEntry) String() string    { return fs.FormatDirEntry(e) }
+
+func (e *dirEntry) Info() (fs.FileInfo, error) {
+	var info FileInfo
+	err := e.tree.read(func(view *catalog.View) (err error) {
+		info, err = describe(view, e.record)
+		return err
+	})
+	err = withOp(opLookup, err)
+	switch {
+	case errors.Is(err, StatusClosed), errors.Is(err, StatusCanceled): // a listing may outlive both
+		return plainInfo(e.record), nil
+	case err != nil:
+		return nil, &fs.PathError{Op: "stat", Path: e.record.Name, Err: err}
 	}
-	return name
+	return info, nil
 }
-
-// fileInfo shows a record as fs.FileInfo does.
-type fileInfo struct {
-	Record Record
-	name   string
-}
-
-func (i fileInfo) Name() string       { return i.name }
-func (i fileInfo) Size() int64        { return i.Record.Size }
-func (i fileInfo) ModTime() time.Time { return time.Time{} }
-func (i fileInfo) IsDir() bool        { return i.Record.Kind == KindDirectory }
-func (i fileInfo) Sys() any           { return i.Record }
-
-func (i fileInfo) Mode() fs.FileMode {
-	if i.IsDir() {
-		return fs.ModeDir | 0o555
-	}
-	return 0o444
-}
-
-// openFile is a file of the tree: the reader also seeks and reads at offsets.
-type openFile struct {
-	*Reader
-	info fileInfo
-}
-
-// readFileTrust is how much memory ReadFile allocates up front based on a record's
-// size; for a larger file the buffer grows with the data actually read.
-const readFileTrust = 64 << 20
-
-func (f *openFile) readAll() ([]byte, error) {
-	size := f.info.Record.Size
-	if size > math.MaxInt/2 {
-		return nil, &Error{Status: StatusOutOfMemory, Message: "the file does not fit in memory; open it and read parts"}
-	}
-	if size <= readFileTrust {
-		data := make([]byte, size)
-		_, err := io.ReadFull(f, data)
-		return data, err
-	}
-	var data bytes.Buffer
-	data.Grow(readFileTrust)
-	_, err := f.WriteTo(&data)
-	return data.Bytes(), err
-}
-
-func (f *openFile) Stat() (fs.FileInfo, error) { return f.info, nil }
 
 // openDirectory is a directory being read.
 type openDirectory struct {
 	fs     treeFS
 	path   string
-	info   fileInfo
+	info   FileInfo
 	loaded bool
 	closed bool
 	rest   []fs.DirEntry

@@ -14,7 +14,7 @@ import (
 // process's. The function that it returns stops that: it waits until no guest is left, or
 // disconnects them when its context ends. Close disconnects them at once.
 //
-// It does nothing in a guest, or in a database with an upstream, whose guests would write to
+// It does nothing with [Options.Shared], in a guest, or in a database with an upstream, whose guests would write to
 // the bucket with this process's credentials. It returns StatusUnavailable on a read-only
 // database, StatusIO when it cannot listen, and StatusClosed.
 func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
@@ -22,19 +22,25 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	if err := db.writable(); err != nil {
 		return nil, withOp(op, err)
 	}
-	if db.engine.IsGuest() {
+	if db.engine.IsGuest() || db.options.Shared {
 		return func(context.Context) {}, nil
 	}
 	if attached, err := db.engine.Queue.Attached(context.Background()); err != nil || attached {
 		return func(context.Context) {}, withOp(op, err)
 	}
+	stop, err = db.listen()
+	return stop, withOp(op, err)
+}
+
+// listen accepts guests until stop is called or the database is closed.
+func (db *DB) listen() (stop func(context.Context), err error) {
 	if err := db.enter(); err != nil {
-		return nil, withOp(op, err)
+		return nil, err
 	}
 	server, err := db.engine.AcceptGuests(asError)
 	if err != nil {
 		db.calls.Done()
-		return nil, withOp(op, err)
+		return nil, err
 	}
 	served := db.engine.Serve()
 	done := sync.OnceFunc(func() { served(); db.calls.Done() })
@@ -43,9 +49,9 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	return end, nil
 }
 
-// openAsGuest returns nil, and no error, if the options or the file's writer do not allow it.
+// openAsGuest returns nil, and no error, if the file has no writer that accepts this guest.
 func openAsGuest(path string, o Options) (*DB, error) {
-	if !o.Guest || o.ReadOnly || o.Compression != "" || !container.AcceptsGuests(path) {
+	if !container.AcceptsGuests(path) {
 		return nil, nil
 	}
 	o.ReadOnly = true
@@ -54,7 +60,7 @@ func openAsGuest(path string, o Options) (*DB, error) {
 		return nil, err
 	}
 	db.options.ReadOnly = false
-	if err := db.engine.Join(); errors.Is(err, holder.ErrNoHolder) {
+	if err := db.engine.Join(db.findHolder); errors.Is(err, holder.ErrNoHolder) {
 		o.Logger.Debug("cannot write through the holder", "path", path, "error", err)
 		return nil, db.Close()
 	}

@@ -18,7 +18,8 @@ import (
 // Open opens the database in a file, and creates it if it is missing and the options
 // allow that. Nil options enable no plugins. Close it when done.
 //
-// One process at a time may write. Open returns StatusConflict with CodeInUse, naming
+// Without [Options.Shared], one process at a time may write.
+// Open returns StatusConflict with CodeInUse, naming
 // the holder, when another has the file open for writing after Options.LockTimeout.
 // Opening read-only works meanwhile, but under the same name only: with a second hard
 // link, or after a rename, whichever of a reader and a writer comes later gets CodeInUse.
@@ -42,16 +43,19 @@ func Open(path string, options *Options) (*DB, error) {
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
-	if db, err := openAsGuest(path, o); db != nil || err != nil {
-		return db, err
+	if !o.ReadOnly && (o.Shared || o.Guest && o.Compression == "") {
+		return openOrJoin(path, o)
 	}
-	db, err := openDatabase(path, o)
-	if errors.Is(err, container.ErrLocked) { // the writer may have begun to accept guests meanwhile
-		if db, err := openAsGuest(path, o); db != nil || err != nil {
-			return db, err
-		}
-	}
-	return db, err
+	return openDatabase(path, o)
+}
+
+// OpenTree is [Open] with the objects plugin enabled, and also returns the database's [Tree]. It is
+// how most programs begin.
+func OpenTree(path string, options *Options) (*DB, Tree, error) {
+	o := orZero(options)
+	o.Plugins.Objects = new(ObjectsPlugin)
+	db, err := Open(path, &o)
+	return db, db.Tree(), err
 }
 
 func openDatabase(path string, o Options) (*DB, error) {
@@ -61,14 +65,14 @@ func openDatabase(path string, o Options) (*DB, error) {
 		return nil, withOp(op, openError(path, err))
 	}
 	e, err := engine.Open(c, engine.Options{
-		ReadOnly: o.ReadOnly, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
+		ReadOnly: o.ReadOnly, Shared: o.Shared, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
 		Logger: o.Logger, Now: o.Now, Upgraded: o.announce(path, "tables"),
 		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
 	})
 	if err != nil {
 		return nil, withOp(op, openError(path, err))
 	}
-	db := &DB{options: o, engine: e, streams: make(map[*PluginStream]struct{})}
+	db := &DB{options: o, engine: e, streams: make(map[resource]struct{})}
 	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
@@ -113,6 +117,9 @@ func openError(path string, err error) error {
 	switch {
 	case errors.Is(err, container.ErrLocked):
 		e.Status, e.Code = StatusConflict, CodeInUse
+		if _, byWriter := errors.AsType[*container.LockedError](err); byWriter && !container.RefusedAtOnce(err) {
+			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go)", err)
+		}
 	case errors.Is(err, container.ErrEmpty), errors.Is(err, container.ErrNotDatabase), errors.Is(err, syscall.EISDIR):
 		e.Status, e.Code = StatusInvalidArgument, CodeNotDatabase
 	case errors.Is(err, container.ErrNewer), errors.Is(err, catalog.ErrNewer):

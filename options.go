@@ -51,8 +51,16 @@ type Options struct {
 	// Guest writes through the process that has the file open for writing, if that accepts
 	// guests (see [DB.AcceptGuests]) and Compression is empty. A guest can change the tree,
 	// tag, forget and compact; it cannot change keys, hold writes or pull. Its writes return
-	// StatusUnavailable once that process has ended.
+	// StatusUnavailable once that process has ended, unless it had set Shared.
 	Guest bool
+	// Shared lets any number of processes, and of DBs in one process, write the file. The first holds
+	// it, and the others are its guests, with the limits of Guest. When the holder ends or is killed, a
+	// guest takes over. A write that is under way then is made once, or fails with CodeUnknownOutcome.
+	// For that, a guest keeps its uncommitted content in an encrypted temporary file too.
+	//
+	// A writer that accepts no guests is waited for: by Open for LockTimeout, where zero means five
+	// seconds, and by a write for at least 30 seconds. Compression counts only if Open finds no holder.
+	Shared bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
 	// Now is the clock for transactions' times and for retention. Nil means time.Now.
@@ -121,7 +129,7 @@ func (c Compression) check() error {
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
-// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest,
+// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients and optional. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
@@ -149,6 +157,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.ReadOnly, _ = r.Boolean("readOnly")
 	options.MustExist, _ = r.Boolean("mustExist")
 	options.Guest, _ = r.Boolean("guest")
+	options.Shared, _ = r.Boolean("shared")
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {

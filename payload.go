@@ -47,7 +47,7 @@ var (
 // memory.
 //
 // It returns StatusOutOfMemory when the buffer does not fit, and StatusConflict
-// while the database holds writes.
+// while the database holds writes. [Tree.Waiting] gives uploads that wait for memory instead.
 func (v Tree) Upload() (*Upload, error) {
 	stream, err := v.upload()
 	if err != nil {
@@ -63,11 +63,28 @@ func (v Tree) upload() (*PluginStream, error) {
 	if err := v.context().Err(); err != nil {
 		return nil, withOp(opUpload, err)
 	}
+	if v.waits {
+		return v.newStream(opUpload, &PluginStream{upload: v.db.engine.Payloads.NewWaitingUpload(v.db.engine.NewSpool())})
+	}
 	u, err := v.db.engine.Payloads.NewUpload(v.context())
 	if err != nil {
 		return nil, withOp(opUpload, err)
 	}
 	return v.newStream(opUpload, &PluginStream{upload: u})
+}
+
+// Publish stores all that a reader yields as a payload that no file names yet. It shares the memory
+// budget as [Tree.Put] does, and returns the errors of [Upload.ReadFrom] and [Upload.Finish].
+func (v Tree) Publish(from io.Reader) (Published, error) {
+	upload, err := v.Waiting().Upload()
+	if err != nil {
+		return Published{}, err
+	}
+	defer func() { _ = upload.Close() }() // always nil
+	if _, err := upload.ReadFrom(from); err != nil {
+		return Published{}, err
+	}
+	return upload.Finish()
 }
 
 // plugin returns the underlying stream; u may be nil.
@@ -138,8 +155,26 @@ func (v Tree) Open(digest Digest) (*Reader, error) {
 }
 
 func (v Tree) open(digest Digest) (*PluginStream, error) {
+	return v.openFound(func(*catalog.View) (Digest, error) { return digest, nil })
+}
+
+// openFound opens the payload that find names, in the same snapshot.
+func (v Tree) openFound(find func(*catalog.View) (Digest, error)) (*PluginStream, error) {
+	r, err := v.newReader(find)
+	if err != nil {
+		return nil, withOp(opOpen, err)
+	}
+	return v.newStream(opOpen, &PluginStream{reader: r})
+}
+
+// newReader is openFound without the stream.
+func (v Tree) newReader(find func(*catalog.View) (Digest, error)) (*payload.Reader, error) {
 	var r *payload.Reader
 	err := v.read(func(view *catalog.View) error {
+		digest, err := find(view)
+		if err != nil {
+			return err
+		}
 		p, err := tree.Payload(view, "digest", digest)
 		if err != nil {
 			return err
@@ -147,10 +182,10 @@ func (v Tree) open(digest Digest) (*PluginStream, error) {
 		r, err = v.db.engine.Payloads.NewReader(view, p)
 		return err
 	})
-	if err != nil {
-		return nil, withOp(opOpen, err)
+	if err == nil && v.waits {
+		r.SetWaiting()
 	}
-	return v.newStream(opOpen, &PluginStream{reader: r})
+	return r, err
 }
 
 // plugin returns the underlying stream; r may be nil.
@@ -176,6 +211,11 @@ func (r *Reader) Seek(offset int64, whence int) (position int64, err error) {
 
 // WriteTo is [PluginStream.WriteTo].
 func (r *Reader) WriteTo(w io.Writer) (n int64, err error) { return r.plugin().WriteTo(w) }
+
+// WriteN is [Reader.WriteTo] of at most limit bytes.
+func (r *Reader) WriteN(w io.Writer, limit int64) (n int64, err error) {
+	return r.plugin().writeN(w, limit)
+}
 
 // Size returns the payload's size in bytes, also after Close.
 func (r *Reader) Size() int64 { return r.plugin().Size() }

@@ -1,10 +1,12 @@
 package stardust
 
 import (
+	"bytes"
 	"io"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -35,7 +37,8 @@ type PutOptions struct {
 // Put stores everything that a reader yields as the file at a slash-separated path, and
 // returns the file's record. It creates the file or replaces its content; a file that
 // has the content already keeps its revision. Payload and name become visible in one
-// commit: after an error neither is there, though the reader may have been read.
+// commit: after an error neither is there, though the reader may have been read. Any number of
+// calls share the memory budget; see [Tree.Waiting].
 //
 // It returns StatusInvalidArgument when the path has a part that is not a name, leads
 // through a file, ends in "/" or names a directory; StatusNotFound when a directory on
@@ -51,7 +54,7 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 	if err != nil {
 		return Record{}, withOp(opPut, err)
 	}
-	stream, err := v.upload()
+	stream, err := v.Waiting().upload()
 	if err != nil {
 		return Record{}, withOp(opPut, err)
 	}
@@ -60,6 +63,30 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 		return Record{}, err
 	}
 	return v.finishAs(opPut, stream, file)
+}
+
+// WriteFile is [Tree.Put] of bytes in memory. It does not keep them.
+func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, error) {
+	if len(data) > chunk.Max { // worth several processors
+		return v.Put(path, bytes.NewReader(data), options)
+	}
+	file, err := v.newFile(path, options)
+	if err == nil {
+		err = v.db.enter()
+	}
+	if err != nil {
+		return Record{}, withOp(opPut, err)
+	}
+	defer v.db.calls.Done()
+	d, err := v.db.engine.Payloads.DraftOf(v.context(), data)
+	if err != nil {
+		return Record{}, withOp(opPut, err)
+	}
+	n, err := v.db.engine.Put(v.context(), d, file)
+	if err != nil {
+		return Record{}, withOp(opPut, err)
+	}
+	return newRecord(&n), nil
 }
 
 // CheckPut returns the error that [Tree.Put] would return before it reads anything: the
@@ -74,7 +101,7 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 
 // PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
 // reader yields: payload and name become visible in one commit. It is for callers who
-// write the bytes themselves, so that they can wait when the memory budget has no room.
+// write the bytes themselves, best to an upload of [Tree.Waiting].
 // After StatusOutOfMemory or StatusConflict with CodeWritesHeld it may be called again;
 // after it succeeded the upload can only be closed.
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
@@ -149,23 +176,12 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 	if err != nil {
 		return Record{}, withOp(opPut, err)
 	}
-	var n catalog.Node
-	revision, err := v.commit(func(p *commit.Plan) error {
-		payload, err := tree.Payload(&p.Tx().View, "digest", digest)
-		if err != nil {
-			return err
+	return v.commitOne(opPut, func(p *commit.Plan) (catalog.Node, error) {
+		if err := file.SetPublished(p, digest); err != nil {
+			return catalog.Node{}, err
 		}
-		file.Digest, file.Size = digest, payload.Size
-		n, err = p.Put(file)
-		return err
+		return p.Put(file)
 	})
-	if err != nil {
-		return Record{}, withOp(opPut, err)
-	}
-	if revision != 0 {
-		n.Revision = revision
-	}
-	return newRecord(&n), nil
 }
 
 // PutJoined is [Tree.Put] of the bytes of published payloads, one after the other. It reads
@@ -173,7 +189,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 // that next to nothing is written. Parts may be uploaded in any order, or at the same time.
 // They stay published; see [ForgetOptions.Unnamed].
 //
-// It takes 4.25 MiB of the memory budget. It also returns StatusNotFound when a part is not
+// It takes 4.25 MiB of the memory budget, and waits for them. It also returns StatusNotFound when a part is not
 // published, and StatusEvaluationFailed when one is damaged.
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)

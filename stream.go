@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/commit"
@@ -193,10 +194,12 @@ func (s *PluginStream) Read(p []byte) (n int, err error) {
 // It ends before the next write to w when the stream's context ends, or the
 // stream or the database is closed. A write under way cannot be interrupted;
 // neither Close waits for it.
-func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) {
+func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) { return s.writeN(w, math.MaxInt64) }
+
+func (s *PluginStream) writeN(w io.Writer, limit int64) (n int64, err error) {
 	var target error
 	err = s.read(opOpenRead, func(r *payload.Reader) (err error) {
-		n, target, err = r.WriteTo(s.ctx, callersWriter{s, w})
+		n, target, err = r.WriteN(s.ctx, callersWriter{s, w}, limit)
 		if s.turn.gone {
 			return commit.ErrClosed
 		}
@@ -253,7 +256,7 @@ func (s *PluginStream) Size() int64 {
 func (s *PluginStream) Close() error {
 	if s != nil && s.db != nil {
 		s.shut()
-		s.db.dropStream(s)
+		s.db.untrack(s)
 	}
 	return nil
 }

@@ -127,18 +127,28 @@ func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 		stop()
 		cancel(payload.ErrClosed)
 	})
-	db.mu.Lock()
-	if !db.closed.Load() {
-		db.streams[s] = struct{}{}
-		db.mu.Unlock()
-		return s, nil
+	if err := db.track(s); err != nil {
+		s.shut()
+		return nil, withOp(op, err)
 	}
-	db.mu.Unlock()
-	s.shut()
-	return nil, withOp(op, commit.ErrClosed)
+	return s, nil
 }
 
-func (db *DB) dropStream(s *PluginStream) {
+// resource is a stream or a batch, which its caller may leave open.
+type resource interface{ shut() }
+
+// track has Close end a resource, unless the database has closed already.
+func (db *DB) track(s resource) error {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.closed.Load() {
+		return commit.ErrClosed
+	}
+	db.streams[s] = struct{}{}
+	return nil
+}
+
+func (db *DB) untrack(s resource) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	delete(db.streams, s)

@@ -26,9 +26,10 @@ import (
 // writes, and StatusUnavailable on a read-only database or a snapshot. These
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
-	db  *DB
-	at  int64
-	ctx context.Context //nolint:containedctx // see WithContext
+	db    *DB
+	at    int64
+	ctx   context.Context //nolint:containedctx // see WithContext
+	waits bool
 }
 
 // WithContext returns the same operations bound to a context: they end with
@@ -36,6 +37,18 @@ type Tree struct {
 // writing. It suits one request of a server; do not keep the result longer.
 func (v Tree) WithContext(ctx context.Context) Tree {
 	v.ctx = ctx
+	return v
+}
+
+// Waiting returns the same operations, but the streams of [Tree.Upload] and [Tree.Open] share the
+// memory budget as the calls by path do. Any number of them may be open, and a slow one holds up no
+// other. An upload that finds no room keeps its bytes in an encrypted temporary file beside the
+// database. A reader holds no memory between calls.
+//
+// They return StatusOutOfMemory only if the budget is too small for one chunk, or if streams that
+// do not wait have kept it full for 30 seconds. A failure of the disk may end such an upload for good.
+func (v Tree) Waiting() Tree {
+	v.waits = true
 	return v
 }
 

@@ -217,6 +217,11 @@ func (v Tree) change(op string, entity, expected int64, check func() error, plan
 	if err != nil {
 		return Record{}, withOp(op, err)
 	}
+	return v.commitOne(op, plan)
+}
+
+// commitOne commits the plan of one node, and returns its record.
+func (v Tree) commitOne(op string, plan commit.Edit) (Record, error) {
 	var n catalog.Node
 	revision, err := v.commitAs(op, func(p *commit.Plan) (err error) {
 		n, err = plan(p)

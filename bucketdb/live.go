@@ -111,6 +111,9 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	if o.Database.ReadOnly {
 		return nil, errors.New("a live database cannot be read-only; Track keeps a replica up to date that only reads")
 	}
+	if o.Database.Shared {
+		return nil, errors.New("a live database cannot be shared; give each process a file of its own, and they share the bucket")
+	}
 	if err := provide(ctx, store, path, &o); err != nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func runReplay(ctx context.Context, path string, source replaySource, options *R
 		r.path = resolved
 	}
 	r.work, r.pull.At = r.path+".replaying", 0
-	r.database.MustExist, r.database.ReadOnly, r.database.Guest = true, false, false
+	r.database.MustExist, r.database.ReadOnly, r.database.Guest, r.database.Shared = true, false, false, false
 	r.database.Plugins.Objects = &stardust.ObjectsPlugin{}
 	return r.report, r.run(ctx)
 }

@@ -145,7 +145,7 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 		if err != nil {
 			return new(CopyReport), err
 		}
-		jobs = append(jobs, copyJob{to: path, kind: r.Record.Kind, inPlace: r.Path == r.From, originals: scope.originals(ctx, db, r)})
+		jobs = append(jobs, copyJob{to: path, inPlace: r.Path == r.From, originals: scope.originals(ctx, db, r)})
 	}
 	report, err := runCopies(ctx, db, jobs, CopyOptions{Merge: true, Parents: true})
 	report.Unchanged += present

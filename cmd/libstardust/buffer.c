@@ -23,5 +23,21 @@ stardust_result stardust_stream_read_at(stardust_stream stream, void *buffer, si
 }
 
 stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags) {
-	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags);
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, 0);
+}
+
+stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision);
+}
+
+stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
+	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision);
+}
+
+stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version) {
+	return libstardust_db_read_file(db, path, (uintptr_t)buffer, length, version);
+}
+
+stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version) {
+	return libstardust_snapshot_read_file(snapshot, path, (uintptr_t)buffer, length, version);
 }

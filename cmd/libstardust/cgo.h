@@ -12,7 +12,7 @@ typedef const char stardust_const_char;
 typedef const stardust_watch stardust_const_watch;
 
 /* What result.c shares with handles.go and success.go. */
-enum { STARDUST_KIND_BITS = 3, STARDUST_KIND_DOCUMENT = 2, STARDUST_KIND_RESULT = 7, STARDUST_SUCCESSES = 256 };
+enum { STARDUST_KIND_BITS = 4, STARDUST_KIND_DOCUMENT = 2, STARDUST_KIND_RESULT = 7, STARDUST_SUCCESSES = 256 };
 #define STARDUST_TAKEN ((uint64_t)1 << 63)
 extern uint64_t libstardust_successes[STARDUST_SUCCESSES];
 

@@ -6,21 +6,27 @@ package main
 import "C"
 
 import (
-	"cmp"
+	"context"
 	"encoding/json"
+	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/cmd/libstardust/internal/files"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 )
 
 // database is an open database, with the threads that run callbacks of calls on
 // it: those may not close it, as they would wait for themselves.
 type database struct {
 	entry
-	db    *stardust.DB
-	files *files.Files
+	db       *stardust.DB
+	dir      string // of its file
+	appender *appends.Appender
+	closed   atomic.Bool
+	// unbind keeps the cancel handle that it was opened with from closing it.
+	unbind func() bool
 
 	mu        sync.Mutex
 	callbacks map[uintptr]int
@@ -62,6 +68,11 @@ func (d *database) callback(fn func()) {
 
 //export stardust_db_open
 func stardust_db_open(path *C.stardust_const_char, options C.stardust_document, into *C.stardust_db) C.stardust_result {
+	return stardust_db_open_until(path, options, 0, into)
+}
+
+//export stardust_db_open_until
+func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_document, cancel C.stardust_cancel, into *C.stardust_db) C.stardust_result {
 	if path == nil {
 		return fail(isNull("path"))
 	}
@@ -72,13 +83,19 @@ func stardust_db_open(path *C.stardust_const_char, options C.stardust_document, 
 	if err != nil {
 		return fail(err)
 	}
+	lifetime, err := contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
 	file := C.GoString(path)
 	db, err := stardust.Open(file, parsed)
 	if err != nil {
 		return fail(err)
 	}
-	budget := cmp.Or(parsed.MemoryBudget, stardust.DefaultMemoryBudget)
-	return hand(into, &database{db: db, files: files.New(db, file, budget)})
+	absolute, _ := filepath.Abs(file) // Open has done the same
+	d := &database{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree())}
+	d.unbind = context.AfterFunc(lifetime, d.discard)
+	return hand(into, d)
 }
 
 // defaultLockTimeout is that of the commands.
@@ -123,7 +140,8 @@ func stardust_db_close(handle C.stardust_db) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	d.files.Close()
+	d.unbind()
+	d.closed.Store(true)
 	return fail(d.db.Close())
 }
 

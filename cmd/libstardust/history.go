@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/history"
@@ -32,7 +33,7 @@ func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.st
 }
 
 func (p place) history() ([]version, error) {
-	if _, name := p.split(); name == "" {
+	if strings.Trim(p.path, "/") == "" {
 		return nil, p.refuse("", "the root has no versions")
 	}
 	all, err := history.Versions(context.Background(), p.db, p.path, history.Scope{})

@@ -6,26 +6,20 @@ package main
 import "C"
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/cmd/libstardust/internal/files"
 	"github.com/stardustdb/stardust/internal/tree"
-)
-
-// The codes by which bindings tell ENOTDIR and EISDIR from other invalid arguments.
-const (
-	codeNotDirectory = "not_a_directory"
-	codeIsDirectory  = files.CodeIsDirectory
 )
 
 // place is a path in a database or a snapshot.
 type place struct {
 	db      *stardust.DB
-	files   *files.Files
+	of      *database
 	objects stardust.Objects
 	path    string
 	// snapshot returns the state that objects shows now.
@@ -35,15 +29,20 @@ type place struct {
 // inDatabase checks the arguments that calls by path share.
 func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (place, error) {
 	d, err := openDatabase(handle)
-	switch {
-	case err != nil:
+	if err != nil {
 		return place{}, err
+	}
+	return d.at(path, flags, allowed)
+}
+
+func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_flags) (place, error) {
+	switch {
 	case path == nil:
 		return place{}, isNull("path")
 	case flags&^allowed != 0:
 		return place{}, refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 	}
-	return place{d.db, d.files, d.db.Objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, nil
+	return place{d.db, d, d.db.Objects(), withoutDots(C.GoString(path)), d.db.Snapshot}, nil
 }
 
 func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place, error) {
@@ -55,11 +54,14 @@ func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (place,
 		return place{}, isNull("path")
 	}
 	itself := func() (*stardust.Snapshot, error) { return s.view, nil }
-	return place{s.of.db, s.of.files, s.view.Objects(), withoutDots(C.GoString(path)), itself}, nil
+	return place{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path)), itself}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
 func withoutDots(path string) string {
+	if !strings.Contains(path, "./") && !strings.HasSuffix(path, ".") {
+		return path
+	}
 	names := strings.Split(path, "/")
 	for i, name := range names {
 		if name == "." {
@@ -71,32 +73,16 @@ func withoutDots(path string) string {
 
 func (p place) tree() stardust.Tree { return p.objects.Tree() }
 
-// split returns the directory of a place and its name, which the root lacks.
-func (p place) split() (parent place, name string) {
-	path := strings.TrimRight(p.path, "/")
-	cut := strings.LastIndexByte(path, '/') + 1
-	p.path = path[:cut]
-	return p, path[cut:]
-}
-
 func (p place) refuse(code, why string) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: code, Message: "path " + tree.Quote(p.path) + ": " + why}
 }
 
-func (p place) isDirectory() error  { return p.refuse(codeIsDirectory, "is a directory") }
-func (p place) notDirectory() error { return p.refuse(codeNotDirectory, "is not a directory") }
+func (p place) isDirectory() error  { return p.refuse(stardust.CodeIsDirectory, "is a directory") }
+func (p place) notDirectory() error { return p.refuse(stardust.CodeNotDirectory, "is not a directory") }
 
 func (p place) resolve() (stardust.Record, error) {
-	r, err := p.tree().Resolve(p.path)
-	if errors.Is(err, stardust.StatusInvalidArgument) {
-		// A path of valid names is refused for one reason: it leads through a file.
-		if _, malformed := tree.SplitPath(p.path); malformed == nil {
-			coded := *asError(err)
-			coded.Code = codeNotDirectory
-			return r, &coded
-		}
-	}
-	return r, err
+	info, err := p.tree().Stat(p.path)
+	return info.Record, err
 }
 
 func (p place) resolveFile() (stardust.Record, error) {
@@ -134,7 +120,14 @@ func giveValue(v any, err error) C.stardust_result {
 	return give(documentOf(v))
 }
 
-func giveNode(r stardust.Record, err error) C.stardust_result { return giveValue(node(r), err) }
+func giveNode(r stardust.Record, err error) C.stardust_result { return give(nodeDocument(r, err)) }
+
+func nodeDocument(r stardust.Record, err error) (*stardust.Document, error) {
+	if err != nil {
+		return nil, err
+	}
+	return documentOf(node(r))
+}
 
 //export stardust_db_resolve
 func stardust_db_resolve(handle C.stardust_db, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
@@ -189,13 +182,9 @@ type datedNode struct {
 }
 
 func (p place) stat() (datedNode, error) {
-	r, err := p.resolve()
-	if err != nil || r.Entity == 0 {
-		return datedNode{node: node(r)}, err
-	}
-	attributes, err := p.tree().FileAttributes(r.Entity)
-	modified := attributes.ModTime
-	if year := modified.UTC().Year(); err == nil && (modified.IsZero() || year < 0 || year > 9999) { // RFC 3339 has four digits
+	info, err := p.tree().Stat(p.path)
+	r, modified := info.Record, info.ModTime()
+	if year := modified.UTC().Year(); year < 0 || year > 9999 { // RFC 3339 has four digits
 		if modified, err = p.db.RevisionTime(r.Revision); errors.Is(err, stardust.StatusNotFound) {
 			err = nil // the log has forgotten it
 		}
@@ -238,86 +227,64 @@ func (p place) list(after string, limit uint64) ([]node, error) {
 	return page, nil
 }
 
+const (
+	mkdirFlags  = C.STARDUST_RECURSIVE | C.STARDUST_EXCLUSIVE
+	deleteFlags = C.STARDUST_DIRECTORY | C.STARDUST_RECURSIVE | C.STARDUST_IF_EXISTS
+)
+
+func mkdirOptions(flags C.stardust_flags) *stardust.MkdirOptions {
+	return &stardust.MkdirOptions{Parents: flags&C.STARDUST_RECURSIVE != 0, New: flags&C.STARDUST_EXCLUSIVE != 0}
+}
+
+func renameOptions(flags C.stardust_flags, expected C.int64_t) *stardust.RenameOptions {
+	return &stardust.RenameOptions{New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected)}
+}
+
+func deleteOptions(flags C.stardust_flags, expected C.int64_t) *stardust.DeleteOptions {
+	o := &stardust.DeleteOptions{Recursive: flags&C.STARDUST_RECURSIVE != 0, IfExists: flags&C.STARDUST_IF_EXISTS != 0, ExpectedRevision: int64(expected)}
+	switch {
+	case flags&C.STARDUST_DIRECTORY != 0:
+		o.Kind = stardust.KindDirectory
+	case !o.Recursive:
+		o.Kind = stardust.KindFile
+	}
+	return o
+}
+
 //export stardust_db_make_directory
 func stardust_db_make_directory(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, C.STARDUST_RECURSIVE|C.STARDUST_EXCLUSIVE)
+	p, err := inDatabase(handle, path, flags, mkdirFlags)
 	if err != nil {
 		return fail(err)
 	}
-	return giveNode(p.makeDirectory(flags&C.STARDUST_RECURSIVE != 0, flags&C.STARDUST_EXCLUSIVE != 0))
-}
-
-func (p place) makeDirectory(parents, exclusive bool) (stardust.Record, error) {
-	parent, _ := p.split()
-	if r, err := parent.resolveDirectory(); err != nil && (!parents || !errors.Is(err, stardust.StatusNotFound)) {
-		return r, err
-	}
-	r, made, err := p.tree().MakeDirectories(p.path)
-	if err == nil && exclusive && !made {
-		err = &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeNameTaken, Message: "path " + tree.Quote(p.path) + ": already exists"}
-	}
-	return r, err
+	return giveNode(p.tree().Mkdir(p.path, mkdirOptions(flags)))
 }
 
 //export stardust_db_move
 func stardust_db_move(handle C.stardust_db, from, to *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	source, err := inDatabase(handle, from, flags, C.STARDUST_EXCLUSIVE)
-	if err != nil {
-		return fail(err)
-	}
-	target, err := inDatabase(handle, to, 0, 0)
-	if err != nil {
-		return fail(err)
-	}
-	return giveNode(source.move(target, flags&C.STARDUST_EXCLUSIVE == 0))
+	return stardust_db_move_if(handle, from, to, flags, 0)
 }
 
-func (p place) move(target place, replace bool) (stardust.Record, error) {
-	r, err := p.resolve()
-	if err != nil {
-		return r, err
+//export stardust_db_move_if
+func stardust_db_move_if(handle C.stardust_db, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	source, badFrom := inDatabase(handle, from, flags, C.STARDUST_EXCLUSIVE)
+	target, badTo := inDatabase(handle, to, 0, 0)
+	if err := cmp.Or(badFrom, badTo); err != nil {
+		return fail(err)
 	}
-	if r.Entity == 0 {
-		return r, p.refuse("", "the root cannot be moved")
-	}
-	if other, err := target.resolve(); replace && err == nil && other.Kind != r.Kind {
-		if other.Kind == stardust.KindDirectory {
-			return r, target.isDirectory()
-		}
-		return r, target.notDirectory()
-	}
-	if r.Kind != stardust.KindDirectory && strings.HasSuffix(target.path, "/") {
-		return r, target.refuse(codeNotDirectory, "names a directory, and what moves is a file")
-	}
-	parent, name := target.split()
-	directory, err := parent.resolveDirectory()
-	if err != nil {
-		return r, err
-	}
-	return p.tree().Move(r.Entity, directory.Entity, name, 0, replace)
+	return giveNode(source.tree().Rename(source.path, target.path, renameOptions(flags, expected)))
 }
 
 //export stardust_db_remove
 func stardust_db_remove(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, C.STARDUST_DIRECTORY|C.STARDUST_RECURSIVE)
+	return stardust_db_remove_if(handle, path, flags, 0)
+}
+
+//export stardust_db_remove_if
+func stardust_db_remove_if(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	p, err := inDatabase(handle, path, flags, deleteFlags)
 	if err != nil {
 		return fail(err)
 	}
-	resolve := p.resolveFile
-	switch {
-	case flags&C.STARDUST_DIRECTORY != 0:
-		resolve = p.resolveDirectory
-	case flags&C.STARDUST_RECURSIVE != 0:
-		resolve = p.resolve
-	}
-	r, err := resolve()
-	switch {
-	case err != nil:
-		return fail(err)
-	case r.Entity == 0:
-		return fail(p.refuse("", "the root cannot be removed"))
-	case flags&C.STARDUST_RECURSIVE != 0:
-		return fail(p.tree().RemoveAll(r.Entity))
-	}
-	return fail(p.tree().Remove(r.Entity, 0))
+	return fail(p.tree().Delete(p.path, deleteOptions(flags, expected)))
 }

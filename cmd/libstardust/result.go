@@ -8,6 +8,7 @@ import "C"
 import (
 	"errors"
 	"sync"
+	"syscall"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
@@ -75,6 +76,9 @@ func asError(err error) *stardust.Error {
 	}
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
 		return e
+	}
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: err}
 	}
 	return &stardust.Error{Status: stardust.StatusIO, Err: err}
 }

@@ -62,7 +62,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1003
+#define STARDUST_ABI_VERSION 1004
 
 /* Why a call failed: the statuses of docs/objects.md. */
 typedef int32_t stardust_status;
@@ -102,13 +102,15 @@ enum {
 	STARDUST_APPEND = 2,    /* keep a file's content, and write behind it */
 	STARDUST_RECURSIVE = 4, /* also the directories above it, or all beneath it */
 	STARDUST_DIRECTORY = 8, /* the path must be a directory */
-	STARDUST_SHARED = 16    /* others may write the file during an append; since version 1003 */
+	STARDUST_SHARED = 16,   /* others may write the file during an append; since version 1003 */
+	STARDUST_IF_EXISTS = 32 /* there need be nothing to remove; since version 1004 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
 typedef uint64_t stardust_document; /* an immutable value; stardust_document_release */
 typedef uint64_t stardust_stream;   /* an upload or a reader; stardust_stream_close */
 typedef uint64_t stardust_snapshot; /* the tree at a revision; stardust_snapshot_release */
+typedef uint64_t stardust_batch;    /* a transaction; stardust_batch_release */
 typedef uint64_t stardust_hold;     /* writes held; stardust_hold_release */
 typedef uint64_t stardust_cancel;   /* stops calls; stardust_cancel_release */
 typedef uint64_t stardust_result;   /* what a call came to; stardust_result_release */
@@ -225,6 +227,8 @@ stardust_status stardust_document_release(stardust_document document);
  *   mustExist     true refuses to make the file when it is missing
  *   lockTimeout   how many milliseconds to wait for another writer; 5000 by default
  *   guest         false waits for a running serve, mount or watch as for any writer
+ *   shared        true lets any number of processes and handles write the file:
+ *                 one holds it, and when that ends, one of its guests takes over
  *   compression   none or zstd, for new content
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
  *                 gets all these keys, and any one opens it; with optional true, a
@@ -232,7 +236,9 @@ stardust_status stardust_document_release(stardust_document document);
  *
  * While serve, mount or watch holds the file, the program is its guest and writes
  * through it, unless compression is given. A guest cannot change keys or hold
- * writes, and its writes return STARDUST_UNAVAILABLE once that process has ended.
+ * writes. Without shared, its writes return STARDUST_UNAVAILABLE once that process
+ * has ended. With it, one that was under way is made once, or has the code
+ * unknown_outcome.
  *
  * STARDUST_CONFLICT in_use: another writer still has the file. NOT_FOUND: it must
  * exist. INVALID_ARGUMENT: the options, or not_a_database, newer_format,
@@ -240,6 +246,14 @@ stardust_status stardust_document_release(stardust_document document);
  * EVALUATION_FAILED: it is damaged. IO: what the operating system refused.
  */
 stardust_result stardust_db_open(const char *path, stardust_document options, stardust_db *db);
+
+/* As stardust_db_open, and the file is closed in the background once cancel is
+ * canceled. The handle is to be ended all the same. Since version 1004. */
+stardust_result stardust_db_open_until(const char *path, stardust_document options, stardust_cancel cancel, stardust_db *db);
+
+/* Returns the cancel handle that is canceled and released when the calling thread
+ * ends, in whatever way; 0 if there is no memory. Since version 1004. */
+stardust_cancel stardust_cancel_of_thread(void);
 
 /*
  * Closes a database: waits for short calls, ends long ones at their next step
@@ -357,7 +371,7 @@ stardust_result stardust_db_export(stardust_db db, int64_t entity, const char *t
  * Any number of files may be open at once. One that finds no room in the memory
  * budget keeps its bytes in a nameless, encrypted file beside the database, and its
  * finish waits for memory. If streams of payloads take it all, a call returns
- * STARDUST_OUT_OF_MEMORY after 30 seconds; with a budget below 8 MiB, at once.
+ * STARDUST_OUT_OF_MEMORY after 30 seconds; if it could never fit, at once.
  */
 
 /* Gives the entity of the node at a path. Since version 1003. */
@@ -407,6 +421,61 @@ stardust_result stardust_snapshot_stat(stardust_snapshot snapshot, const char *p
 stardust_result stardust_snapshot_list(stardust_snapshot snapshot, const char *path, const char *after, size_t limit);
 stardust_result stardust_snapshot_open_file(stardust_snapshot snapshot, const char *path, stardust_stream *stream);
 stardust_result stardust_snapshot_resolve(stardust_snapshot snapshot, const char *path, int64_t *entity); /* since 1003 */
+
+/* ---- Conditions and batches: since version 1004 --------------------------- */
+
+/* The version of a file that was read. */
+typedef struct stardust_version {
+	int64_t size;     /* in bytes */
+	int64_t revision; /* for a write to expect */
+} stardust_version;
+
+/* Reads a whole file into buffer, and gives its version. If the size is greater than
+ * length, it reads nothing and still succeeds: call it again with a larger buffer. */
+stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version);
+stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version);
+
+/* As the calls without _if, but only if the node at the (first) path has a revision;
+ * 0 allows any. STARDUST_CONFLICT stale_revision: it has another, or is gone. A
+ * removal also takes STARDUST_IF_EXISTS. */
+stardust_result stardust_db_create_file_if(stardust_db db, const char *path, stardust_flags flags, int64_t expected_revision, stardust_stream *stream);
+stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision);
+stardust_result stardust_db_move_if(stardust_db db, const char *from, const char *to, stardust_flags flags, int64_t expected_revision);
+stardust_result stardust_db_remove_if(stardust_db db, const char *path, stardust_flags flags, int64_t expected_revision);
+
+/*
+ * Begins a batch: up to 100,000 edits that become one revision, or nothing
+ * (docs/transactions.md). They take effect at the commit, in their order, and each
+ * sees those before it. No read sees them until then. cancel may be 0.
+ *
+ * The edits are like the calls of a database, but return no node, and take no
+ * STARDUST_APPEND. One that fails ends the batch, and the commit returns its error
+ * again. The failure of an edit has a report with its path, and with edit, its
+ * number from 1.
+ */
+stardust_result stardust_db_batch(stardust_db db, stardust_cancel cancel, stardust_batch *batch);
+stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision);
+stardust_result stardust_batch_make_directory(stardust_batch batch, const char *path, stardust_flags flags);
+stardust_result stardust_batch_move(stardust_batch batch, const char *from, const char *to, stardust_flags flags, int64_t expected_revision);
+stardust_result stardust_batch_remove(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision);
+stardust_result stardust_batch_patch(stardust_batch batch, const char *path, stardust_document patch, int64_t expected_revision);
+
+/* Opens an upload that stardust_stream_finish adds to the batch. The commit is refused
+ * unless every such stream was finished. */
+stardust_result stardust_batch_create_file(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, stardust_stream *stream);
+
+/* These change nothing. They refuse the batch unless a node has a revision (0: any),
+ * or unless nothing has the path. */
+stardust_result stardust_batch_require(stardust_batch batch, const char *path, int64_t revision);
+stardust_result stardust_batch_require_free(stardust_batch batch, const char *path);
+
+/* Commits the edits, and gives the revision: 0 if they changed nothing. revision may be
+ * NULL. Afterwards the batch can only be released. */
+stardust_result stardust_batch_commit(stardust_batch batch, int64_t *revision);
+
+/* Ends a batch, and drops it unless it was committed. Returns STARDUST_OK, or
+ * STARDUST_CLOSED or STARDUST_INVALID_ARGUMENT for what is no live batch. */
+stardust_status stardust_batch_release(stardust_batch batch);
 
 /* ---- Attributes and tags: since version 1003 ------------------------------ */
 

@@ -20,7 +20,7 @@ type stream struct {
 	position sync.Mutex
 }
 
-// content is a [stardust.PluginStream], a fileReader or a fileUpload.
+// content is a [stardust.PluginStream], a fileReader or a fileWriter.
 type content interface {
 	io.ReadWriteSeeker
 	io.ReaderAt

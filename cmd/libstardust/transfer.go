@@ -93,7 +93,7 @@ func stardust_db_import_path(handle C.stardust_db, from, into *C.stardust_const_
 func (p place) directoryToFill() (int64, error) {
 	r, err := p.resolveDirectory()
 	if errors.Is(err, stardust.StatusNotFound) {
-		r, err = p.makeDirectory(true, false)
+		r, err = p.tree().Mkdir(p.path, &stardust.MkdirOptions{Parents: true})
 	}
 	return r.Entity, err
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 const (
@@ -73,6 +72,8 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, route documentRo
 	return done, h.checkMembers(document, route.members)
 }
 
+var errBusy = errors.New("too many large documents are under way: try again in a moment")
+
 // documentBytes bounds the large documents in memory. Each account may hold half of the
 // room, so that one that is slow cannot keep the others waiting.
 type documentBytes struct {
@@ -92,11 +93,11 @@ func (d *documentBytes) reserve(ctx context.Context, n int64) (release func(), e
 	value, _ := d.own.LoadOrStore(grant.From(ctx).Name, semaphore.NewWeighted(d.each))
 	own := value.(*semaphore.Weighted)
 	if own.Acquire(ctx, n) != nil {
-		return func() {}, patience.ErrBusy
+		return func() {}, errBusy
 	}
 	if d.all.Acquire(ctx, n) != nil {
 		own.Release(n)
-		return func() {}, patience.ErrBusy
+		return func() {}, errBusy
 	}
 	return func() { d.all.Release(n); own.Release(n) }, nil
 }

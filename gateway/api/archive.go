@@ -153,7 +153,7 @@ func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry star
 		_, err := archive.add(e)
 		return err
 	}
-	content, err := h.lanes.Open(ctx, tree, entry.Record.Digest)
+	content, err := tree.Waiting().Open(entry.Record.Digest)
 	if err != nil {
 		return err
 	}

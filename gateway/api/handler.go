@@ -11,7 +11,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/internal/staging"
 )
 
@@ -67,7 +66,6 @@ type Handler struct {
 	documents     map[string]documentRoute
 	documentBytes *documentBytes
 
-	lanes    patience.Lanes
 	outlines outlines
 	orders   orders
 	growth   growth

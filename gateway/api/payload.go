@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
+	"github.com/stardustdb/stardust/gateway/internal/download"
 )
 
 // immutable is the Cache-Control value for URLs whose content never changes.
@@ -55,7 +55,7 @@ func (h *Handler) getPayload(w http.ResponseWriter, r *http.Request) {
 // serve sends a payload, or as much as the request's range and conditions
 // select. The name decides its type.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tree, d stardust.Digest, name string) {
-	reader, err := h.lanes.Open(r.Context(), tree, d)
+	reader, err := tree.Waiting().Open(d)
 	if err != nil {
 		writeProblem(w, r, err)
 		return
@@ -76,9 +76,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	if name != "" {
 		header.Set("Content-Disposition", disposition(kind, name))
 	}
-	if err := patience.Serve(&rangeProblem{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
+	if err := download.Serve(&rangeProblem{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
 		h.options.Logger.Error("read aborted", "digest", d.String(), "error", err)
-		unsent, ok := errors.AsType[*patience.UnsentError](err)
+		unsent, ok := errors.AsType[*download.UnsentError](err)
 		if !ok {
 			panic(http.ErrAbortHandler)
 		}
@@ -139,7 +139,7 @@ func (h *Handler) publish(w http.ResponseWriter, r *http.Request) (published sta
 	if err != nil {
 		return published, err
 	}
-	published, err = h.lanes.Publish(r.Context(), h.now(r.Context()), body, patience.Interrupt(w))
+	published, err = h.now(r.Context()).Publish(body)
 	return published, bodyError(err)
 }
 

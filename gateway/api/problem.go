@@ -14,7 +14,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/internal/public"
 )
 
@@ -96,9 +95,9 @@ func (p *Problem) told(ctx context.Context) *Problem {
 	return &told
 }
 
-// isBusy reports whether a body had to give way to others.
+// isBusy reports whether a document found no room.
 func isBusy(err error) bool {
-	return errors.Is(err, patience.ErrBusy) || errors.Is(err, patience.ErrSlow)
+	return errors.Is(err, errBusy)
 }
 
 // httpStatus returns the HTTP status of an error.

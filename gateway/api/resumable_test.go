@@ -222,9 +222,7 @@ func (d dripping) Read(p []byte) (int, error) {
 	}
 }
 
-// A fully received upload waits its turn like any other, and its client is told that the
-// server is busy.
-func TestAnUploadThatIsWholeWaitsForItsTurn(t *testing.T) {
+func TestAnUploadThatIsWholeWaitsForNoSlowClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := api.New(openDB(t), &api.Options{Uploads: filepath.Join(t.TempDir(), "uploads")})
 		ask := func(method, target string, header http.Header, body io.Reader) *httptest.ResponseRecorder {
@@ -251,14 +249,11 @@ func TestAnUploadThatIsWholeWaitsForItsTurn(t *testing.T) {
 		content := bytes.NewReader(make([]byte, 1<<20))
 		at := "/v1/" + ask(http.MethodPost, "/v1/uploads", creation("a", content.Len()), nil).Header().Get("Location")
 		answer := ask(http.MethodPatch, at, addition(0), content)
-		if answer.Code != http.StatusServiceUnavailable || !strings.Contains(answer.Body.String(), `"busy"`) {
+		if answer.Code != http.StatusNoContent {
 			t.Errorf("%d %s", answer.Code, answer.Body)
 		}
 		close(end)
 		others.Wait()
-		if answer := ask(http.MethodPatch, at, addition(1<<20-1), bytes.NewReader(make([]byte, 1))); answer.Code != http.StatusNoContent {
-			t.Errorf("then: %d %s", answer.Code, answer.Body)
-		}
 		<-time.After(time.Second) // a request's resources briefly outlive it
 	})
 }

@@ -190,7 +190,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 			}
 		}
 		if err == nil {
-			_, err = u.store.h.lanes.Put(context.WithoutCancel(ctx), tree, whole.Path, from, options, nil)
+			_, err = tree.Put(whole.Path, from, options)
 		}
 		return tusCondition(whole, err)
 	})

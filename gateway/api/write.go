@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 func (h *Handler) putFile(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +50,7 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 		return record, false, err
 	}
 	_, missing := tree.Resolve(pathOf(r))
-	record, err = h.lanes.Put(r.Context(), tree, pathOf(r), body, options, patience.Interrupt(w))
+	record, err = tree.Put(pathOf(r), body, options)
 	return record, missing != nil, preconditionFailed(r, bodyError(err))
 }
 

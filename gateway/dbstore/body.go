@@ -4,13 +4,12 @@ import (
 	"io"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 // body reads a range of a payload.
 type body struct {
 	*io.SectionReader
-	payload *patience.Reader
+	payload *stardust.Reader
 	db      *stardust.DB
 	of      original
 }

@@ -49,7 +49,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	case record.Kind != stardust.KindFile:
 		result.Body = io.NopCloser(emptyReader{})
 	default:
-		reader, err := s.lanes.Open(ctx, tree, record.Digest)
+		reader, err := tree.Waiting().Open(record.Digest)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -105,7 +105,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 		return p, err
 	}
 	sum := newMD5()
-	published, err := s.lanes.Publish(ctx, s.db.Tree().WithContext(u.scratch.Context(ctx)), io.TeeReader(&exact{r: body.Open(), left: body.Size()}, sum), nil)
+	published, err := s.db.Tree().WithContext(u.scratch.Context(ctx)).Publish(io.TeeReader(&exact{r: body.Open(), left: body.Size()}, sum))
 	if err != nil {
 		return p, err
 	}
@@ -160,7 +160,7 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		if len(chosen) == 1 {
 			return to.tree.PutPublished(to.in, chosen[0].digest, &to.options)
 		}
-		return s.lanes.PutJoined(ctx, to.tree, to.in, digests, &to.options)
+		return to.tree.PutJoined(to.in, digests, &to.options)
 	}, size)
 	if err != nil {
 		return nil, err

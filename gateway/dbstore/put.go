@@ -67,13 +67,18 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 		return record, err
 	}
 	sums := newETagWriter()
-	err = s.lanes.Upload(ctx, to.tree, io.TeeReader(body, sums), nil, func(upload *stardust.Upload) (err error) {
-		if err = to.keep(sums.etag()); err == nil {
-			record, err = to.tree.PutUpload(to.in, upload, &to.options)
-		}
-		return err
-	})
-	return record, err
+	upload, err := to.tree.WithContext(ctx).Waiting().Upload()
+	if err != nil {
+		return record, err
+	}
+	defer upload.Close()
+	if _, err := upload.ReadFrom(io.TeeReader(body, sums)); err != nil {
+		return record, err
+	}
+	if err := to.keep(sums.etag()); err != nil {
+		return record, err
+	}
+	return to.tree.PutUpload(to.in, upload, &to.options)
 }
 
 // write stores an object with the content that put brings, after it has called keep.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -29,7 +28,6 @@ type Store struct {
 // shared is what the Stores of one handler have in common.
 type shared struct {
 	times committed.Times
-	lanes patience.Lanes
 	// retiring is held while versions are deleted: one call could bring back what another deletes.
 	retiring sync.Mutex
 	ledgers  ledgers // guarded by retiring
@@ -81,7 +79,7 @@ func (s *Store) fail(op string, path objectstore.Path, err error) error {
 // classify adds the sentinel that an error of the database means.
 func classify(err error) error {
 	var own *stardust.Error
-	if errors.Is(err, patience.ErrBusy) || errors.Is(err, patience.ErrSlow) || errors.Is(err, stardust.StatusOutOfMemory) {
+	if errors.Is(err, stardust.StatusOutOfMemory) {
 		return objectstore.Transient(fmt.Errorf("%w: %w", s3.ErrBusy, err), 0)
 	}
 	if !errors.As(err, &own) {

@@ -13,7 +13,6 @@ import (
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/inert"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/web"
 	"github.com/stardustdb/stardust/gateway/webdav"
 )
@@ -73,7 +72,6 @@ type Site struct {
 	sessions *sessions
 	failures *failures
 	origin   *http.CrossOriginProtection
-	lanes    patience.Lanes // of all protocols, which share one memory budget
 	links    linkRevisions
 	fates    linkFates
 	// keepsLinked says that KeepLinked is in force.
@@ -145,7 +143,6 @@ const (
 // ServeHTTP implements http.Handler.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	note := noteOf(r.Context())
-	r = r.WithContext(patience.Share(r.Context(), &s.lanes, patience.Interrupt(w)))
 	// A signed request does not rely on the browser's login, so a cross-origin page may
 	// send it if the bucket's CORS configuration allows.
 	if s.isS3(r) {

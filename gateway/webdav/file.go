@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 // file is a file or directory open for reading.
 type file struct {
 	files  *files
 	record stardust.Record
-	reader *patience.Reader
+	reader *stardust.Reader
 	// next and stop go through a directory's children.
 	next func() (stardust.Record, error, bool)
 	stop func()
@@ -35,7 +34,7 @@ func (f *file) open() error {
 		return f.files.fail("read", f.record.Name, fs.ErrInvalid)
 	}
 	var err error
-	f.reader, err = f.files.handler.lanes.Open(f.files.ctx, f.files.tree, f.record.Digest)
+	f.reader, err = f.files.tree.Waiting().Open(f.record.Digest)
 	return err
 }
 
@@ -121,7 +120,7 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 		expected := n.files.expected
 		options := &stardust.PutOptions{New: expected.absent, ExpectedRevision: expected.revision}
 		if options.File, err = n.files.timed(n.name); err == nil {
-			n.record, err = n.files.handler.lanes.Put(n.files.ctx, n.files.tree, n.files.grant.Path(n.name), from, options, n.files.interrupt)
+			n.record, err = n.files.tree.Put(n.files.grant.Path(n.name), from, options)
 		}
 		if expected.set() && (errors.Is(err, stardust.StatusConflict) || errors.Is(err, stardust.StatusNotFound)) {
 			n.files.failed = http.StatusPreconditionFailed
@@ -133,12 +132,6 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 
 // copy gives the file the content of another, along with its attributes.
 func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
-	if old, err := n.files.resolve(n.name); err == nil && old.Kind == stardust.KindDirectory && n.files.replaced == clean(n.name) {
-		if err := n.files.removeReplaced(); err != nil {
-			return stardust.Record{}, err
-		}
-	}
-	n.files.replaced = ""
 	kept, err := n.files.tree.AttributesToCopy(source.Entity, false)
 	if err == nil {
 		kept, err = n.files.withTime(kept)
@@ -146,7 +139,9 @@ func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 	if err != nil {
 		return stardust.Record{}, err
 	}
-	return n.files.tree.PutPublished(n.files.grant.Path(clean(n.name)), source.Digest, &stardust.PutOptions{Attributes: kept, New: !n.files.overwrite})
+	return n.files.replace(n.name, stardust.KindFile, func(b *stardust.Batch, path string) error {
+		return b.PutPublished(path, source.Digest, &stardust.PutOptions{Attributes: kept, New: !n.files.overwrite})
+	})
 }
 
 // Write implements io.Writer; ReadFrom is what is used.

@@ -14,23 +14,20 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 	"github.com/stardustdb/stardust/gateway/internal/public"
 )
 
 // files is the tree for one request; only its goroutine uses it.
 type files struct {
-	handler *Handler
-	grant   *grant.Grant
-	method  string
-	ctx     context.Context //nolint:containedctx // of the one request that it serves
-	tree    stardust.Tree   // bound to ctx
-	// interrupt ends a read of the request's body that is under way.
-	interrupt func()
-	modified  time.Time // of the uploaded file; zero if not given
-	expected  condition // of what the request changes
-	existed   bool      // the request's file, before a PUT or LOCK
-	overwrite bool      // what is at the destination of a move or copy
+	handler   *Handler
+	grant     *grant.Grant
+	method    string
+	ctx       context.Context //nolint:containedctx // of the one request that it serves
+	tree      stardust.Tree   // bound to ctx
+	modified  time.Time       // of the uploaded file; zero if not given
+	expected  condition       // of what the request changes
+	existed   bool            // the request's file, before a PUT or LOCK
+	overwrite bool            // what is at the destination of a move or copy
 
 	// replaced is the path of a node that the request has removed to put another
 	// there, and that is still there: the new one replaces it in one commit.
@@ -63,7 +60,7 @@ func (f *files) fail(op, name string, err error) error {
 		f.failed = http.StatusConflict
 	case errors.Is(err, stardust.StatusUnavailable) && !isCode(err, stardust.CodeNotLocal):
 		f.failed = http.StatusForbidden
-	case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusOutOfMemory), errors.Is(err, patience.ErrBusy), errors.Is(err, patience.ErrSlow):
+	case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusOutOfMemory):
 		f.failed = http.StatusServiceUnavailable
 	case errors.Is(err, stardust.StatusCanceled):
 		f.failed = http.StatusBadRequest
@@ -121,18 +118,15 @@ func (f *files) parent(name string) (stardust.Record, string, error) {
 
 // Mkdir implements webdav.FileSystem.
 func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
-	parent, base, err := f.parent(name)
-	node := stardust.NewNode{Name: base, Parent: parent.Entity}
+	_, _, err := f.parent(name)
+	options := &stardust.MkdirOptions{New: true}
 	if err == nil && f.method == "COPY" {
-		node.Attributes, err = f.tree.AttributesToCopy(f.opened, false)
-	}
-	if err == nil && f.replaced == clean(name) {
-		err = f.removeReplaced()
+		options.Attributes, err = f.tree.AttributesToCopy(f.opened, false)
 	}
 	if err != nil {
 		return f.fail("mkdir", name, err)
 	}
-	_, err = f.tree.Create(node)
+	_, err = f.replace(name, stardust.KindDirectory, func(b *stardust.Batch, path string) error { return b.Mkdir(path, options) })
 	if errors.Is(err, stardust.StatusConflict) {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrExist} // 405, as RFC 4918 says
 	}
@@ -182,16 +176,29 @@ func (f *files) RemoveAll(_ context.Context, name string) error {
 	return f.fail("remove", name, err)
 }
 
-func (f *files) removeReplaced() error {
-	record, err := f.resolve(f.replaced)
+// replace commits an edit that puts a node at a name. If that takes the removal which RemoveAll has put
+// off, the same commit makes it. It returns the node's record.
+func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *stardust.Batch, path string) error) (stardust.Record, error) {
+	path := f.grant.Path(clean(name))
+	removes := f.replaced != "" && f.replaced == clean(name)
 	f.replaced = ""
-	if err == nil {
-		err = f.tree.RemoveAll(record.Entity)
+	if removes && kind == stardust.KindFile { // which replaces a file by itself, and continues its history
+		old, err := f.resolve(name)
+		removes = err == nil && old.Kind != stardust.KindFile
 	}
-	if errors.Is(err, stardust.StatusNotFound) {
-		return nil // somebody else removed it first
+	result, err := f.tree.Transact(func(b *stardust.Batch) error {
+		if removes {
+			_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
+		}
+		return edit(b, path)
+	})
+	if failed, ok := errors.AsType[*stardust.EditError](err); ok {
+		err = failed.Err
 	}
-	return err
+	if err != nil {
+		return stardust.Record{}, err
+	}
+	return result.Records[len(result.Records)-1], nil
 }
 
 // Rename implements webdav.FileSystem.
@@ -201,22 +208,17 @@ func (f *files) Rename(_ context.Context, from, to string) error {
 		f.failed = http.StatusNotFound // unless it is another error
 		return f.fail("rename", from, err)
 	}
-	if f.replaced != "" && f.replaced == clean(to) {
-		// A file over a file is one commit; the tree puts nothing else over anything.
-		old, err := f.resolve(to)
-		if err == nil && (old.Kind != stardust.KindFile || record.Kind != stardust.KindFile) {
-			err = f.removeReplaced()
-		}
-		if err != nil && !errors.Is(err, stardust.StatusNotFound) {
-			return f.fail("rename", to, err)
-		}
-	}
-	parent, base, err := f.parent(to)
+	_, _, err = f.parent(to)
 	if err != nil {
 		f.failed = http.StatusConflict // the directory is missing, unless it is another error
 	} else {
 		// With Overwrite, also replace a node that someone else just put there.
-		_, err = f.tree.Move(record.Entity, parent.Entity, base, 0, f.overwrite)
+		_, err = f.replace(to, record.Kind, func(b *stardust.Batch, path string) error {
+			return b.Rename(f.grant.Path(from), path, &stardust.RenameOptions{New: !f.overwrite})
+		})
+		if errors.Is(err, stardust.StatusNotFound) {
+			f.failed = http.StatusNotFound // another request has moved it first
+		}
 	}
 	if errors.Is(err, fs.ErrExist) && !f.overwrite {
 		f.failed = http.StatusPreconditionFailed

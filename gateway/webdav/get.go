@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
+	"github.com/stardustdb/stardust/gateway/internal/download"
 )
 
 // get answers GET and HEAD. The protocol's library reads a file's beginning to guess
@@ -39,7 +39,7 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	if err != nil {
 		return err
 	}
-	reader, err := f.handler.lanes.Open(f.ctx, f.tree, record.Digest)
+	reader, err := f.tree.Waiting().Open(record.Digest)
 	if err != nil {
 		return err
 	}
@@ -47,8 +47,8 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	header := w.Header()
 	header.Set("ETag", tag(record))
 	header.Set("Content-Type", contentType(record))
-	if err := patience.Serve(w, r, about.ModTime(), reader); err != nil {
-		if unsent, ok := errors.AsType[*patience.UnsentError](err); ok {
+	if err := download.Serve(w, r, about.ModTime(), reader); err != nil {
+		if unsent, ok := errors.AsType[*download.UnsentError](err); ok {
 			return unsent.Err
 		}
 		f.handler.options.Logger.Error("webdav: read aborted", "path", r.URL.Path, "error", err)

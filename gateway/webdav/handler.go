@@ -19,7 +19,6 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
-	"github.com/stardustdb/stardust/gateway/internal/patience"
 )
 
 const (
@@ -61,7 +60,6 @@ type Handler struct {
 	options Options
 	locks   *locks
 	times   committed.Times
-	lanes   patience.Lanes
 }
 
 // New returns the handler of a database, which belongs to the caller.
@@ -118,7 +116,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		files.refuse(w, "open", name, err)
 		return
 	}
-	files.interrupt = patience.Interrupt(w)
 	if files.modified, err = modified(r); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return

@@ -144,7 +144,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 
 // makeEmpty makes the file that a lock is for, or answers why not.
 func (f *files) makeEmpty(w http.ResponseWriter, name string) bool {
-	_, err := f.handler.lanes.Put(f.ctx, f.tree, f.grant.Path(name), strings.NewReader(""), &stardust.PutOptions{New: true}, nil)
+	_, err := f.tree.WriteFile(f.grant.Path(name), nil, &stardust.PutOptions{New: true})
 	switch {
 	case err == nil, isCode(err, stardust.CodeNameTaken):
 		return true

@@ -17,7 +17,7 @@ import (
 // upload publishes the content that the target lacks.
 func (s *step) upload(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallelWrites / 4) // each has buffers of 4 MiB
+	group.SetLimit(parallelUploads)
 	needing := make(map[stardust.Digest][]*change)
 	for _, c := range s.changes {
 		needed := c.rewritten() || c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
@@ -56,33 +56,30 @@ func (s *step) copyPayload(digest stardust.Digest) error {
 		return err
 	}
 	defer reader.Close()
-	upload, err := s.target.Upload()
-	if err != nil {
-		return err
-	}
-	defer upload.Close()
-	if _, err = upload.ReadFrom(reader); err == nil {
-		_, err = upload.Finish()
-	}
+	_, err = s.target.Publish(reader)
 	return err
 }
 
 // update gives the nodes that the target had their new content and attributes.
-func (s *step) update(ctx context.Context) error {
-	var group errgroup.Group
-	group.SetLimit(parallelWrites)
+func (s *step) update(context.Context) error {
 	for _, c := range s.changes {
-		if c.after != nil && c.now != nil && !c.made && c.leftOut == "" {
-			group.Go(func() error { return s.updateNode(ctx, c) })
+		if c.after == nil || c.now == nil || c.made || c.leftOut != "" {
+			continue
+		}
+		if err := s.updateNode(c); err != nil {
+			return err
+		}
+		if err := s.commitPart(); err != nil {
+			return err
 		}
 	}
-	return group.Wait()
+	return nil
 }
 
-func (s *step) updateNode(ctx context.Context, c *change) error {
+func (s *step) updateNode(c *change) error {
 	before, err1 := attributesOf(s.before, c.before)
 	after, err2 := attributesOf(s.after, c.after)
-	now, err3 := attributesOf(s.target, c.now)
+	now, err3 := attributesOf(s.target.Tree, s.target.committed(c.now))
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
@@ -91,13 +88,6 @@ func (s *step) updateNode(ctx context.Context, c *change) error {
 	c.dropped = c.dropped || clash && c.before != nil
 	if !c.rewritten() && maps.EqualFunc(want, now, sameValue) {
 		return nil
-	}
-	if c.now.Kind != stardust.KindFile {
-		patch, err := document(mergePatch(now, want))
-		if err == nil {
-			_, err = s.to.PatchContext(ctx, c.now.Entity, patch, 0)
-		}
-		return err
 	}
 	digest := c.now.Digest
 	if c.rewritten() {
@@ -112,11 +102,14 @@ func (s *step) updateNode(ctx context.Context, c *change) error {
 	if err != nil {
 		return err
 	}
-	path, err := pathOf(s.target, c.now.Entity)
-	if err == nil {
-		_, err = s.target.PutPublished(path, digest, &stardust.PutOptions{Attributes: attributes})
+	path, err := s.target.path(slotOf(c.now))
+	if err != nil {
+		return err
 	}
-	return err
+	if c.now.Kind == stardust.KindDirectory {
+		return s.target.edit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
+	}
+	return s.target.edit().PutPublished(path, digest, &stardust.PutOptions{Attributes: attributes})
 }
 
 // attributeFile has a node's permissions, times and owner.
@@ -220,19 +213,4 @@ func merged(before, after, now members) (result members, clash bool) {
 	}
 	maps.DeleteFunc(result, func(_ string, value json.RawMessage) bool { return value == nil })
 	return result, clash
-}
-
-// mergePatch returns the patch (RFC 7396) that leads from one object to another.
-func mergePatch(from, to members) members {
-	patch := members{}
-	for name := range from {
-		patch[name] = nil
-	}
-	for name, value := range to {
-		patch[name] = value
-		if a, b := membersOf(from[name]), membersOf(value); a != nil && b != nil {
-			patch[name], _ = json.Marshal(mergePatch(a, b)) // of valid JSON
-		}
-	}
-	return patch
 }

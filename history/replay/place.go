@@ -33,6 +33,34 @@ func (c *change) contested() bool {
 	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
 }
 
+// park moves the nodes that will get a new place to the root. Then their names are free, and they are in no
+// directory that goes or moves. A batch commits only the difference that it makes, so nobody sees them there.
+func (s *step) park(context.Context) error {
+	for _, c := range s.changes {
+		if c.now == nil || c.after == nil || c.leftOut != "" || !c.moved() || c.contested() || c.theirs.made || c.theirs.moved {
+			continue
+		}
+		exists, err := s.willHave(c.after.Parent)
+		if exists {
+			c.parked = new(slotOf(c.now))
+			c.now, err = s.target.move(c.now, slot{name: asideName(c.now.Name, stardust.MaxNameLength)})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// willHave reports whether the target has a directory of the source, or gets it in this step.
+func (s *step) willHave(entity int64) (bool, error) {
+	if c := s.bySource[entity]; entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
+		return true, nil
+	}
+	directory, err := s.counterpart(entity)
+	return directory != nil, err
+}
+
 // move places the nodes that the target has.
 func (s *step) move(context.Context) error {
 	for _, c := range s.changes {
@@ -43,7 +71,7 @@ func (s *step) move(context.Context) error {
 			return err
 		}
 	}
-	return s.flush()
+	return nil
 }
 
 // create places the others.
@@ -52,8 +80,11 @@ func (s *step) create(context.Context) error {
 		if err := s.place(c); err != nil {
 			return err
 		}
+		if err := s.commitPart(); err != nil {
+			return err
+		}
 	}
-	return s.flush()
+	return nil
 }
 
 // place gives a node its name and directory in the target, once.
@@ -78,105 +109,89 @@ func (s *step) place(c *change) error {
 
 // destination returns the name and directory that a node should have, and the node that has
 // them. The directory is the root if its own is gone.
-func (s *step) destination(c *change) (to stardust.NewNode, gone bool, occupant *stardust.Record, err error) {
-	to.Name = c.after.Name
+func (s *step) destination(c *change) (to slot, gone bool, occupant *stardust.Record, err error) {
+	to.name = c.after.Name
 	if entity := c.after.Parent; entity != 0 {
-		parent := s.bySource[entity]
-		if err := s.place(parent); err != nil {
+		if err := s.place(s.bySource[entity]); err != nil {
 			return to, false, nil, err
-		}
-		if parent != nil && parent.position > 0 {
-			to.Under = parent.position
-			return to, false, nil, nil
 		}
 		directory, err := s.counterpart(entity)
 		if err != nil || directory == nil {
 			return to, true, nil, err
 		}
-		to.Parent = directory.Entity
+		to.parent = directory.Entity
 	}
-	if occupant, err = orNil(s.target.Lookup(to.Parent, to.Name)); occupant == nil {
-		return to, false, nil, err
-	}
-	if leaving := s.byTarget[occupant.Entity]; leaving != nil && !leaving.placed && leaving.after != nil && leaving.leftOut == "" {
-		if err := s.place(leaving); err != nil {
-			return to, false, nil, err
-		}
-		return s.destination(c)
-	}
-	return to, false, occupant, nil
+	occupant, err = s.target.occupant(to)
+	return to, false, occupant, err
 }
 
 // make creates a node, unless the target has made the same one. With aside it gets another name.
 func (s *step) make(c *change, aside bool) error {
-	node, gone, occupant, err := s.destination(c)
+	to, gone, occupant, err := s.destination(c)
 	if err != nil {
 		return err
 	}
 	if occupant != nil && occupant.Kind == c.after.Kind && occupant.Digest == c.after.Digest {
 		c.before, c.now, s.nodes[c.entity] = nil, occupant, occupant.Entity
+		c.made = occupant.Entity < 0
 		return nil
 	}
-	if c.conflict = aside || gone || occupant != nil; c.conflict {
-		node.Name = asideName(node.Name, stardust.MaxNameLength)
+	c.conflict = aside || gone || occupant != nil
+	if c.conflict {
+		to.name = asideName(to.name, stardust.MaxNameLength)
 	}
-	if c.after.Kind == stardust.KindFile {
-		node.Digest = &c.after.Digest
-	}
-	if node.Attributes, err = s.attributesOfNew(c, gone); err != nil {
-		return err
-	}
-	s.batch, s.batched = append(s.batch, node), append(s.batched, c)
-	if c.made, c.position = true, len(s.batch); c.position == stardust.MaxNodes {
-		return s.flush()
-	}
-	return nil
-}
-
-// flush creates the batch's nodes in one commit.
-func (s *step) flush() error {
-	if len(s.batch) == 0 {
-		return nil
-	}
-	records, err := s.target.Create(s.batch...)
+	attributes, err := s.attributesOfNew(c, gone)
 	if err != nil {
 		return err
 	}
-	for i, c := range s.batched {
-		c.now, c.position, s.nodes[c.entity] = &records[i], 0, records[i].Entity
+	if c.now, err = s.target.create(*c.after, to, attributes); err != nil {
+		return err
 	}
-	s.batch, s.batched = nil, nil
+	c.made, s.nodes[c.entity] = true, c.now.Entity
 	return nil
 }
 
 // relocate moves a node that the target has.
 func (s *step) relocate(c *change) error {
-	if err := s.place(s.bySource[c.after.Parent]); err != nil {
-		return err
-	}
-	if err := s.flush(); err != nil { // the directory may be new
-		return err
-	}
 	to, gone, occupant, err := s.destination(c)
 	if err != nil || occupant != nil && occupant.Entity == c.now.Entity {
 		return err
 	}
 	if gone {
-		c.conflict = true // it stays where it is
-		return nil
+		return s.stay(c)
 	}
 	if c.theirs.made || c.theirs.moved {
 		c.dropped = true
 		return nil
 	}
-	if c.conflict = occupant != nil; c.conflict {
-		to.Name = asideName(to.Name, stardust.MaxNameLength)
+	c.conflict = occupant != nil
+	if c.conflict {
+		to.name = asideName(to.name, stardust.MaxNameLength)
 	}
-	moved, err := s.target.Move(c.now.Entity, to.Parent, to.Name, 0, false)
-	if errors.Is(err, stardust.StatusInvalidArgument) {
-		c.conflict = true // the target has moved the directory into the node
+	c.now, err = s.target.move(c.now, to)
+	if errors.Is(err, errIntoItself) { // the target has moved the directory into the node
+		return s.stay(c)
+	}
+	return err
+}
+
+// stay leaves a node that cannot move where it was. If that place is gone or taken, it stays in the root.
+func (s *step) stay(c *change) error {
+	c.conflict = true
+	if c.parked == nil {
 		return nil
 	}
-	c.now = &moved
+	if c.parked.parent != 0 {
+		if directory, err := s.target.node(c.parked.parent); directory == nil {
+			return err
+		}
+	}
+	occupant, err := s.target.occupant(*c.parked)
+	if err == nil && occupant == nil {
+		c.now, err = s.target.move(c.now, *c.parked)
+	}
+	if errors.Is(err, errIntoItself) {
+		return nil
+	}
 	return err
 }

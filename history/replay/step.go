@@ -8,9 +8,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// parallelWrites is how many uploads or updates run at a time; their commits share the wait
-// for the disk.
-const parallelWrites = 16
+// parallelUploads is how many uploads run at a time; their commits share the wait for the disk.
+const parallelUploads = 4
 
 // change is what a commit of the source did to one node. Nil records stand for absence.
 type change struct {
@@ -19,9 +18,9 @@ type change struct {
 	now           *stardust.Record // in the target
 	theirs        theirChange      // what the target itself did to that
 
-	placed   bool // its name and directory are settled, or being settled
-	made     bool // it was created with its content and attributes
-	position int  // from 1, while it waits in the batch
+	placed   bool  // its name and directory are settled, or being settled
+	made     bool  // it was created with its content and attributes
+	parked   *slot // where it was, while it waits in the root
 	conflict bool
 	// leftOut is why the node is not brought to the target, or empty.
 	leftOut string
@@ -33,14 +32,13 @@ type change struct {
 type step struct {
 	*replayer
 	before, after stardust.Tree // the source's
-	target        stardust.Tree
+	target        *staged
+	// merged says that it stands for forgotten commits too, and so may be too large for one.
+	merged bool
 
 	changes  []*change
 	bySource map[int64]*change
 	byTarget map[int64]*change
-
-	batch   []stardust.NewNode
-	batched []*change
 }
 
 func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
@@ -53,9 +51,10 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 		return err
 	}
 	s := &step{
-		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: r.to.Tree().WithContext(ctx),
+		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(ctx)),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
 	}
+	defer s.target.close()
 	since := before.Revision()
 	if since <= r.common {
 		s.before = r.base
@@ -64,8 +63,8 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 		return err
 	}
 	r.applied = t.ID
-	// A removal may free a name for a move, and a move may empty a directory.
-	for _, phase := range []func(context.Context) error{s.skipPurged, s.upload, s.remove, s.move, s.remove, s.create, s.update, s.tell} {
+	// What moves is parked first: it may leave a directory that is removed, and then take its name.
+	for _, phase := range []func(context.Context) error{s.skipPurged, s.upload, s.park, s.remove, s.move, s.create, s.update, s.tell, s.commit} {
 		if err := phase(ctx); err != nil {
 			return err
 		}
@@ -93,6 +92,7 @@ func (s *step) gather(t *stardust.Transaction, since int64) error {
 }
 
 func (s *step) gatherAll() error {
+	s.merged = true
 	for _, tree := range []stardust.Tree{s.before, s.after} {
 		for entry, err := range tree.Walk(0) {
 			if err == nil {
@@ -120,7 +120,11 @@ func (s *step) add(entity int64) (err error) {
 	if c.before != nil && c.after != nil && *c.before == *c.after {
 		return nil
 	}
-	if c.now, err = s.counterpart(entity); c.now != nil {
+	c.now, err = s.counterpart(entity)
+	if c.now != nil && s.byTarget[c.now.Entity] != nil {
+		c.now = nil // it stands for two equal nodes of the source, and can follow only the first
+	}
+	if c.now != nil {
 		s.byTarget[c.now.Entity] = c
 		c.theirs, err = s.targetChange(c.now.Entity)
 	}
@@ -155,7 +159,7 @@ func (s *step) counterpart(entity int64) (*stardust.Record, error) {
 	} else if entity > s.common {
 		return nil, nil
 	}
-	return orNil(s.target.Get(entity))
+	return s.target.node(entity)
 }
 
 // orNil turns the absence of a node into a nil record.
@@ -169,7 +173,7 @@ func orNil(r stardust.Record, err error) (*stardust.Record, error) {
 	return nil, err
 }
 
-// remove removes the nodes that hold nothing new in the target, in one commit.
+// remove removes the nodes that hold nothing new in the target.
 func (s *step) remove(context.Context) error {
 	goes := make(map[int64]bool)
 	for _, c := range s.changes {
@@ -177,7 +181,7 @@ func (s *step) remove(context.Context) error {
 			return err
 		}
 	}
-	var tops []int64
+	var going []*stardust.Record
 	for _, c := range s.changes {
 		if c.after != nil || c.now == nil {
 			continue
@@ -187,15 +191,10 @@ func (s *step) remove(context.Context) error {
 			continue
 		}
 		c.conflict = false
-		if !goes[c.now.Parent] {
-			tops = append(tops, c.now.Entity)
-		}
+		going = append(going, c.now)
 		c.now = nil
 	}
-	if len(tops) == 0 {
-		return nil
-	}
-	return s.target.RemoveAll(tops...)
+	return s.target.remove(going, goes)
 }
 
 // goes reports whether a node can be removed with all that is in it, and remembers that.
@@ -213,7 +212,7 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	goes = !touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
-			if err == nil {
+			if err == nil && !s.target.hasLeft(child.Entity) {
 				goes, err = s.goes(s.byTarget[child.Entity], known)
 			}
 			if err != nil {
@@ -239,6 +238,30 @@ func (s *step) isInMovedDirectory(c *change) bool {
 	return false
 }
 
+// commit makes the step's edits one commit, and learns the entities of its new nodes.
+func (s *step) commit(context.Context) error {
+	if err := s.target.commit(); err != nil {
+		return err
+	}
+	for _, c := range s.changes {
+		if c.now == nil {
+			continue
+		}
+		if made, ok := s.target.made[c.now.Entity]; ok {
+			s.nodes[c.entity] = made
+		}
+	}
+	return nil
+}
+
+// commitPart commits the edits so far, if the step may be too large for one commit.
+func (s *step) commitPart() error {
+	if !s.merged || s.target.edits < commitEdits {
+		return nil
+	}
+	return s.target.commit()
+}
+
 // tell reports the conflicts.
 func (s *step) tell(context.Context) error {
 	for _, c := range s.changes {
@@ -250,7 +273,7 @@ func (s *step) tell(context.Context) error {
 		if c.after == nil {
 			conflict.Name, err = pathOf(s.before, c.entity)
 		} else if conflict.Name, err = pathOf(s.after, c.entity); err == nil && c.conflict && c.now != nil {
-			conflict.KeptAs, err = pathOf(s.target, c.now.Entity)
+			conflict.KeptAs, err = s.target.path(slotOf(c.now))
 		}
 		if err != nil {
 			return err

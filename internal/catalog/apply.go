@@ -21,7 +21,7 @@ func (t *Tx) Apply(tr *Transaction) error {
 		return err
 	}
 	defer func() { t.last = max(t.last, tr.ID) }()
-	for facts := range byEntity(tr.Facts) {
+	for facts := range ByEntity(tr.Facts) {
 		if err := t.applyEntity(tr.ID, facts[0].Entity, facts); err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/addressspace"
 )
 
 // Options says how to open a catalog.
@@ -123,7 +125,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if c.options.ReadOnly {
 		flags = sqlite3.OPEN_URI | sqlite3.OPEN_READONLY
 	}
-	sq, err := sqlite3.OpenFlags(c.dsn, flags)
+	sq, err := addressspace.OpenSQLite(c.dsn, flags)
 	if err != nil {
 		if c.options.Placed != nil {
 			err = cmp.Or(c.options.Placed(), err)

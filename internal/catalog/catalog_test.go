@@ -109,9 +109,9 @@ func TestAViewOfThePastPagesThroughWhatWasThere(t *testing.T) {
 					return err
 				}
 				n, found, err := v.Child(Root, name)
-				byEntity, also, err2 := v.Node(entity)
-				if !found || !also || n != byEntity || n.Entity != entity || errors.Join(err, err2) != nil {
-					t.Errorf("as of %d, %s: %+v and %+v", at, text, n, byEntity)
+				ByEntity, also, err2 := v.Node(entity)
+				if !found || !also || n != ByEntity || n.Entity != entity || errors.Join(err, err2) != nil {
+					t.Errorf("as of %d, %s: %+v and %+v", at, text, n, ByEntity)
 				}
 			}
 			return nil

@@ -81,3 +81,28 @@ func Raw(entity int64, attribute string, json []byte) Fact {
 func Retract(entity int64, attribute string) Fact {
 	return Fact{entity, attribute, Value{}}
 }
+
+// AppendNodeChange appends the facts that turn one version of a node into the next; a
+// version that does not exist has no entity.
+func AppendNodeChange(facts []Fact, before, now *Node) []Fact {
+	fresh := before.Entity == 0
+	if fresh || before.Parent != now.Parent {
+		facts = append(facts, Int64(now.Entity, AttributeParent, now.Parent))
+	}
+	if fresh || before.Name != now.Name {
+		facts = append(facts, String(now.Entity, AttributeName, now.Name))
+	}
+	if now.File && (fresh || before.Digest != now.Digest) {
+		facts = append(facts, Digest(now.Entity, AttributeDigest, now.Digest))
+	}
+	return facts
+}
+
+// NodeRemoval returns the facts that end a node, without those of its other attributes.
+func NodeRemoval(n *Node) []Fact {
+	facts := []Fact{Retract(n.Entity, AttributeParent), Retract(n.Entity, AttributeName)}
+	if n.File {
+		facts = append(facts, Retract(n.Entity, AttributeDigest))
+	}
+	return facts
+}

@@ -67,7 +67,7 @@ func (t *Tx) eachTransaction(fn func(*Transaction) error) error {
 func (t *Tx) rewrite(f *Forgetting, tr *Transaction, c *changes) error {
 	var facts []Fact
 	var edited []int64
-	for group := range byEntity(tr.Facts) {
+	for group := range ByEntity(tr.Facts) {
 		if entity := group[0].Entity; f.edited[tr.ID][entity] {
 			left, err := t.factsOf(f, entity, tr.ID)
 			if err != nil {
@@ -173,30 +173,9 @@ func (t *Tx) nodeFacts(entity, transaction int64) (facts []Fact, name string, er
 	}
 	switch {
 	case now.Entity != 0:
-		return nodeChange(&before.Node, &now.Node), now.Name, nil
+		return AppendNodeChange(nil, &before.Node, &now.Node), now.Name, nil
 	case before.Entity != 0 && before.Removed && before.Until == transaction:
-		facts = []Fact{Retract(entity, AttributeParent), Retract(entity, AttributeName)}
-		if before.File {
-			facts = append(facts, Retract(entity, AttributeDigest))
-		}
-		return facts, before.Name, nil
+		return NodeRemoval(&before.Node), before.Name, nil
 	}
 	return nil, "", nil
-}
-
-// nodeChange returns the facts that turn one version of a node into the next; a
-// version that does not exist has no entity.
-func nodeChange(before, now *Node) []Fact {
-	var facts []Fact
-	fresh := before.Entity == 0
-	if fresh || before.Parent != now.Parent {
-		facts = append(facts, Int64(now.Entity, AttributeParent, now.Parent))
-	}
-	if fresh || before.Name != now.Name {
-		facts = append(facts, String(now.Entity, AttributeName, now.Name))
-	}
-	if now.File && (fresh || before.Digest != now.Digest) {
-		facts = append(facts, Digest(now.Entity, AttributeDigest, now.Digest))
-	}
-	return facts
 }

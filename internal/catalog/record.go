@@ -7,9 +7,9 @@ import (
 
 const (
 	recordVersion = 1
-	// maxFacts bounds what a decoder allocates for; a commit of 4096 nodes
-	// has at most three facts each, and removals add as many.
-	maxFacts = 1 << 20
+	// maxFacts bounds what a decoder allocates for: the removal of a million nodes, each
+	// with a dozen attributes.
+	maxFacts = 1 << 24
 )
 
 // attributeCodes shorten the plugin's own attributes in a record. Code zero
@@ -83,7 +83,7 @@ func DecodeRecord(b []byte) (*Transaction, error) {
 	t.Time = time.Unix(0, d.varint()).UTC()
 	count := d.uvarint()
 	// A fact takes at least three bytes, so the count can't exceed the rest.
-	if count > maxFacts || count > uint64(len(d.b)) {
+	if count > maxFacts || count > uint64(len(d.b)/3) {
 		d.bad = true
 	}
 	if !d.bad {

@@ -44,10 +44,10 @@ type Edit struct {
 // Apply returns a transaction's facts after the edit.
 func (e *Edit) Apply(facts []Fact) (out []Fact) {
 	now := make(map[int64][]Fact)
-	for group := range byEntity(e.Facts) {
+	for group := range ByEntity(e.Facts) {
 		now[group[0].Entity] = group
 	}
-	for group := range byEntity(facts) {
+	for group := range ByEntity(facts) {
 		if _, edited := slices.BinarySearch(e.Entities, group[0].Entity); edited {
 			group = now[group[0].Entity]
 		}
@@ -56,8 +56,8 @@ func (e *Edit) Apply(facts []Fact) (out []Fact) {
 	return out
 }
 
-// byEntity yields the facts of one entity after the other.
-func byEntity(facts []Fact) func(yield func([]Fact) bool) {
+// ByEntity yields the facts of one entity after the other.
+func ByEntity(facts []Fact) func(yield func([]Fact) bool) {
 	return func(yield func([]Fact) bool) {
 		for rest := facts; len(rest) > 0; {
 			n := 1

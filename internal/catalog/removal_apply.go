@@ -96,7 +96,7 @@ func (t *Tx) editLog(r *Removal, c *changes) error {
 				return err
 			}
 		}
-		for facts := range byEntity(tr.Facts) {
+		for facts := range ByEntity(tr.Facts) {
 			if entity := facts[0].Entity; affected[entity] {
 				if err := t.applyEntity(tr.ID, entity, facts); err != nil {
 					return err

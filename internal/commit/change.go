@@ -16,7 +16,7 @@ func (p *Plan) Update(entity int64, d digest.Digest, expected int64) (catalog.No
 
 // update is Update within a write that also makes the given changes.
 func (p *Plan) update(entity int64, d digest.Digest, expected int64, given []Change) (catalog.Node, error) {
-	n, err := tree.Node(&p.tx.View, entity)
+	n, err := tree.Node(p.state(), entity)
 	if err != nil {
 		return n, err
 	}
@@ -42,7 +42,7 @@ func (p *Plan) Move(entity, parent int64, name string, expected int64, replace b
 	if err != nil {
 		return n, err
 	}
-	if err := tree.Directory(&p.tx.View, "parent", parent); err != nil {
+	if err := tree.Directory(p.state(), "parent", parent); err != nil {
 		return n, err
 	}
 	if n.Parent == parent && n.Name == name {
@@ -71,7 +71,7 @@ func (p *Plan) leaveSettings(n *catalog.Node) error {
 	if n.File {
 		return nil
 	}
-	return p.tx.Attributes(n.Entity, func(name string, _ []byte) bool {
+	return p.state().Attributes(n.Entity, func(name string, _ []byte) bool {
 		if attributes.IsBucketSetting(name) {
 			p.add(catalog.Retract(n.Entity, name))
 		}
@@ -84,7 +84,7 @@ func (p *Plan) leaveSettings(n *catalog.Node) error {
 // can't make a loop.
 func (p *Plan) outside(entity, parent int64) error {
 	inside := tree.Refuse(tree.Invalid, "parent %d: lies inside entity %d, which cannot move into itself", parent, entity)
-	return tree.Climb(&p.tx.View, parent, func(n *catalog.Node) error {
+	return tree.Climb(p.state(), parent, func(n *catalog.Node) error {
 		if n.Entity == entity {
 			return inside
 		}
@@ -94,7 +94,7 @@ func (p *Plan) outside(entity, parent int64) error {
 
 // vacate frees the place that n moves to.
 func (p *Plan) vacate(n *catalog.Node, parent int64, name string, replace bool) error {
-	other, occupied, err := p.tx.Child(parent, name)
+	other, occupied, err := p.state().Child(parent, name)
 	switch {
 	case err != nil || !occupied:
 		return err
@@ -117,7 +117,7 @@ func (p *Plan) Remove(entity, expected int64) error {
 
 func (p *Plan) remove(n *catalog.Node) error {
 	if !n.File {
-		full, err := p.tx.HasChildren(n.Entity)
+		full, err := p.state().HasChildren(n.Entity)
 		if err != nil {
 			return err
 		}
@@ -130,12 +130,8 @@ func (p *Plan) remove(n *catalog.Node) error {
 
 // retract plans the removal of a node.
 func (p *Plan) retract(n *catalog.Node) error {
-	p.add(catalog.Retract(n.Entity, catalog.AttributeParent),
-		catalog.Retract(n.Entity, catalog.AttributeName))
-	if n.File {
-		p.add(catalog.Retract(n.Entity, catalog.AttributeDigest))
-	}
-	return p.tx.Attributes(n.Entity, func(name string, _ []byte) bool {
+	p.add(catalog.NodeRemoval(n)...)
+	return p.state().Attributes(n.Entity, func(name string, _ []byte) bool {
 		p.add(catalog.Retract(n.Entity, name))
 		return true
 	})

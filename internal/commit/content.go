@@ -27,7 +27,7 @@ func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err err
 		if changed(given, of.Attribute) {
 			continue
 		}
-		old, err := p.tx.Attribute(entity, of.Attribute)
+		old, err := p.state().Attribute(entity, of.Attribute)
 		if err != nil {
 			return nil, err
 		}
@@ -35,7 +35,7 @@ func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err err
 			continue
 		}
 		if of.Attribute == attributes.NameMetadata {
-			etag, err := p.tx.Attribute(entity, attributes.NameETag)
+			etag, err := p.state().Attribute(entity, attributes.NameETag)
 			if err != nil {
 				return nil, err
 			}

@@ -28,10 +28,6 @@ type NewNode struct {
 // Create plans nodes in order and returns them without revisions.
 func (p *Plan) Create(nodes []NewNode) ([]catalog.Node, error) {
 	made := make([]catalog.Node, 0, len(nodes))
-	type slot struct {
-		parent int64
-		name   string
-	}
 	seen := make(map[slot]int, len(nodes))
 	first := p.next
 	for i := range nodes {

@@ -8,7 +8,7 @@ import (
 // MakeDirectories plans the directories of a path that are missing, at most limit, and
 // returns the last one as it will be, and how many are made.
 func (p *Plan) MakeDirectories(path string, names []string, limit int) (n catalog.Node, made int, err error) {
-	at, err := tree.Find(&p.tx.View, path, names)
+	at, err := tree.Find(p.state(), path, names)
 	n = at.Node
 	switch missing := names[at.Depth:]; {
 	case n.File:

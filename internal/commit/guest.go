@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
@@ -26,6 +27,28 @@ type Proposal struct {
 	Chunks      bool      // see Write
 	Local       bool
 	Frees       bool
+}
+
+// IsIn reports whether the log has a transaction with the id, time and facts of a proposal that has a
+// time. It returns an error if a forget has made that impossible to tell.
+func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
+	if last, err := v.LastRevision(); err != nil || last < p.Next {
+		return false, err
+	}
+	if err := v.Readable(p.Next); err != nil {
+		return false, err
+	}
+	proposed := &catalog.Transaction{ID: p.Next, Time: representable(p.Time), Facts: p.Facts}
+	alike := false
+	err = v.Transactions(p.Next, func(t *catalog.Transaction) bool {
+		alike = t.ID == proposed.ID && t.Time.Equal(proposed.Time)
+		same = alike && bytes.Equal(catalog.AppendRecord(nil, t), catalog.AppendRecord(nil, proposed))
+		return false
+	})
+	if alike && !same {
+		return false, errors.New("the log has other facts for the same moment")
+	}
+	return same, err
 }
 
 // Holder commits for a process that has the file open for reading only.

@@ -71,10 +71,6 @@ const factsOfFile = 4
 // has no node is made. Then it plans to remove nodes as RemoveAll does, except the
 // items and the directories that contain them.
 func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
-	type slot struct {
-		parent int64
-		name   string
-	}
 	m := mover{plan: p, moves: moves, touched: make(map[int64]bool)}
 	held := make(map[int64]bool)     // directories that something is in
 	parents := make(map[int64]error) // why nothing can be put into them
@@ -216,7 +212,7 @@ func (p *Plan) describeNode(entity int64, value []byte, speaks attributes.Member
 	if value == nil {
 		return false, nil
 	}
-	old, err := p.tx.Attribute(entity, attributes.NameFile)
+	old, err := p.state().Attribute(entity, attributes.NameFile)
 	if err != nil {
 		return false, err
 	}

@@ -27,7 +27,7 @@ func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.No
 	if err != nil {
 		return n, nil, err
 	}
-	old, err := tree.Attributes(&p.tx.View, entity)
+	old, err := tree.Attributes(p.state(), entity)
 	if err != nil {
 		return n, nil, err
 	}

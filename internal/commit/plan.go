@@ -14,25 +14,36 @@ import (
 // that received it.
 //
 // A plan sees the state before its own facts. Methods that plan several nodes
-// make sure that these fit together; call only one of them, and only once.
+// make sure that these fit together; call only one of them, and only once. [Plan.Batch]
+// joins several.
 type Plan struct {
 	tx    *catalog.Tx
 	next  int64 // the next id of the one sequence of entities and transactions
 	facts []catalog.Fact
 	time  time.Time // of an adopted commit; zero means the present
+	// overlay has the earlier edits of a batch; nil in any other write.
+	overlay *overlay
 	// replayed is the last transaction that was made elsewhere, or zero.
 	replayed int64
 	// left are the nodes that earlier previews took from the place where the tables have them.
 	left map[int64]bool
 	// finishes says that the write ends its run; marked, that it says so even without other facts.
 	finishes, marked bool
-	// put has the names of the path that Put wrote to, if it was called.
-	put []string
+	// puts has the names of the paths that Put wrote to.
+	puts [][]string
 }
 
 // Tx returns the tables, to read them and to write data outside the tree: rows of
 // chunks and payloads.
 func (p *Plan) Tx() *catalog.Tx { return p.tx }
+
+// state returns the tree that is being changed.
+func (p *Plan) state() tree.State {
+	if p.overlay != nil {
+		return p.overlay
+	}
+	return &p.tx.View
+}
 
 // Next returns the next id of the sequence shared by entities and transactions.
 func (p *Plan) Next() int64 { return p.next }
@@ -81,7 +92,7 @@ func representable(t time.Time) time.Time {
 // expected returns the node of an entity, and refuses when it does not exist or
 // its revision is not the expected one. Zero expects any.
 func (p *Plan) expected(entity, revision int64) (catalog.Node, error) {
-	n, err := tree.Node(&p.tx.View, entity)
+	n, err := tree.Node(p.state(), entity)
 	if err == nil && revision != 0 && revision != n.Revision {
 		err = stale(&n, revision)
 	}

@@ -18,6 +18,8 @@ type File struct {
 	// most MaxParents.
 	Parents    bool
 	MaxParents int
+	// Copied says that the file is part of a copy or an undo, and so of no series of puts.
+	Copied bool
 	// New refuses to replace a file.
 	New bool
 	// Expected is the revision of the existing file; zero allows any, or none.
@@ -41,7 +43,14 @@ func (f *File) Check(v *catalog.View) error {
 	return err
 }
 
-func (f *File) place(v *catalog.View) (tree.Place, error) {
+// SetPublished gives the file a payload, and refuses one that is not published.
+func (f *File) SetPublished(p *Plan, d digest.Digest) error {
+	payload, err := tree.Payload(&p.tx.View, "digest", d)
+	f.Digest, f.Size = d, payload.Size
+	return err
+}
+
+func (f *File) place(v tree.State) (tree.Place, error) {
 	at, err := tree.Find(v, f.Path, f.Names)
 	if err != nil {
 		return at, err
@@ -67,11 +76,13 @@ func (f *File) place(v *catalog.View) (tree.Place, error) {
 // it will be, except for the revision of one that changes. The caller publishes
 // the payload in the same write, after Put.
 func (p *Plan) Put(f *File) (catalog.Node, error) {
-	at, err := f.place(&p.tx.View)
+	at, err := f.place(p.state())
 	if err != nil {
 		return catalog.Node{}, err
 	}
-	p.put = f.Names
+	if !f.Copied {
+		p.puts = append(p.puts, f.Names)
+	}
 	n := at.Node
 	if at.Depth == len(f.Names) {
 		if n.Digest != f.Digest {
@@ -107,7 +118,7 @@ func (p *Plan) undescribe(entity int64, f *File) error {
 	if f.Attributes != nil || changed(f.Changes, attributes.NameFile) {
 		return nil
 	}
-	if old, err := p.tx.Attribute(entity, attributes.NameFile); err != nil || old == nil {
+	if old, err := p.state().Attribute(entity, attributes.NameFile); err != nil || old == nil {
 		return err
 	}
 	_, err := p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
@@ -119,7 +130,7 @@ func (p *Plan) written(entity int64, f *File) ([]dust.Member, error) {
 	if len(f.Changes) == 0 {
 		return nil, nil
 	}
-	return tree.Attributes(&p.tx.View, entity)
+	return tree.Attributes(p.state(), entity)
 }
 
 // replace plans the attributes of a node.

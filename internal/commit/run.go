@@ -124,7 +124,9 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 		return nil
 	}
 	r.planned[w] = own
-	r.noteFile(p.put)
+	for _, names := range p.puts {
+		r.noteFile(names)
+	}
 	mark := r.mark
 	for _, counts := range r.planned {
 		add(&mark.RunCounts, counts)

@@ -42,7 +42,7 @@ func (p *Plan) removeTree(root *catalog.Node, gone map[int64]bool, most int) err
 		if n.File {
 			continue
 		}
-		err := p.tx.Children(n.Entity, "", func(child *catalog.Node) bool {
+		err := p.state().Children(n.Entity, "", func(child *catalog.Node) bool {
 			waiting = append(waiting, *child)
 			return true
 		})

@@ -30,6 +30,22 @@ func (c *Container) Announced() (address int64, found bool) {
 
 // AcceptsGuests reports whether the file at path has a writer that does.
 func AcceptsGuests(path string) bool {
+	return peek(path, func(l *locks) bool {
+		_, found := l.find(addressBytes, Addresses)
+		return found
+	})
+}
+
+// HasWriter reports whether somebody has the file at path open for writing.
+func HasWriter(path string) bool {
+	return peek(path, func(l *locks) bool {
+		taken, err := l.taken(writerByte)
+		return taken && err == nil
+	})
+}
+
+// peek asks about the locks of a file, without its key. The answer is false if it cannot be opened.
+func peek(path string, ask func(*locks) bool) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
@@ -37,8 +53,8 @@ func AcceptsGuests(path string) bool {
 	if err != nil {
 		return false
 	}
-	_, found := l.find(addressBytes, Addresses)
-	return l.close() == nil && found
+	answer := ask(l)
+	return l.close() == nil && answer
 }
 
 // Prove shows others, until end is called, that this process may write the file and has its key.

@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/addressspace"
 )
 
 // DSN returns the URI to open SQLite connections with, by sqlite3.OpenFlags and
@@ -54,7 +56,7 @@ func (c *Container) checkpoint() error {
 	if err != nil || info.Size() == 0 {
 		return nil
 	}
-	conn, err := sqlite3.OpenFlags(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
+	conn, err := addressspace.OpenSQLite(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ type Options struct {
 	Compression  string // of new chunks; empty keeps the file's setting
 	Logger       *slog.Logger
 	Now          func() time.Time
+	// Shared says that the file's guests take over from its holder.
+	Shared bool
 	// AcceptMissingChunks opens a file that looks like a torn copy because it lacks chunks.
 	AcceptMissingChunks bool
 	// Upgraded, if not nil, is told when a commit has raised the tables' version.
@@ -115,7 +117,7 @@ func (e *Engine) Close() error {
 		e.Queue.Close()
 	}
 	if e.guest != nil {
-		e.guest.conn.Close()
+		e.guest.link.close()
 	}
 	return errors.Join(e.Catalog.Close(), e.close())
 }

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"iter"
 	"os"
+	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/heap"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/spool"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -109,3 +111,6 @@ func (f *File) lastRecord(v *catalog.View) (int64, error) {
 	}
 	return f.Heap.End(payload.Place(&last)), nil
 }
+
+// NewSpool returns a spool beside the file, where there must be room for its content anyway.
+func (f *File) NewSpool() *spool.Spool { return spool.In(filepath.Dir(f.Container.Path())) }

@@ -20,7 +20,9 @@ const guestChunks = 4
 
 // guest is the connection to the process that holds the file.
 type guest struct {
-	conn    *holder.Conn[message]
+	engine  *Engine
+	link    link
+	copies  *draftCopies  // nil if the guest ends with its holder
 	sending chan struct{} // has a token for each chunk under way
 	forgets atomic.Int32  // under way
 
@@ -29,16 +31,29 @@ type guest struct {
 	write guestWrite
 }
 
-// Join lets a read-only engine write through the process that holds its file. Call it before
-// anything else. Its errors wrap holder.ErrNoHolder.
-func (e *Engine) Join() error {
-	conn, err := holder.Dial[message](e.Container, messageVersion)
+// Join lets a read-only engine write through the process that holds its file. If either of the two has
+// Options.Shared, find is called when that process has ended; it must return once the engine is to be
+// closed. Call Join before anything else. Its errors wrap holder.ErrNoHolder.
+func (e *Engine) Join(find FindHolder) error {
+	dial := func() (*holder.Conn[message], error) { return holder.Dial[message](e.Container, messageVersion) }
+	conn, err := dial()
 	if err != nil {
 		return err
 	}
-	e.guest = &guest{conn: conn, sending: make(chan struct{}, guestChunks)}
-	e.Payloads.SetHolder(e.guest)
-	e.Queue = commit.StartGuest(e.Catalog, e.guest)
+	hello, err := ask(conn, &message{Op: opHello})
+	if errors.Is(err, holder.ErrEnded) {
+		conn.Close()
+		return errors.Join(holder.ErrNoHolder, err)
+	}
+	g := &guest{engine: e, link: link{dial: dial, conn: conn}, sending: make(chan struct{}, guestChunks)}
+	e.guest = g
+	e.Payloads.SetHolder(g)
+	e.Queue = commit.StartGuest(e.Catalog, g)
+	if e.options.Shared || err == nil && hello.Shared {
+		g.copies = &draftCopies{newSpool: e.NewSpool, drafts: make(map[uint64]*draftCopy)}
+		g.link.find = find
+		g.link.watch(conn)
+	}
 	return nil
 }
 
@@ -71,17 +86,30 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 }
 
 // ask makes a short call with one answer.
-func (g *guest) ask(m *message) (*message, error) {
-	call := g.conn.Call(m)
+func ask(conn *holder.Conn[message], m *message) (*message, error) {
+	call := conn.Call(m)
 	defer call.Close()
 	return receive(context.Background(), call)
 }
 
+// addToDraft is ask for a message that adds to a draft.
+func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, err error) {
+	send := ask
+	if g.copies != nil {
+		send = g.copies.send
+	}
+	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
+		g.sending <- struct{}{}
+		defer func() { <-g.sending }()
+		answer, err = send(conn, m)
+		return err
+	})
+	return answer, err
+}
+
 // Keep implements payload.Holder.
-func (g *guest) Keep(draft uint64, name digest.Digest, data []byte) (int64, error) {
-	g.sending <- struct{}{}
-	defer func() { <-g.sending }()
-	m, err := g.ask(&message{Op: opKeep, Draft: draft, Digest: name, Data: data})
+func (g *guest) Keep(ctx context.Context, draft uint64, name digest.Digest, data []byte) (int64, error) {
+	m, err := g.addToDraft(ctx, &message{Op: opKeep, Draft: draft, Digest: name, Data: data})
 	if err != nil {
 		return 0, err
 	}
@@ -89,8 +117,8 @@ func (g *guest) Keep(draft uint64, name digest.Digest, data []byte) (int64, erro
 }
 
 // Complete implements payload.Holder.
-func (g *guest) Complete(draft uint64, o *payload.Outline) error {
-	_, err := g.ask(&message{Op: opComplete, Draft: draft, Outline: o})
+func (g *guest) Complete(ctx context.Context, draft uint64, o *payload.Outline) error {
+	_, err := g.addToDraft(ctx, &message{Op: opComplete, Draft: draft, Outline: o})
 	return err
 }
 
@@ -98,14 +126,42 @@ func (g *guest) Complete(draft uint64, o *payload.Outline) error {
 func (g *guest) Publish(draft uint64) { g.write.Drafts = append(g.write.Drafts, draft) }
 
 // Abandon implements payload.Holder.
-func (g *guest) Abandon(draft uint64) { g.conn.Call(&message{Op: opAbandon, Draft: draft}).Close() }
+func (g *guest) Abandon(draft uint64) { g.link.tell(&message{Op: opAbandon, Draft: draft}) }
+
+// Release implements payload.Holder.
+func (g *guest) Release(draft uint64) {
+	if g.copies != nil {
+		g.copies.release(draft)
+	}
+}
+
+// errUnsent says that a plan publishes drafts that only an earlier holder has got.
+var errUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
-func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*commit.Proposal, error)) (int64, error) {
+func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*commit.Proposal, error)) (revision int64, err error) {
+	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
+		for {
+			revision, err = g.takeTurn(ctx, conn, patience, plan)
+			if !errors.Is(err, errUnsent) {
+				return err
+			}
+			for _, draft := range g.write.Drafts { // between two turns, when nobody waits for it
+				if err := g.copies.resend(conn, draft); err != nil {
+					return err
+				}
+			}
+		}
+	})
+	return revision, err
+}
+
+// takeTurn is Turn with one holder.
+func (g *guest) takeTurn(ctx context.Context, conn *holder.Conn[message], patience time.Duration, plan func() (*commit.Proposal, error)) (int64, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	call := g.conn.Call(&message{Op: opTurn, Patience: patience, Forgets: g.forgets.Load() > 0})
+	call := conn.Call(&message{Op: opTurn, Patience: patience, Forgets: g.forgets.Load() > 0})
 	defer call.Close()
 	defer context.AfterFunc(ctx, call.Cancel)()
 	m, err := receive(ctx, call)
@@ -114,20 +170,39 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*
 	}
 	g.turn, g.write = m.Turn, guestWrite{}
 	proposal, err := plan()
+	if err == nil && g.copies != nil && !g.copies.areAt(conn, g.write.Drafts) {
+		err = errUnsent
+	}
 	if err != nil {
 		call.Send(&message{Op: opTurn})
 		return 0, err
 	}
+	stamped := g.copies != nil && proposal.Time.IsZero()
+	if stamped { // to know it again in the log
+		proposal.Time = g.engine.options.Now()
+	}
 	g.write.Proposal = *proposal
 	call.Send(&message{Op: opTurn, Write: &g.write})
-	if m, err = receive(ctx, call); err != nil {
+	m, err = receive(ctx, call)
+	switch {
+	case g.link.lost(err):
+		return g.outcome(ctx, proposal, stamped)
+	case err != nil:
 		return 0, err
 	}
 	return m.Number, nil
 }
 
-func (g *guest) compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
-	call := g.conn.Call(&message{Op: opCompact, Quick: quick})
+func (g *guest) compact(ctx context.Context, quick bool, progress func(CompactProgress)) (report CompactReport, err error) {
+	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
+		report, err = askToCompact(ctx, conn, quick, progress)
+		return err
+	})
+	return report, err
+}
+
+func askToCompact(ctx context.Context, conn *holder.Conn[message], quick bool, progress func(CompactProgress)) (CompactReport, error) {
+	call := conn.Call(&message{Op: opCompact, Quick: quick})
 	defer call.Close()
 	defer context.AfterFunc(ctx, call.Cancel)()
 	for {

@@ -79,6 +79,8 @@ func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *messa
 		answer.Compacted, err = v.engine.Compact(ctx, m.Quick, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
 		answer.Number, err = v.lend(ctx, call, m)
+	case opHello:
+		answer.Shared = v.engine.options.Shared
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
 	}

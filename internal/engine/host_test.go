@@ -33,7 +33,7 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 	must(err)
 	t.Cleanup(func() { server.Shutdown(context.Background()) })
 	e := open(true)
-	must(e.Join())
+	must(e.Join(nil))
 	note := commit.Write{Plan: func(p *commit.Plan) error { p.Note("note", []byte("1")); return nil }}
 	var own int64
 	_, err = e.guest.Turn(t.Context(), time.Millisecond, func() (_ *commit.Proposal, err error) {

@@ -26,6 +26,7 @@ const (
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
 	// has nothing; the last answer has Number, the revision.
 	opTurn
+	opHello // answered with Shared; holders up to release a38e37b7 answer with a Failure
 )
 
 // message is what a guest and its holder send each other.
@@ -39,6 +40,7 @@ type message struct {
 	Quick    bool
 	Patience time.Duration
 	Forgets  bool
+	Shared   bool // the holder expects a guest to take over when it ends
 
 	Turn      *turn
 	Write     *guestWrite

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -61,4 +62,48 @@ func settle(d *payload.Draft, err error) {
 		d.Doubt()
 	}
 	d.Abandon()
+}
+
+// Batch commits edits, and publishes the drafts that files have in the end. drafts has the content
+// that each edit brings, or nil. It ends them either way. The nodes are those of [commit.Plan.Batch],
+// with their revisions.
+func (e *Engine) Batch(ctx context.Context, edits []commit.Edit, drafts []*payload.Draft, frees bool) (nodes []catalog.Node, revision int64, err error) {
+	write := commit.Write{Frees: frees}
+	for _, d := range drafts {
+		if d != nil && err == nil {
+			write.Chunks = true
+			err = d.CommitSpilled(ctx)
+		}
+	}
+	// A later edit may have replaced or removed the file.
+	named := func(i int) bool { return drafts[i] != nil && nodes != nil && nodes[i].Digest == drafts[i].Digest() }
+	write.Plan = func(p *commit.Plan) error {
+		planned, err := p.Batch(edits)
+		if err != nil {
+			return err
+		}
+		nodes = planned
+		for i := 0; i < len(drafts) && err == nil; i++ {
+			if named(i) {
+				err = drafts[i].Publish(p.Tx())
+			}
+		}
+		return err
+	}
+	if err == nil {
+		revision, err = e.Queue.Commit(ctx, write)
+	}
+	for i, d := range drafts {
+		if named(i) {
+			settle(d, err)
+		} else if d != nil {
+			d.Abandon()
+		}
+	}
+	for i := range nodes {
+		if nodes[i].Entity != catalog.Root {
+			nodes[i].Revision = cmp.Or(nodes[i].Revision, revision)
+		}
+	}
+	return nodes, revision, err
 }

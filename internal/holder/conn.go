@@ -152,3 +152,16 @@ func (c *Call[M]) Close() {
 	delete(c.conn.calls, c.id)
 	close(c.closed)
 }
+
+// Done returns a channel that is closed when the connection has ended.
+func (c *Conn[M]) Done() <-chan struct{} { return c.ended }
+
+// Ended reports whether it has.
+func (c *Conn[M]) Ended() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
+}

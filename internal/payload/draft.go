@@ -132,7 +132,7 @@ func (d *Draft) addStored(row *catalog.Chunk) {
 // keep gives a chunk a new record, unless the file has an intact one.
 func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
 	if d.store.holder != nil {
-		return d.keepAtHolder(name, data)
+		return d.keepAtHolder(ctx, name, data)
 	}
 	if p := d.store.spiller.Load(); p != nil {
 		return p.keep(ctx, d, name, data)
@@ -282,6 +282,9 @@ func (d *Draft) end(records []heap.Location) {
 		return
 	}
 	d.ended = true
+	if d.store.holder != nil {
+		d.store.holder.Release(d.number)
+	}
 	if p := d.store.spiller.Load(); p != nil {
 		p.leave(d)
 	}

@@ -11,13 +11,15 @@ import (
 // cuts and hashes; the holder has a draft of its own under the same number.
 type Holder interface {
 	// Keep calls [Draft.Receive].
-	Keep(draft uint64, name digest.Digest, data []byte) (stored int64, err error)
+	Keep(ctx context.Context, draft uint64, name digest.Digest, data []byte) (stored int64, err error)
 	// Complete calls [Draft.Arrange].
-	Complete(draft uint64, o *Outline) error
+	Complete(ctx context.Context, draft uint64, o *Outline) error
 	// Publish adds the draft to the write that is being planned.
 	Publish(draft uint64)
 	// Abandon calls [Draft.Abandon].
 	Abandon(draft uint64)
+	// Release is told that the draft has ended, in whichever way.
+	Release(draft uint64)
 }
 
 // Outline says how chunks make a payload.
@@ -31,19 +33,19 @@ type Outline struct {
 func (s *Store) SetHolder(h Holder) { s.holder = h }
 
 // keepAtHolder is keep for a guest, which has no record of its own to free.
-func (d *Draft) keepAtHolder(name digest.Digest, data []byte) (c draftChunk, err error) {
+func (d *Draft) keepAtHolder(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data)), stored: stored{state: intact}}
-	c.location.Stored, err = d.store.holder.Keep(d.number, name, data)
+	c.location.Stored, err = d.store.holder.Keep(ctx, d.number, name, data)
 	return c, err
 }
 
 // completeAtHolder is heal for a guest.
-func (d *Draft) completeAtHolder() error {
+func (d *Draft) completeAtHolder(ctx context.Context) error {
 	o := &Outline{d.Digest(), d.Size(), make([]digest.Digest, len(d.order))}
 	for seq, i := range d.order {
 		o.Chunks[seq] = d.chunks[i].digest
 	}
-	return d.store.holder.Complete(d.number, o)
+	return d.store.holder.Complete(ctx, d.number, o)
 }
 
 // publishAtHolder is Publish for a guest.

@@ -15,7 +15,7 @@ import (
 func (d *Draft) heal(ctx context.Context, buffer []byte) error {
 	s := d.store
 	if s.holder != nil {
-		return d.completeAtHolder()
+		return d.completeAtHolder(ctx)
 	}
 	if d.published.Size <= chunk.Min {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/invariants"
@@ -35,6 +36,7 @@ type memory struct {
 	ahead   int64 // part of used held briefly by work in progress
 	waiting int   // callers waiting for such work
 	dropped int64 // buffers that are no longer counted, but not collected yet
+	changes int64 // counts the calls of wake
 	changed chan struct{}
 }
 
@@ -139,6 +141,7 @@ func (m *memory) keep(n int64) {
 
 // wake makes waiters check again. m.mu is held.
 func (m *memory) wake() {
+	m.changes++
 	if m.waiting > 0 {
 		close(m.changed)
 		m.changed = make(chan struct{})
@@ -227,24 +230,34 @@ func (m *memory) piece(of *slabs, slab func() *buffer) *buffer {
 	return nil
 }
 
-// await tries until there is a buffer, or nothing to wait for.
+// await tries until there is a buffer, or nothing to wait for. A waiting call also waits for what
+// other callers hold, up to LongestWait.
 func (m *memory) await(ctx context.Context, what string, size int64, try func() *buffer) (*buffer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for {
+	var deadline <-chan time.Time
+	for expired := false; ; {
+		changes := m.changes
 		if b := try(); b != nil {
 			return b, nil
 		}
-		if m.ahead == 0 {
-			return nil, fail(ErrNoMemory,
-				"%s of %d bytes does not fit: %d bytes of the memory budget of %d are in use; close streams or raise Options.MemoryBudget",
-				what, size, m.fixed+m.used-m.kept-m.idle.bytes, m.fixed+m.limit)
+		waits := !expired && isWaiting(ctx) && classSize(size) <= m.limit
+		if m.ahead == 0 && !waits {
+			return nil, m.noRoom(size, what)
+		}
+		if waits && deadline == nil {
+			deadline = time.After(LongestWait)
+		}
+		if waits && changes != m.changes { // try has released mu
+			continue
 		}
 		changed := m.changed
 		m.waiting++
 		m.mu.Unlock()
 		select {
 		case <-changed:
+		case <-deadline:
+			expired = true
 		case <-ctx.Done():
 		}
 		m.mu.Lock()
@@ -253,6 +266,30 @@ func (m *memory) await(ctx context.Context, what string, size int64, try func() 
 			return nil, err
 		}
 	}
+}
+
+// noRoom is the error for a buffer that does not fit. m.mu is held.
+func (m *memory) noRoom(size int64, what string) error {
+	return fail(ErrNoMemory,
+		"%s of %d bytes does not fit: %d bytes of the memory budget of %d are in use; close streams or raise Options.MemoryBudget",
+		what, size, m.fixed+m.used-m.kept-m.idle.bytes, m.fixed+m.limit)
+}
+
+// canHold returns that error for a buffer that would not even fit alone.
+func (m *memory) canHold(size int64, what string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if classSize(size) > m.limit {
+		return m.noRoom(size, what)
+	}
+	return nil
+}
+
+// offer tells those who wait that a cache has more to give back.
+func (m *memory) offer() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.wake()
 }
 
 // extend makes a working buffer larger without copying, if it can be.

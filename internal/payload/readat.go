@@ -47,7 +47,7 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 		}
 		other := s.loads.begin(at.row)
 		if other == nil {
-			return s.readFirst(ctx, p, at, offset)
+			return r.readFirst(ctx, p, at, offset)
 		}
 		select {
 		case <-other:
@@ -77,7 +77,8 @@ func (s *Store) readKnown(p []byte, at span, offset int64) (bool, error) {
 }
 
 // readFirst fills p from a chunk whose load the caller began, and ends the load.
-func (s *Store) readFirst(ctx context.Context, p []byte, at span, offset int64) error {
+func (r *Reader) readFirst(ctx context.Context, p []byte, at span, offset int64) error {
+	s := r.store
 	defer s.loads.end(at.row)
 	if err := at.check(); err != nil {
 		return err
@@ -86,6 +87,10 @@ func (s *Store) readFirst(ctx context.Context, p []byte, at span, offset int64) 
 		return err
 	}
 	defer s.loads.bytes.Release(at.size)
+	r.makeWay(at.size)
+	if r.waits {
+		ctx = withWaiting(ctx)
+	}
 	b, err := s.memory.get(ctx, at.size, "a chunk")
 	if err != nil {
 		return err
@@ -132,6 +137,7 @@ func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 		if r.closed.Load() || at.check() != nil || s.cache.has(at.row) || s.vouched.has(at.row) || s.loads.begin(at.row) != nil {
 			continue
 		}
+		r.makeWay(at.size)
 		b := s.memory.getAhead(at.size)
 		if b == nil {
 			s.loads.end(at.row)

@@ -3,6 +3,7 @@ package payload
 import (
 	"context"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -17,10 +18,12 @@ type Reader struct {
 	store   *Store
 	payload catalog.Payload
 
-	position int64
-	ahead    readAhead
-	writing  bool // a caller's writer has the current chunk
-	closed   atomic.Bool
+	waits     bool        // see waiting.go
+	downloads atomic.Bool // see downloadShare
+	position  int64
+	ahead     readAhead
+	writing   bool // a caller's writer has the current chunk
+	closed    atomic.Bool
 
 	// mu guards what ReadAt shares with others.
 	mu         sync.Mutex
@@ -113,6 +116,9 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 		r.ahead.close(r.store)
 		return 0, io.EOF
 	}
+	if r.waits {
+		return r.readWaiting(ctx, p)
+	}
 	data, err := r.ahead.at(ctx, r, r.position)
 	if err != nil {
 		return 0, r.store.gone(ctx, &r.payload, err)
@@ -126,16 +132,23 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 // errors of the target from those of the payload. While w is writing, the reader may be
 // closed, directly or indirectly by w.
 func (r *Reader) WriteTo(ctx context.Context, w io.Writer) (total int64, target, err error) {
+	return r.WriteN(ctx, w, math.MaxInt64)
+}
+
+// WriteN is WriteTo of at most limit bytes.
+func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total int64, target, err error) {
 	if err := r.check(); err != nil {
 		return 0, nil, err
 	}
-	for r.position < r.payload.Size {
+	buffer, release := r.copyBuffer()
+	defer release()
+	for r.position < r.payload.Size && total < limit {
 		if err := ctx.Err(); err != nil {
 			return total, nil, err
 		}
-		data, err := r.ahead.at(ctx, r, r.position)
+		data, err := r.next(ctx, buffer, limit-total)
 		if err != nil {
-			return total, nil, r.store.gone(ctx, &r.payload, err)
+			return total, nil, err
 		}
 		r.writing = true
 		n, err := w.Write(data)

@@ -33,6 +33,12 @@ type Store struct {
 	spiller    atomic.Pointer[spiller]
 	holder     Holder        // nil unless this process is a guest
 	drafts     atomic.Uint64 // the last one's number
+
+	// Of waiting uploads and readers.
+	streaming, draining slots
+	pieces              sync.Pool    // of *[spoolPiece]byte
+	copies              sync.Pool    // of *[largeCopy]byte
+	largeCopies         atomic.Int32 // how many of those are in use
 }
 
 // New returns the store in a catalog and a heap, which stay the caller's to
@@ -47,6 +53,9 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 	}
 	s.loads.bytes = semaphore.NewWeighted(max(memory/2, chunk.Max))
 	s.scratch.New = func() any { return new([blockSize]byte) }
+	s.pieces.New = func() any { return new([spoolPiece]byte) }
+	s.copies.New = func() any { return new([largeCopy]byte) }
+	s.streaming, s.draining = newSlots(memory)
 	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || s.aheads.reclaim(s) })
 	return s
 }
@@ -79,6 +88,7 @@ func (s *Store) keepChunk(row int64, b *buffer) {
 	if old, replaced := s.cache.put(row, b); replaced {
 		s.uncached(old)
 	}
+	s.memory.offer()
 }
 
 // uncache drops the least recently used chunk from the cache.

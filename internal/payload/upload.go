@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+
+	"github.com/stardustdb/stardust/internal/spool"
 )
 
 // Upload collects a payload's bytes in a buffer, cuts chunks off its front and hands
@@ -27,6 +29,11 @@ type Upload struct {
 	pipeline *pipeline // nil until the first buffer is full
 	draft    *Draft    // when all is stored
 	err      error     // what ended the upload
+
+	// Of a waiting upload; see waiting.go.
+	waits bool
+	spool *spool.Spool // has the bytes until there is a buffer
+	slot  slots        // in which it has a slot, or nil
 }
 
 // NewUpload begins an upload. It takes a small working buffer, and returns an
@@ -106,6 +113,9 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
 	}
+	if u.spool != nil {
+		return u.writeSpooled(ctx, p)
+	}
 	for n < len(p) {
 		room, err := u.room(ctx, len(p)-n)
 		if err != nil {
@@ -123,28 +133,13 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 // read, the upload may be closed, directly or indirectly by r.
 func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source, err error) {
 	for empty := 0; empty < 100; {
-		room, err := u.room(ctx, 0)
-		if err != nil {
-			return total, nil, err
-		}
-		lent := u.buffer
-		u.reading = true
-		n, err := r.Read(room)
-		u.reading = false
-		if u.err != nil {
-			u.store.memory.put(lent)
-			return total, nil, u.err
-		}
-		if n < 0 || n > len(room) {
-			return total, errors.New("the reader returned an impossible count"), nil
-		}
-		u.wrote(n)
+		n, source, err := u.readOnce(ctx, r)
 		total += int64(n)
 		switch {
-		case err == io.EOF: // io.Reader's contract
-			return total, nil, nil
-		case err != nil:
-			return total, err, nil
+		case err != nil, source == io.EOF: // io.Reader's contract
+			return total, nil, err
+		case source != nil:
+			return total, source, nil
 		case n == 0:
 			empty++
 		default:
@@ -152,6 +147,35 @@ func (u *Upload) ReadFrom(ctx context.Context, r io.Reader) (total int64, source
 		}
 	}
 	return total, io.ErrNoProgress, nil
+}
+
+// readOnce appends what one read of r yields.
+func (u *Upload) readOnce(ctx context.Context, r io.Reader) (n int, source, err error) {
+	if u.spool != nil {
+		return u.readSpooled(ctx, r)
+	}
+	room, err := u.room(ctx, 0)
+	if err != nil {
+		return 0, nil, err
+	}
+	lent := u.buffer
+	u.reading = true
+	n, source = readChecked(r, room)
+	u.reading = false
+	if u.err != nil {
+		u.store.memory.put(lent)
+		return 0, nil, u.err
+	}
+	u.wrote(n)
+	return n, source, nil
+}
+
+func readChecked(r io.Reader, p []byte) (int, error) {
+	n, err := r.Read(p)
+	if n < 0 || n > len(p) {
+		return 0, errors.New("the reader returned an impossible count")
+	}
+	return n, err
 }
 
 // flush hands the full buffer to the pipeline and takes the next one, which
@@ -205,9 +229,16 @@ func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 
 // complete makes the draft ready to be published.
 func (u *Upload) complete(ctx context.Context) error {
+	if u.waits {
+		ctx = withWaiting(ctx)
+	}
 	if err := u.storeRest(ctx); err != nil {
+		if u.slot == u.store.draining { // others wait for it, and the caller may never come back
+			u.end(err)
+		}
 		return err
 	}
+	u.releaseSlot()
 	return u.draft.heal(ctx, nil)
 }
 
@@ -222,6 +253,14 @@ func (u *Upload) storeRest(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if u.spool != nil {
+		if all, ok := u.spool.Bytes(); ok {
+			return u.storeWhole(ctx, all)
+		}
+		if err := u.drain(ctx); err != nil {
+			return err
+		}
+	}
 	if u.pipeline != nil {
 		if u.pipeline.added { // a flush failed half-way
 			if err := u.flush(ctx); err != nil {
@@ -235,13 +274,22 @@ func (u *Upload) storeRest(ctx context.Context) error {
 		u.draft, u.pipeline, u.buffer = d, nil, nil
 		return nil
 	}
-	d := newDraft(u.store)
-	if err := d.whole(ctx, u.buffer.data); err != nil {
-		d.Abandon()
+	if err := u.storeWhole(ctx, u.buffer.data); err != nil {
 		return err
 	}
 	u.store.memory.put(u.buffer)
-	u.draft, u.buffer = d, nil
+	u.buffer = nil
+	return nil
+}
+
+// storeWhole makes the draft of a payload that is all in memory.
+func (u *Upload) storeWhole(ctx context.Context, data []byte) error {
+	d := newDraft(u.store)
+	if err := d.whole(ctx, data); err != nil {
+		d.Abandon()
+		return err
+	}
+	u.draft = d
 	return nil
 }
 
@@ -262,6 +310,7 @@ func (u *Upload) end(err error) {
 		u.draft.Abandon()
 	}
 	u.buffer, u.pipeline, u.draft = nil, nil, nil
+	u.releaseSlot()
 }
 
 // Close abandons the upload unless it has finished. It may be called again.

@@ -1,8 +1,7 @@
 // Package spool holds bytes that may be too many for memory.
 //
-// The first few megabytes stay in memory. The rest goes to a temporary file without a name,
-// encrypted with a key that only this process has, so nothing readable ever lies on the disk. If
-// that file cannot be made or written, the bytes stay in memory.
+// What does not stay in memory goes to a temporary file without a name, encrypted with a key that
+// only this process has, so nothing readable ever lies on the disk.
 package spool
 
 import (
@@ -14,66 +13,111 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 )
 
 const (
-	blockSize = 64 << 10
+	// BlockSize is how many bytes go to the file at a time.
+	BlockSize = sealedSize - 16
+	// sealedSize is that of a block in the file, with its tag. Go allocates just so much for it.
+	sealedSize = 32 << 10
 	// memoryBlocks is how many blocks stay in memory.
-	memoryBlocks = 64
+	memoryBlocks = 128
 )
 
-// Spool is bytes that are appended and read back. The zero value is empty. Reads may be
-// concurrent with each other, but not with Write or Close. A Spool that is not closed gives up
-// its file when it is collected.
+// Spool is bytes that are appended and read back. Reads may be concurrent with each other, but not
+// with Write or Close. A Spool that is not closed gives up its file when it is collected.
+//
+// The zero value is empty. It keeps its first 4 MiB in memory, and also what its file cannot take.
 type Spool struct {
+	dir string // see In
+
 	blocks [][]byte // the full ones; nil for one that is in the file
 	tail   []byte
-
 	file   *os.File
 	cipher cipher.AEAD
-	noFile bool   // it could not be made
-	sealed []byte // a buffer for one block
+	noFile error // why it could not be made
 
-	mu     sync.Mutex // guards sealed and these during reads
-	cached []byte     // the block that was last read from the file
+	mu     sync.Mutex // guards these during reads
+	cached []byte     // the block that was last read from the file, or empty
 	number int        // its number
 }
 
-// Size returns how many bytes were written.
-func (s *Spool) Size() int64 { return int64(len(s.blocks))*blockSize + int64(len(s.tail)) }
+// In returns an empty Spool for a caller that may have thousands. It keeps less than one block in
+// memory. Its file is in a directory, or else in the temporary one.
+func In(dir string) *Spool { return &Spool{dir: dir} }
 
-// Write implements io.Writer. It never fails.
-func (s *Spool) Write(p []byte) (int, error) {
-	for rest := p; len(rest) > 0; {
-		n := min(len(rest), blockSize-len(s.tail))
-		s.tail = append(s.tail, rest[:n]...)
-		rest = rest[n:]
-		if len(s.tail) < blockSize {
-			break
-		}
-		var kept []byte
-		if len(s.blocks) < memoryBlocks || !s.spill(len(s.blocks), s.tail) {
-			kept = bytes.Clone(s.tail)
-		}
-		s.blocks = append(s.blocks, kept)
-		s.tail = s.tail[:0]
+// inMemory returns how many of the first blocks stay in memory.
+func (s *Spool) inMemory() int {
+	if s.dir != "" {
+		return 0
 	}
-	return len(p), nil
+	return memoryBlocks
 }
 
-// spill writes a block to the file, and reports whether that worked.
-func (s *Spool) spill(number int, block []byte) bool {
-	if s.file == nil && !s.noFile {
-		s.noFile = s.create() != nil
+// Bytes returns all that was written, if that is less than a block. It is valid until the next Write.
+func (s *Spool) Bytes() (all []byte, ok bool) { return s.tail, len(s.blocks) == 0 }
+
+// Reader returns a reader of all that was written so far.
+func (s *Spool) Reader() *io.SectionReader { return io.NewSectionReader(s, 0, s.Size()) }
+
+// Size returns how many bytes were written.
+func (s *Spool) Size() int64 { return int64(len(s.blocks))*BlockSize + int64(len(s.tail)) }
+
+// Write implements io.Writer. Only a Spool made by [In] fails, when its file does. What it had
+// can still be read then.
+func (s *Spool) Write(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		part := p[n:min(len(p), n+BlockSize-len(s.tail))]
+		if len(s.tail)+len(part) > BlockSize/4 && cap(s.tail) < sealedSize {
+			s.tail = append(make([]byte, 0, sealedSize), s.tail...)
+		}
+		s.tail = append(s.tail, part...)
+		n += len(part)
+		if len(s.tail) == BlockSize {
+			err = s.endBlock()
+		}
 	}
-	if s.noFile {
-		return false
+	return n, err
+}
+
+// endBlock makes the full tail a block.
+func (s *Spool) endBlock() (err error) {
+	stays := len(s.blocks) < s.inMemory()
+	if !stays {
+		err = s.spill()
 	}
-	s.sealed = s.cipher.Seal(s.sealed[:0], nonce(number), block, nil)
-	_, err := s.file.WriteAt(s.sealed, s.offset(number))
-	return err == nil
+	var kept []byte
+	if stays || err != nil {
+		kept = bytes.Clone(s.tail)
+	}
+	s.blocks = append(s.blocks, kept)
+	s.tail = s.tail[:0]
+	if err == nil || s.dir == "" {
+		return nil
+	}
+	return fmt.Errorf("keep bytes in a temporary file: %w", err)
+}
+
+// spill writes the tail to the file. It encrypts in place, and undoes that if the write fails.
+func (s *Spool) spill() error {
+	if s.file == nil && s.noFile == nil {
+		s.noFile = s.create()
+	}
+	if s.noFile != nil {
+		return s.noFile
+	}
+	number := len(s.blocks)
+	sealed := s.cipher.Seal(s.tail[:0], nonce(number), s.tail, nil)
+	_, err := s.file.WriteAt(sealed, s.offset(number))
+	if err != nil {
+		_, _ = s.cipher.Open(sealed[:0], nonce(number), sealed, nil) // it was just sealed
+	}
+	return err
 }
 
 func (s *Spool) create() error {
@@ -86,7 +130,10 @@ func (s *Spool) create() error {
 	if s.cipher, err = cipher.NewGCM(block); err != nil {
 		return err
 	}
-	file, err := os.CreateTemp("", "stardust-spool-")
+	file, err := os.CreateTemp(s.dir, ".stardust-spool-")
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+		file, err = os.CreateTemp("", ".stardust-spool-")
+	}
 	if err != nil {
 		return err
 	}
@@ -103,7 +150,7 @@ func nonce(number int) []byte {
 }
 
 func (s *Spool) offset(number int) int64 {
-	return int64(number-memoryBlocks) * int64(blockSize+s.cipher.Overhead())
+	return int64(number-s.inMemory()) * sealedSize
 }
 
 // ReadAt implements io.ReaderAt.
@@ -115,11 +162,11 @@ func (s *Spool) ReadAt(p []byte, offset int64) (n int, err error) {
 		if at >= s.Size() {
 			return n, io.EOF
 		}
-		block, err := s.block(int(at / blockSize))
+		block, err := s.block(int(at / BlockSize))
 		if err != nil {
-			return n, fmt.Errorf("read a temporary file in %s: %w", os.TempDir(), err)
+			return n, fmt.Errorf("read a temporary file in %s: %w", filepath.Dir(s.file.Name()), err)
 		}
-		n += copy(p[n:], block[at%blockSize:])
+		n += copy(p[n:], block[at%BlockSize:])
 	}
 	return n, nil
 }
@@ -130,14 +177,15 @@ func (s *Spool) block(number int) (_ []byte, err error) {
 		return s.tail, nil
 	case s.blocks[number] != nil:
 		return s.blocks[number], nil
-	case number == s.number:
+	case number == s.number && len(s.cached) > 0:
 		return s.cached, nil
 	}
-	s.number = 0 // which is never in the file
-	if _, err := s.file.ReadAt(s.sealed, s.offset(number)); err != nil {
+	s.cached = slices.Grow(s.cached[:0], sealedSize)
+	sealed := s.cached[:sealedSize]
+	if _, err := s.file.ReadAt(sealed, s.offset(number)); err != nil {
 		return nil, err
 	}
-	if s.cached, err = s.cipher.Open(s.cached[:0], nonce(number), s.sealed, nil); err != nil {
+	if s.cached, err = s.cipher.Open(s.cached, nonce(number), sealed, nil); err != nil {
 		return nil, err
 	}
 	s.number = number

@@ -69,6 +69,9 @@ const (
 	CodeNewerFormat     = "newer_format"
 )
 
+// CodeUnknownOutcome says that a write may or may not have been made.
+const CodeUnknownOutcome = "unknown_outcome"
+
 // Error is a failure with its status.
 type Error struct {
 	Status  Status

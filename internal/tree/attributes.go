@@ -37,7 +37,7 @@ func CheckAttribute(name string) error {
 
 // Attributes returns the attributes that were written to an entity, in name
 // order.
-func Attributes(v *catalog.View, entity int64) ([]dust.Member, error) {
+func Attributes(v State, entity int64) ([]dust.Member, error) {
 	var members []dust.Member
 	var bad error
 	err := v.Attributes(entity, func(name string, json []byte) bool {

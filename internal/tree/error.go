@@ -27,6 +27,10 @@ const (
 	OtherKind
 	// Stale: the node changed since the revision that the request expects.
 	Stale
+	// NotDirectory: a path leads through a file, or names one where a directory must be.
+	NotDirectory
+	// IsDirectory: a path names a directory where a file must be.
+	IsDirectory
 )
 
 // RefusedError is the error of a request that the tree's rules or its present state
@@ -45,9 +49,14 @@ func Refuse(reason Reason, format string, args ...any) error {
 }
 
 // Refused reports whether err is a RefusedError, rather than a failure to read.
-func Refused(err error) bool {
-	var r *RefusedError
-	return errors.As(err, &r)
+func Refused(err error) bool { return ReasonOf(err) != 0 }
+
+// ReasonOf returns the reason of a RefusedError, and zero for any other error.
+func ReasonOf(err error) Reason {
+	if r, ok := errors.AsType[*RefusedError](err); ok {
+		return r.Reason
+	}
+	return 0
 }
 
 // Within says in which part of a request a RefusedError arose, such as "nodes[3]".

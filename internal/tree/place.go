@@ -32,7 +32,7 @@ type Place struct {
 
 // Find follows the names of a path, as SplitPath returns them, from the root as
 // far as they exist. It refuses a path that leads through a file.
-func Find(v *catalog.View, path string, names []string) (Place, error) {
+func Find(v State, path string, names []string) (Place, error) {
 	var at Place
 	for _, name := range names {
 		if at.Node.File {
@@ -46,6 +46,18 @@ func Find(v *catalog.View, path string, names []string) (Place, error) {
 		at.Depth++
 	}
 	return at, nil
+}
+
+// At returns the node that the names of a path lead to. It refuses with Missing or NotDirectory.
+func At(v State, path string, names []string) (catalog.Node, error) {
+	at, err := Find(v, path, names)
+	switch {
+	case err == nil && at.Depth < len(names):
+		err = Absent(path, names, at.Depth)
+	case err != nil && Refused(err):
+		err = Refuse(NotDirectory, "%v", err)
+	}
+	return at.Node, err
 }
 
 // Absent refuses a path of which only depth names exist.

@@ -1,4 +1,5 @@
-package patience
+// Package download answers HTTP requests with payloads.
+package download
 
 import (
 	"errors"
@@ -17,13 +18,13 @@ import (
 //
 // An error means that reading the payload failed. If it is an [UnsentError], the caller can
 // still answer; otherwise the only way to tell the client is to close the connection.
-func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *Reader) error {
+func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *stardust.Reader) error {
 	if strings.TrimSpace(r.Header.Get("Range")) == "bytes=-0" {
 		// For a zero-length suffix range, http.ServeContent answers with a range that
 		// ends before it begins.
 		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.Size(), 10)+"-")
 	}
-	content := &content{reader: reader}
+	content := &content{SectionReader: io.NewSectionReader(reader, 0, reader.Size()), reader: reader}
 	s := &sender{ResponseWriter: w}
 	http.ServeContent(s, r, "", modified, content)
 	if content.err == nil || s.held == 0 {
@@ -44,8 +45,9 @@ func (e *UnsentError) Error() string { return e.Err.Error() }
 
 // content remembers that a read failed, which http.ServeContent does not report.
 type content struct {
-	reader *Reader
-	err    error
+	*io.SectionReader // has the position, and seeks without the database
+	reader            *stardust.Reader
+	err               error
 }
 
 func (c *content) note(err error) error {
@@ -56,12 +58,19 @@ func (c *content) note(err error) error {
 }
 
 func (c *content) Read(p []byte) (int, error) {
-	n, err := c.reader.Read(p)
+	n, err := c.SectionReader.Read(p)
 	return n, c.note(err)
 }
 
-func (c *content) Seek(offset int64, whence int) (int64, error) {
-	return c.reader.Seek(offset, whence)
+// writeN writes at most limit bytes from the position on.
+func (c *content) writeN(w io.Writer, limit int64) (int64, error) {
+	at, _ := c.Seek(0, io.SeekCurrent) // these seeks of a section cannot fail
+	if _, err := c.reader.Seek(at, io.SeekStart); err != nil {
+		return 0, err
+	}
+	n, err := c.reader.WriteN(w, limit)
+	_, _ = c.Seek(n, io.SeekCurrent)
+	return n, err
 }
 
 // sender sends a payload in larger writes than http.ServeContent would, and announces success
@@ -97,7 +106,7 @@ func (s *sender) ReadFrom(from io.Reader) (int64, error) {
 	part, ok := from.(*io.LimitedReader)
 	if ok {
 		if c, ok := part.R.(*content); ok {
-			n, err := c.reader.WriteN(s, part.N)
+			n, err := c.writeN(s, part.N)
 			part.N -= n
 			return n, c.note(err)
 		}

@@ -1,33 +1,29 @@
-package patience
+package download
 
 import (
 	"bytes"
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
-// Status, header and bytes are the same for every range, with large buffers and small ones.
+// Status, header and bytes are the same for every range.
 func TestServeAnswersAsServeContentDoes(t *testing.T) {
-	for _, inUse := range []int32{0, mostLarge} {
-		var lanes Lanes
-		lanes.large.Store(inUse)
-		compareWithServeContent(t, &lanes)
-	}
-}
-
-func compareWithServeContent(t *testing.T, lanes *Lanes) {
-	db := open(t, 64<<20)
-	data := random(5<<20 + 7) // several chunks
+	db := open(t)
+	data := noise.Bytes(1, 5<<20+7) // several chunks
 	record, err := db.Tree().Put("file", bytes.NewReader(data), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	request := httptest.NewRequest(http.MethodGet, "/", nil)
 	request.Header.Set("Range", "bytes=-0")
-	reader, err := lanes.Open(t.Context(), db.Tree(), record.Digest)
+	reader, err := db.Tree().Waiting().Open(record.Digest)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +45,7 @@ func compareWithServeContent(t *testing.T, lanes *Lanes) {
 	} {
 		request := httptest.NewRequest(http.MethodGet, "/", nil)
 		request.Header = header
-		reader, err := lanes.Open(t.Context(), db.Tree(), record.Digest)
+		reader, err := db.Tree().Waiting().Open(record.Digest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,12 +70,12 @@ func compareWithServeContent(t *testing.T, lanes *Lanes) {
 }
 
 func TestAReadThatFailsAtOnceLeavesTheAnswerToTheCaller(t *testing.T) {
-	db := open(t, 64<<20)
-	record, err := db.Tree().Put("file", bytes.NewReader(random(100)), nil)
+	db := open(t)
+	record, err := db.Tree().Put("file", bytes.NewReader(noise.Bytes(1, 100)), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	reader, err := new(Lanes).Open(t.Context(), db.Tree(), record.Digest)
+	reader, err := db.Tree().Waiting().Open(record.Digest)
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -91,4 +87,14 @@ func TestAReadThatFailsAtOnceLeavesTheAnswerToTheCaller(t *testing.T) {
 	if w.WriteHeader(http.StatusServiceUnavailable); !unsent || w.Code != http.StatusServiceUnavailable || w.Header().Get("Cache-Control")+w.Header().Get("Content-Length") != "" {
 		t.Errorf("%v, %d, %v", unsent, w.Code, w.Header())
 	}
+}
+
+func open(t *testing.T) *stardust.DB {
+	t.Helper()
+	db, _, err := stardust.OpenTree(filepath.Join(t.TempDir(), "db"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	return db
 }

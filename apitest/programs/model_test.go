@@ -1,0 +1,325 @@
+package programs
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/objectstore/file"
+	"github.com/stardustdb/stardust/objectstore/memory"
+)
+
+// plain is a tree in memory, by path. A directory has no content.
+type plain map[string]node
+
+type node struct{ content, color string }
+
+func (p plain) isDirectory(at string) bool {
+	n, exists := p[at]
+	return at == "/" || exists && n.content == ""
+}
+
+func (p plain) has(at string) bool {
+	_, exists := p[at]
+	return exists
+}
+
+// take removes a node with all beneath it, and returns them by their paths from it.
+func (p plain) take(at string) plain {
+	taken := plain{}
+	for name, n := range p {
+		if name == at || strings.HasPrefix(name, at+"/") {
+			taken[name[len(at):]] = n
+			delete(p, name)
+		}
+	}
+	return taken
+}
+
+func (p plain) mkdirAll(at string) bool {
+	if at == "/" || p.has(at) {
+		return p.isDirectory(at)
+	}
+	p[at] = node{}
+	return p.mkdirAll(path.Dir(at))
+}
+
+func (p plain) rename(from, to string) bool {
+	if from == to || !p.has(from) {
+		return p.has(from)
+	}
+	if !p.isDirectory(path.Dir(to)) || strings.HasPrefix(to, from+"/") || p.has(to) && p.isDirectory(to) != p.isDirectory(from) || len(p.take(to)) > 1 {
+		return false
+	}
+	for rest, n := range p.take(from) {
+		p[to+rest] = n
+	}
+	return true
+}
+
+// step is an edit of both trees. inPlain reports whether it is valid.
+type step struct {
+	text    string
+	inPlain func(plain) bool
+	inBatch func(*stardust.Batch) error
+}
+
+func renaming(from, to string) step {
+	return step{"rename " + from + " " + to, func(p plain) bool { return p.rename(from, to) }, func(b *stardust.Batch) error { return b.Rename(from, to, nil) }}
+}
+
+// randomSteps uses so few names that most edits meet earlier ones.
+func randomSteps(r *rand.Rand) []step {
+	pick := func() (at string) {
+		for range 1 + r.IntN(3) {
+			at += "/" + string(rune('a'+r.IntN(3)))
+		}
+		return at
+	}
+	at, other, word := pick(), pick(), fmt.Sprint("w", r.IntN(30))
+	switch r.IntN(10) {
+	case 0:
+		return []step{{"put " + at + " " + word, func(p plain) bool {
+			wasDirectory := p.isDirectory(at)
+			p[at] = node{word, p[at].color}
+			return !wasDirectory && p.mkdirAll(path.Dir(at))
+		}, func(b *stardust.Batch) error {
+			return b.Put(at, strings.NewReader(word), &stardust.PutOptions{Parents: true})
+		}}}
+	case 1:
+		return []step{{"mkdir " + at, func(p plain) bool { return p.mkdirAll(at) }, func(b *stardust.Batch) error { return b.Mkdir(at, &stardust.MkdirOptions{Parents: true}) }}}
+	case 2:
+		recursive := r.IntN(2) == 0
+		return []step{{fmt.Sprint("delete ", at, " ", recursive), func(p plain) bool {
+			count := len(p.take(at))
+			return count == 1 || count > 1 && recursive
+		}, func(b *stardust.Batch) error { return b.Delete(at, &stardust.DeleteOptions{Recursive: recursive}) }}}
+	case 3:
+		return []step{{"patch " + at + " " + word, func(p plain) bool {
+			existed := p.has(at)
+			p[at] = node{p[at].content, word}
+			return existed
+		}, func(b *stardust.Batch) error {
+			patch, err := stardust.Parse([]byte("color "+word), stardust.DUST)
+			return cmp.Or(err, b.Patch(at, patch, 0))
+		}}}
+	case 4, 5, 6:
+		return []step{renaming(at, "/third"), renaming(other, at), renaming("/third", other)}
+	}
+	return []step{renaming(at, other)}
+}
+
+// commitRandom commits a batch of which few edits are invalid, and returns what the tree must be then.
+func commitRandom(t *testing.T, r *rand.Rand, tree stardust.Tree, before plain) (after plain, revision int64) {
+	after = maps.Clone(before)
+	batch := tree.NewBatch(nil)
+	var texts []string
+	refused := -1
+	for count := 1 + r.IntN(10); len(texts) < count && refused < 0; {
+		steps, tried := randomSteps(r), maps.Clone(after)
+		invalid := slices.IndexFunc(steps, func(s step) bool { return !s.inPlain(tried) })
+		if invalid >= 0 && r.IntN(60) > 0 {
+			continue
+		}
+		after = tried
+		if invalid >= 0 {
+			refused, after = len(texts)+invalid, before
+		}
+		for _, s := range steps {
+			texts = append(texts, s.text)
+			ok(t, s.inBatch(batch))
+		}
+	}
+	result, err := batch.Commit()
+	t.Logf("%d: %q", result.Revision, texts)
+	failed, isOfEdit := errors.AsType[*stardust.EditError](err)
+	if refused < 0 && err != nil || refused >= 0 && (!isOfEdit || failed.Index != refused) {
+		t.Fatalf("got %v; want the refusal of index %d", err, refused)
+	}
+	wantTree(t, "the batch", tree, after)
+	return after, result.Revision
+}
+
+func wantTree(t *testing.T, after string, tree stardust.Tree, want plain) {
+	t.Helper()
+	got := plain{}
+	for entry, err := range tree.Walk(0) {
+		ok(t, err)
+		if entry.Path == "" {
+			continue
+		}
+		var attributes struct{ Color string }
+		document, err := tree.Attributes(entry.Record.Entity)
+		ok(t, err)
+		text, err := document.JSON()
+		ok(t, cmp.Or(err, json.Unmarshal(text, &attributes)))
+		content, _ := tree.ReadFile(entry.Path) // a directory has none
+		got["/"+entry.Path] = node{string(content), attributes.Color}
+	}
+	if !maps.Equal(got, want) {
+		t.Fatalf("after %s the tree is\n%v, want\n%v", after, got, want)
+	}
+}
+
+// wantHistory checks that the log after a revision has one commit for each of some trees.
+func wantHistory(t *testing.T, after string, db *stardust.DB, since int64, want []plain) {
+	t.Helper()
+	count := 0
+	for commit, err := range db.Transactions(since + 1) {
+		ok(t, err)
+		if count == len(want) {
+			t.Fatalf("after %s there are more than %d commits", after, count)
+		}
+		then, err := db.AsOf(commit.ID)
+		ok(t, err)
+		wantTree(t, fmt.Sprint(after, ", at ", commit.ID), then.Tree(), want[count])
+		changes, err := history.ChangesOf(t.Context(), db, &commit, nil)
+		ok(t, err)
+		for _, c := range changes.List {
+			if c.Action != history.Removed && !want[count].has(c.Path) {
+				t.Fatalf("the log of %d has %+v", commit.ID, c)
+			}
+		}
+		count++
+	}
+	if count != len(want) {
+		t.Fatalf("after %s there are %d commits, want %d", after, count, len(want))
+	}
+}
+
+// grow commits batches, undoes some, and returns the tree of each commit.
+func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (trees []plain) {
+	for len(trees) < commits {
+		next, revision := commitRandom(t, r, db.Tree(), now)
+		if revision == 0 {
+			continue
+		}
+		trees = append(trees, next)
+		if r.IntN(3) > 0 {
+			now = next
+			continue
+		}
+		ok(t, history.Undo(t.Context(), db, revision, nil))
+		wantTree(t, "the undo", db.Tree(), now)
+		trees = append(trees, now)
+	}
+	return trees
+}
+
+func TestBatchesAgreeWithAPlainTree(t *testing.T) {
+	need.Long(t)
+	seeds := uint64(12)
+	if os.Getenv(need.LongVariable) != "" {
+		seeds = 400
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithPlain(t, seed) })
+	}
+}
+
+func compareWithPlain(t *testing.T, seed uint64) {
+	r, ctx, bucket, path := rand.New(rand.NewPCG(seed, 0)), t.Context(), memory.New(nil), newPath(t)
+	db, _ := openAt(t, path, &stardust.Options{Shared: true})
+	writer := db
+	if seed%2 == 1 {
+		writer, _ = openAt(t, path, &stardust.Options{Shared: true})
+	}
+	pushAndClone := func() *stardust.DB {
+		to := newPath(t)
+		ok(t, errorOf(bucketdb.Push(ctx, db, bucket, nil)))
+		ok(t, errorOf(bucketdb.Clone(ctx, bucket, to, nil)))
+		clone, _ := openAt(t, to, nil)
+		return clone
+	}
+	early := grow(t, r, writer, plain{}, 8)
+	common, rebased, rival, merged := infoOf(t, db).LastRevision, pushAndClone(), pushAndClone(), pushAndClone()
+	late := grow(t, r, writer, early[len(early)-1], 16)
+	last := late[len(late)-1]
+	wantHistory(t, "the batches", db, 0, slices.Concat(early, late))
+	follower := pushAndClone()
+	wantHistory(t, "a push", follower, common, late)
+
+	ok(t, rebased.SetTag(ctx, "diverged", common))
+	diverged := infoOf(t, rebased).LastRevision
+	if report, err := replay.Commits(ctx, db, rebased, common); err != nil || len(report.Conflicts) > 0 {
+		t.Fatalf("replay: %+v, %v", report, err)
+	}
+	wantHistory(t, "a replay", rebased, diverged, late)
+	grow(t, r, rival, early[len(early)-1], 3)
+	ok(t, errorOf(replay.Commits(ctx, db, rival, common))) // with conflicts, whose outcome has no plain tree
+
+	ok(t, db.SetTag(ctx, "common", common))
+	ok(t, errorOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 2 + r.IntN(6)})))
+	fresh := pushAndClone()
+	ok(t, errorOf(bucketdb.Pull(ctx, follower, bucket, nil)))
+	ok(t, errorOf(replay.Commits(ctx, db, merged, common)))
+	for name, one := range map[string]*stardust.DB{"a forget": db, "its clone": fresh, "its pull": follower, "its replay": merged} {
+		wantTree(t, name, one.Tree(), last)
+		wantSound(t, one)
+	}
+	wantSound(t, rival)
+
+	from, to := infoOf(t, rebased).Path, newPath(t)
+	ok(t, rebased.Close())
+	ok(t, errorOf(stardust.Salvage(ctx, from, to, nil)))
+	salvaged, _ := openAt(t, to, nil)
+	wantHistory(t, "a salvage", salvaged, diverged, late)
+}
+
+func TestBatchesOfALiveDatabaseAreWholeInItsBucket(t *testing.T) {
+	bucket, clone := memory.New(nil), newPath(t)
+	live, err := bucketdb.Open(t.Context(), bucket, newPath(t), &bucketdb.LiveOptions{Database: &stardust.Options{Plugins: stardust.Plugins{Objects: new(stardust.ObjectsPlugin)}}})
+	ok(t, err)
+	defer live.Close()
+	trees := grow(t, rand.New(rand.NewPCG(1, 1)), live.DB, plain{}, 30)
+	ok(t, errorOf(bucketdb.Clone(t.Context(), bucket, clone, nil)))
+	db, _ := openAt(t, clone, nil)
+	wantHistory(t, "a clone", db, 0, trees)
+}
+
+func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the release")
+	}
+	need.NoRace(t)
+	git, dir := need.Program(t, need.Git), t.TempDir()
+	run := func(in, name string, args ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), name, args...)
+		cmd.Dir = in
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s %q: %v\n%s", name, args, err, out)
+		}
+	}
+	run("../..", git, "archive", "-o", filepath.Join(dir, "source.tar"), "a38e37b7")
+	run(dir, "tar", "-xf", "source.tar")
+	run(dir, "go", "build", "-o", "release", "./cmd/stardust")
+
+	db, _ := openAt(t, filepath.Join(dir, "db"), nil)
+	trees := grow(t, rand.New(rand.NewPCG(2, 2)), db, plain{}, 200)
+	bucket := t.TempDir()
+	store, err := file.Open(bucket, nil)
+	ok(t, err)
+	ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)))
+	ok(t, db.Close())
+	for _, line := range []string{"check db", "log db", "clone file://" + bucket + " clone", "check clone", "forget db --keep-last 20", "check db"} {
+		run(dir, "./release", strings.Fields(line)...)
+	}
+	clone, _ := openAt(t, filepath.Join(dir, "clone"), nil)
+	wantHistory(t, "its clone", clone, 0, trees)
+}

@@ -1,0 +1,204 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/stardustdb/stardust"
+)
+
+// batch is a transaction that is being built.
+type batch struct {
+	entry
+	edits *stardust.Batch
+	of    *database
+	ctx   context.Context //nolint:containedctx // of its cancel handle
+
+	mu sync.Mutex
+	// unfinished counts the files that were begun and not added, by their paths.
+	unfinished map[string]int
+	// err is the first refusal of an argument, which the Batch has not seen.
+	err error
+}
+
+func (*batch) kind() kind { return kindBatch }
+
+func (b *batch) discard() { _ = b.edits.Close() } // always nil
+
+func (b *batch) countFile(path string, change int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.unfinished[path] += change
+	if b.unfinished[path] == 0 {
+		delete(b.unfinished, path)
+	}
+}
+
+// incomplete returns why the batch lacks an edit that its caller meant it to have, or nil.
+func (b *batch) incomplete() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for path := range b.unfinished {
+		return cmp.Or(b.err, b.edits.Err(), place{path: path}.refuse("", "the file was begun in this batch, and not finished"))
+	}
+	return b.err
+}
+
+//export stardust_db_batch
+func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.stardust_batch) C.stardust_result {
+	if into == nil {
+		return fail(isNull("batch"))
+	}
+	d, badDatabase := openDatabase(handle)
+	ctx, badCancel := contextOf(cancel)
+	if err := cmp.Or(badDatabase, badCancel); err != nil {
+		return fail(err)
+	}
+	edits := d.db.Tree().WithContext(ctx).NewBatch(nil)
+	if err := edits.Err(); err != nil {
+		return fail(err)
+	}
+	return hand(into, &batch{edits: edits, of: d, ctx: ctx, unfinished: make(map[string]int)})
+}
+
+// inBatch checks the arguments that edits share, and calls add. Any error ends the batch.
+func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, place) error) C.stardust_result {
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	p, err := b.of.at(path, flags, allowed)
+	if err == nil {
+		err = add(b, p)
+	}
+	if err == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = cmp.Or(b.err, err)
+	b.discard()
+	return failEdit(b.err)
+}
+
+// failEdit is fail, with a report if the error is of one edit.
+func failEdit(err error) C.stardust_result {
+	edit, ok := errors.AsType[*stardust.EditError](err)
+	if !ok {
+		return fail(err)
+	}
+	report, _ := documentOf(map[string]any{"edit": edit.Index + 1, "path": edit.Path}) // the error says it too
+	return give(report, err)
+}
+
+//export libstardust_batch_write_file
+func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) error {
+		source, err := view(data, length)
+		if err != nil {
+			return err
+		}
+		return b.edits.WriteFile(p.path, source, putOptions(flags, expected))
+	})
+}
+
+//export stardust_batch_create_file
+func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t, into *C.stardust_stream) C.stardust_result {
+	var w *fileWriter
+	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p place) (err error) {
+		if into == nil {
+			return isNull("stream")
+		}
+		if err := b.edits.Err(); err != nil {
+			return err
+		}
+		b.countFile(p.path, 1)
+		p.objects = p.objects.WithContext(b.ctx)
+		w, err = p.newUpload(func(u *stardust.Upload) (*stardust.Document, error) {
+			defer b.countFile(p.path, -1)
+			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected))
+		})
+		return err
+	})
+	if result != 0 {
+		return result
+	}
+	return hand(into, &stream{content: w})
+}
+
+//export stardust_batch_make_directory
+func stardust_batch_make_directory(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
+	return inBatch(handle, path, flags, mkdirFlags, func(b *batch, p place) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })
+}
+
+//export stardust_batch_move
+func stardust_batch_move(handle C.stardust_batch, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source place) error {
+		target, err := b.of.at(to, 0, 0)
+		if err != nil {
+			return err
+		}
+		return b.edits.Rename(source.path, target.path, renameOptions(flags, expected))
+	})
+}
+
+//export stardust_batch_remove
+func stardust_batch_remove(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
+	return inBatch(handle, path, flags, deleteFlags, func(b *batch, p place) error {
+		return b.edits.Delete(p.path, deleteOptions(flags, expected))
+	})
+}
+
+//export stardust_batch_patch
+func stardust_batch_patch(handle C.stardust_batch, path *C.stardust_const_char, patch C.stardust_document, expected C.int64_t) C.stardust_result {
+	return inBatch(handle, path, 0, 0, func(b *batch, p place) error {
+		given, err := borrow(patch, false)
+		if err != nil {
+			return err
+		}
+		return b.edits.Patch(p.path, given, int64(expected))
+	})
+}
+
+//export stardust_batch_require
+func stardust_batch_require(handle C.stardust_batch, path *C.stardust_const_char, revision C.int64_t) C.stardust_result {
+	return inBatch(handle, path, 0, 0, func(b *batch, p place) error { return b.edits.Require(p.path, int64(revision)) })
+}
+
+//export stardust_batch_require_free
+func stardust_batch_require_free(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
+	return inBatch(handle, path, 0, 0, func(b *batch, p place) error { return b.edits.RequireFree(p.path) })
+}
+
+//export stardust_batch_commit
+func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stardust_result {
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	defer b.discard()
+	if err := b.incomplete(); err != nil {
+		return failEdit(err)
+	}
+	result, err := b.edits.Commit()
+	if err == nil && revision != nil {
+		*revision = C.int64_t(result.Revision)
+	}
+	return failEdit(err)
+}
+
+//export stardust_batch_release
+func stardust_batch_release(handle C.stardust_batch) C.stardust_status {
+	b, err := end[*batch](table, uint64(handle))
+	if err == nil {
+		b.discard()
+	}
+	return statusOf(err)
+}

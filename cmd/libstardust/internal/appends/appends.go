@@ -1,0 +1,68 @@
+// Package appends adds bytes to the ends of a database's files, from any number of threads and processes.
+//
+// An append puts the file's present content and then the new bytes, on the condition that the file has
+// not changed, and does so again if it has.
+package appends
+
+import (
+	"errors"
+	"hash/maphash"
+	"io"
+	"path"
+	"sync"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Appender appends to the files of one database. It may be used concurrently.
+type Appender struct {
+	tree stardust.Tree
+	// Appends to one path take turns, or all but one would do their work in vain.
+	turns [64]sync.Mutex
+	seed  maphash.Seed
+}
+
+// New returns the appender of a tree.
+func New(tree stardust.Tree) *Appender { return &Appender{tree: tree, seed: maphash.MakeSeed()} }
+
+// Append commits what the file at a path has, followed by more. It makes the file if it is missing.
+// If the options have a condition, it tries once. It returns the errors of [stardust.Tree.OpenFile]
+// and [stardust.Tree.Put].
+func (a *Appender) Append(name string, more *io.SectionReader, options stardust.PutOptions) (stardust.Record, error) {
+	turn := &a.turns[maphash.String(a.seed, path.Clean("/"+name))%uint64(len(a.turns))]
+	turn.Lock()
+	defer turn.Unlock()
+	for {
+		written, overtaken, err := a.try(name, io.NewSectionReader(more, 0, more.Size()), options)
+		if !overtaken || hasCondition(&options) {
+			return written, err
+		}
+	}
+}
+
+// try also reports whether it failed because of another write to the path.
+func (a *Appender) try(name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
+	var old stardust.Record
+	file, err := a.tree.OpenFile(name)
+	if err == nil {
+		defer file.Close()
+		old, content = file.Info.Record, io.MultiReader(file, content)
+	} else if !errors.Is(err, stardust.StatusNotFound) {
+		return old, false, err
+	}
+	RequireUnchanged(&options, old)
+	written, err := a.tree.Put(name, content, &options)
+	e, ok := errors.AsType[*stardust.Error](err)
+	removed := old.Entity != 0 && errors.Is(err, stardust.StatusNotFound)
+	return written, removed || ok && (e.Code == stardust.CodeStaleRevision || e.Code == stardust.CodeNameTaken), err
+}
+
+func hasCondition(o *stardust.PutOptions) bool { return o.New || o.ExpectedRevision != 0 }
+
+// RequireUnchanged gives options that have no condition the one that a file is still as it was. The
+// zero Record stands for no file.
+func RequireUnchanged(o *stardust.PutOptions, was stardust.Record) {
+	if !hasCondition(o) {
+		o.New, o.ExpectedRevision = was.Entity == 0, was.Revision
+	}
+}

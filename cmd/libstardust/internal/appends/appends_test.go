@@ -1,0 +1,71 @@
+package appends
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+)
+
+func open(t *testing.T) stardust.Tree {
+	t.Helper()
+	db, tree, err := stardust.OpenTree(filepath.Join(t.TempDir(), "db"), &stardust.Options{MemoryBudget: 32 << 20})
+	must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	return tree
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func add(a *Appender, name, text string) error {
+	_, err := a.Append(name, io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), stardust.PutOptions{Parents: true})
+	return err
+}
+
+// A second Appender stands for another process, whose appends take no turns with the first one's.
+func TestAppendsThatMeetAllArriveWhole(t *testing.T) {
+	tree := open(t)
+	appenders := []*Appender{New(tree), New(tree)}
+	var want []string
+	var all sync.WaitGroup
+	for i := range 16 {
+		line := strings.Repeat(fmt.Sprint(i, " "), 1+i%4*20_000) + "\n"
+		want = append(want, line)
+		all.Go(func() {
+			if err := add(appenders[i%2], "logs/today", line); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	slices.Sort(want)
+	content, err := tree.ReadFile("logs/today")
+	if got := slices.Sorted(strings.Lines(string(content))); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%d lines, of which some differ: %v", len(got), err)
+	}
+}
+
+func TestAnAppendFollowsWhatIsAtItsPathInTheEnd(t *testing.T) {
+	tree := open(t)
+	a := New(tree)
+	must(t, errors.Join(add(a, "log", "old"), tree.Delete("log", nil), add(a, "log", "new")))
+	if content, err := tree.ReadFile("log"); string(content) != "new" {
+		t.Errorf("got %q, %v; want new", content, err)
+	}
+	_, err := tree.Mkdir("logs", nil)
+	must(t, err)
+	if err := add(a, "logs", "late"); !errors.Is(err, stardust.StatusInvalidArgument) {
+		t.Errorf("an append to a directory: %v", err)
+	}
+}

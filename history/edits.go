@@ -1,0 +1,110 @@
+package history
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust"
+)
+
+// A copy makes a commit whenever it has so many nodes, or bytes of their attributes and paths.
+const (
+	commitNodes = 32 << 10
+	commitBytes = 16 << 20
+)
+
+// edit adds one edit to a batch.
+type edit func(*stardust.Batch) error
+
+// editor collects the edits of a copy or an undo. They are one commit if they fit, and else a run.
+type editor struct {
+	inRun   stardust.Tree
+	several bool // some were committed in the run
+
+	edits []edit
+	// committed has what is told of an edit's node, by the edit's index.
+	committed    map[int]func(stardust.Record)
+	nodes, bytes int
+}
+
+// withEditor commits the edits that plan adds. The command names their run; with named, it also names
+// a single commit.
+func withEditor(ctx context.Context, db *stardust.DB, command string, named bool, plan func(*editor) error) error {
+	return db.Run(ctx, &stardust.RunOptions{Command: command}, func(inRun context.Context) error {
+		e := &editor{inRun: db.Tree().WithContext(inRun), committed: make(map[int]func(stardust.Record))}
+		commit := func(ctx context.Context) error { return e.commit(db.Tree().WithContext(ctx)) }
+		err := plan(e)
+		switch {
+		case err != nil:
+			return err
+		case e.several:
+			return commit(inRun)
+		case named:
+			return db.Run(ctx, &stardust.RunOptions{Command: command, Stepwise: true}, commit)
+		}
+		return commit(ctx)
+	})
+}
+
+func (e *editor) add(one edit) { e.edits = append(e.edits, one) }
+
+// then has the record of the last edit's node passed to a function, after its commit.
+func (e *editor) then(committed func(stardust.Record)) { e.committed[len(e.edits)-1] = committed }
+
+// addCopy adds the edit that makes the node at a path like an original. The options say what must
+// be there now.
+func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions) (err error) {
+	if options.Attributes, err = from.tree.AttributesToCopy(from.Record.Entity, linked); err != nil {
+		return err
+	}
+	text, err := options.Attributes.JSON()
+	e.nodes++
+	e.bytes += len(text) + len(to)
+	if from.Record.Kind == stardust.KindFile {
+		digest := from.Record.Digest
+		e.add(func(b *stardust.Batch) error { return b.PutPublished(to, digest, &options) })
+		return err
+	}
+	directory := &stardust.MkdirOptions{Parents: options.Parents, New: options.New, Attributes: options.Attributes}
+	e.add(func(b *stardust.Batch) error { return b.Mkdir(to, directory) })
+	return err
+}
+
+// commitIfFull is called wherever the edits so far may be seen without the rest.
+func (e *editor) commitIfFull() error {
+	if e.nodes < commitNodes && e.bytes < commitBytes {
+		return nil
+	}
+	e.several = true
+	return e.commit(e.inRun)
+}
+
+func (e *editor) commit(tree stardust.Tree) error {
+	if len(e.edits) == 0 {
+		return nil
+	}
+	batch := tree.NewBatch(&stardust.BatchOptions{MaxEdits: len(e.edits)})
+	for _, add := range e.edits {
+		if err := add(batch); err != nil {
+			return withoutEdit(err)
+		}
+	}
+	result, err := batch.Commit()
+	if err != nil {
+		return withoutEdit(err)
+	}
+	for i, committed := range e.committed {
+		committed(result.Records[i])
+	}
+	e.edits, e.nodes, e.bytes = nil, 0, 0
+	clear(e.committed)
+	return nil
+}
+
+// withoutEdit drops the number of an edit, which means nothing to our caller.
+func withoutEdit(err error) error {
+	if failed, ok := errors.AsType[*stardust.EditError](err); ok {
+		return failed.Err
+	}
+	return err
+}

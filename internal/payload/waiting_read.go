@@ -1,0 +1,116 @@
+package payload
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+)
+
+// A waiting reader copies to a writer through a large buffer, which saves system calls. Beyond
+// mostLargeCopies at a time they get small ones, so that stalled clients take little memory.
+const (
+	largeCopy       = 128 << 10
+	smallCopy       = 32 << 10
+	mostLargeCopies = 256
+)
+
+// downloadShare is the part of the memory budget up to which downloads make the cache grow. Those are
+// the waiting readers that read in sequence, and so need each chunk once.
+const downloadShare = 8
+
+// SetWaiting makes the reader wait for memory, and hold none between calls. Call it before any read.
+func (r *Reader) SetWaiting() { r.waits = true }
+
+// readWaiting is Read by offset, from chunks that may be evicted between two calls.
+func (r *Reader) readWaiting(ctx context.Context, p []byte) (int, error) {
+	r.downloads.Store(true)
+	p = p[:min(int64(len(p)), r.payload.Size-r.position)]
+	n, err := r.ReadAt(ctx, p, r.position)
+	r.position += int64(n)
+	return n, err
+}
+
+// next returns verified bytes from the position on, and at most limit. A waiting reader copies
+// them into buffer. They are valid until the next call.
+func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, error) {
+	if r.waits {
+		r.downloads.Store(true)
+		n, err := r.ReadAt(ctx, buffer[:min(int64(len(buffer)), limit)], r.position)
+		if n > 0 {
+			return buffer[:n], nil // the next call meets the error again
+		}
+		return nil, err
+	}
+	data, err := r.ahead.at(ctx, r, r.position)
+	return data[:min(int64(len(data)), limit)], r.store.gone(ctx, &r.payload, err)
+}
+
+// copyBuffer returns the buffer for next, and a function that gives it back.
+func (r *Reader) copyBuffer() (buffer []byte, release func()) {
+	s := r.store
+	if !r.waits {
+		return nil, func() {}
+	}
+	if s.largeCopies.Add(1) > mostLargeCopies {
+		s.largeCopies.Add(-1)
+		return make([]byte, smallCopy), func() {}
+	}
+	large := s.copies.Get().(*[largeCopy]byte)
+	return large[:], func() {
+		s.copies.Put(large)
+		s.largeCopies.Add(-1)
+	}
+}
+
+// makeWay evicts as many bytes as a download is about to load, once the cache has their share.
+func (r *Reader) makeWay(size int64) {
+	if !r.downloads.Load() {
+		return
+	}
+	s := r.store
+	goal := max(s.memory.limit/downloadShare, s.cache.size()-classSize(size))
+	for s.cache.size() > goal && s.uncache() {
+	}
+}
+
+// ReadAll fills data, of the payload's size, with all of it. Chunks are verified in place, several at
+// a time, so it takes nothing of the memory budget. After an error, data is all zeros.
+func (r *Reader) ReadAll(ctx context.Context, data []byte) error {
+	group, inGroup := errgroup.WithContext(ctx)
+	group.SetLimit(readAheadChunks)
+	var err error
+	for offset := int64(0); offset < r.payload.Size && err == nil && inGroup.Err() == nil; {
+		var spans []span
+		for len(spans) < 2 && offset < r.payload.Size && err == nil {
+			var at span
+			at, err = r.locate(ctx, offset)
+			if err == nil {
+				r.store.expect(ctx, at)
+				spans, offset = append(spans, at), at.end()
+			}
+		}
+		group.Go(func() error { return r.store.readSpans(ctx, spans, data) })
+	}
+	if err := cmp.Or(group.Wait(), err, ctx.Err()); err != nil {
+		clear(data)
+		return r.store.gone(ctx, &r.payload, err)
+	}
+	return nil
+}
+
+// readSpans reads chunks into their places in a payload's bytes.
+func (s *Store) readSpans(ctx context.Context, spans []span, data []byte) error {
+	reads := make([]chunkRead, len(spans))
+	errs := make([]error, len(spans))
+	for i, at := range spans {
+		reads[i] = chunkRead{at, data[at.start:at.end()], func(_ catalog.Chunk, err error) { errs[i] = err }}
+	}
+	var work sync.WaitGroup
+	s.readAll(ctx, &work, reads)
+	work.Wait()
+	return cmp.Or(errs...)
+}

@@ -1,0 +1,73 @@
+package stardust
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"math"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/payload"
+)
+
+// readFileTrust is the size up to which ReadFile takes a record's word for how much memory it needs.
+const readFileTrust = 64 << 20
+
+// ReadFile returns the verified content of the file at a path.
+//
+// It returns the errors of [Tree.OpenFile] and [Reader.Read].
+func (v Tree) ReadFile(path string) ([]byte, error) {
+	data, _, err := v.ReadVersion(path)
+	return data, err
+}
+
+// ReadVersion is [Tree.ReadFile], and also returns the record of the version that it read. A write
+// that depends on the content expects that record's revision.
+func (v Tree) ReadVersion(path string) (data []byte, r Record, err error) {
+	r, err = v.readWhole(path, func(ctx context.Context, reader *payload.Reader) (err error) {
+		size := reader.Size()
+		if size > math.MaxInt/2 {
+			return &Error{Status: StatusOutOfMemory, Message: "the file does not fit in memory; open it and read parts"}
+		}
+		if size <= readFileTrust {
+			data = make([]byte, size)
+			return reader.ReadAll(ctx, data)
+		}
+		growing := bytes.NewBuffer(make([]byte, 0, readFileTrust))
+		_, _, err = reader.WriteTo(ctx, growing)
+		data = growing.Bytes()
+		return err
+	})
+	if err != nil {
+		return nil, Record{}, err
+	}
+	return data, r, nil
+}
+
+// ReadInto is [Tree.ReadVersion] into the beginning of a buffer. If that is too short, it reads nothing,
+// and returns the record and StatusInvalidArgument around io.ErrShortBuffer.
+func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
+	return v.readWhole(path, func(ctx context.Context, reader *payload.Reader) error {
+		if reader.Size() > int64(len(buffer)) {
+			return &Error{Status: StatusInvalidArgument, Err: io.ErrShortBuffer}
+		}
+		return reader.ReadAll(ctx, buffer[:reader.Size()])
+	})
+}
+
+// readWhole calls read with a reader of the file at a path. It needs no stream, since no caller keeps it.
+func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
+	reader, err := v.Waiting().newReader(func(view *catalog.View) (_ Digest, err error) {
+		r, err = recordAt(view, path)
+		return r.Digest, cmp.Or(err, checkFile(path, &r))
+	})
+	if err != nil {
+		return Record{}, withOp(opOpen, err)
+	}
+	defer reader.Close()
+	return r, v.db.run(v.context(), opOpenRead, func(ctx context.Context) error {
+		defer reader.Close() // while the database is still open
+		return read(ctx, reader)
+	})
+}
