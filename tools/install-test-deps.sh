@@ -5,7 +5,7 @@
 #     Storage, into bin/ (tools/versitygw/go.mod, tools/fakegcs/go.mod)
 #   - nfpm, which makes the .deb and the .rpm, into bin/ (tools/nfpm/go.mod)
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
-#     Blob Storage, what compiles the TypeScript client, and eslint, by npm ci (package-lock.json)
+#     Blob Storage, what compiles the TypeScript client, Jest and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
@@ -15,7 +15,7 @@
 #   - promtool out of Debian's prometheus, into bin/
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
 #     is; "make lint" builds its linter where it isn't
-#   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB and pytest, into bin/_python-data/
+#   - conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, into bin/_python-data/
 #   - SlateDB for Python, by pip, into bin/_slatedb/
 #
 # It does nothing that is done already, and what it cannot install it names and
@@ -195,8 +195,8 @@ linter=$(awk '$1 == "github.com/golangci/golangci-lint/v2" { print substr($2, 2)
 [ -x /usr/bin/gcc ] || wait # cgo may need it
 servers &
 (conda litestream litestream=0.5.10; conda weed seaweedfs=4.18; conda minio minio-server=2025.01.20.14.49.07; conda rclone rclone=1.73.3; conda ruff ruff=0.16.9; conda golangci-lint "golangci-lint=$linter"
-	python_data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1) &
-for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint bindings/node; do
+	python_data python=3.13 pip pandas=3.0.6 pyarrow=25.0.0 fsspec=2026.9.0 python-duckdb=1.5.1 pytest=9.1.1 zarr=3.4.1 xarray=2026.9.0 gunicorn=25.3.0) &
+for folder in e2e/slatedb e2e/page client/typescript tools/s3conformance/js tools/azurite tools/lint tools/jest bindings/node; do
 	modules "$folder"
 done
 wait

@@ -77,6 +77,29 @@ static void wrapper(const std::string &dir) {
 	moved.close();
 }
 
+// Two files change together, or not at all.
+static void batches(const std::string &dir) {
+	Database db(dir + "/batches.stardust");
+	db.write_file("/a", std::string(10000, 'a'));
+	auto read = db.read_file("/a");
+	std::string refusals;
+	for (const char *name : {"/b", "/c"}) {
+		auto batch = db.batch();
+		auto copy = batch.create_file(name);
+		copy.write(read.content);
+		copy.finish();
+		batch.write_file("/a", name, 0, read.revision);
+		try {
+			int64_t revision = batch.commit();
+			need(revision == db.read_file(name).revision, "a batch is one revision");
+		} catch (const stardust::Error &error) {
+			refusals += error.code;
+		}
+	}
+	need(refusals == "stale_revision" && db.read_file("/a").content == "/b", "the second batch is refused");
+	need(db.read_file("/b").content == std::string(10000, 'a'), "the first batch is whole");
+}
+
 int main(int argc, char **argv) {
 	if (argc != 2) return 2;
 	const std::string dir = argv[1];
@@ -141,6 +164,7 @@ int main(int argc, char **argv) {
 		need(std::string(data, sizeof data) == "objects" && reader.size() == 14, "a reader reads");
 	});
 	wrapper(dir);
+	batches(dir);
 	need(stardust_live_handles() == 0, "everything is released");
 	return 0;
 }

@@ -217,6 +217,58 @@ private:
 	Handle<stardust_snapshot, stardust_snapshot_release> handle_;
 };
 
+// c_path returns a path for the C library, which would cut it short at a NUL.
+inline const char *c_path(const std::string &path) {
+	if (path.find('\0') != std::string::npos) throw Error({STARDUST_INVALID_ARGUMENT, "", "", "invalid_argument: path: has a NUL byte"});
+	return path.c_str();
+}
+
+// Version is the content of a file, and the revision that a write can expect.
+struct Version {
+	std::string content;
+	int64_t revision = 0;
+};
+
+// Batch is a transaction: edits that commit makes one revision. One that goes without
+// a commit changes nothing. Flags and expected revisions are those of stardust.h.
+class Batch {
+public:
+	explicit Batch(stardust_batch handle) : handle_(handle) {}
+
+	void write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) {
+		check(stardust_batch_write_file(get(), c_path(path), bytes.data(), bytes.size(), flags, expected));
+	}
+	// create_file returns a stream whose finish adds the file.
+	Stream create_file(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) {
+		stardust_stream stream = 0;
+		check(stardust_batch_create_file(get(), c_path(path), flags, expected, &stream));
+		return Stream(stream);
+	}
+	void make_directory(const std::string &path, stardust_flags flags = 0) { check(stardust_batch_make_directory(get(), c_path(path), flags)); }
+	void move(const std::string &from, const std::string &to, stardust_flags flags = 0, int64_t expected = 0) {
+		check(stardust_batch_move(get(), c_path(from), c_path(to), flags, expected));
+	}
+	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) {
+		check(stardust_batch_remove(get(), c_path(path), flags, expected));
+	}
+	void patch(const std::string &path, const Document &patch, int64_t expected = 0) {
+		check(stardust_batch_patch(get(), c_path(path), patch.get(), expected));
+	}
+	void require(const std::string &path, int64_t revision) { check(stardust_batch_require(get(), c_path(path), revision)); }
+	void require_free(const std::string &path) { check(stardust_batch_require_free(get(), c_path(path))); }
+	// commit returns the revision, or 0 if nothing changed.
+	int64_t commit() {
+		int64_t revision = 0;
+		check(stardust_batch_commit(get(), &revision));
+		return revision;
+	}
+
+	stardust_batch get() const { return handle_.get(); }
+
+private:
+	Handle<stardust_batch, stardust_batch_release> handle_;
+};
+
 // Hold refuses all writes while it is there.
 using Hold = Handle<stardust_hold, stardust_hold_release>;
 
@@ -242,6 +294,30 @@ public:
 		stardust_document document = 0;
 		check(stardust_db_call(handle_, "objects", operation, request.get(), &document));
 		return Document(document);
+	}
+	Version read_file(const std::string &path) const {
+		std::string content;
+		stardust_version version{4096, 0};
+		while (static_cast<size_t>(version.size) > content.size()) {
+			content.resize(static_cast<size_t>(version.size));
+			check(stardust_db_read_file(handle_, c_path(path), content.data(), content.size(), &version));
+		}
+		content.resize(static_cast<size_t>(version.size));
+		return {std::move(content), version.revision};
+	}
+	Document write_file(const std::string &path, std::string_view bytes, stardust_flags flags = 0, int64_t expected = 0) const {
+		return Document(check(stardust_db_write_file_if(handle_, c_path(path), bytes.data(), bytes.size(), flags, expected)));
+	}
+	Document move(const std::string &from, const std::string &to, stardust_flags flags = 0, int64_t expected = 0) const {
+		return Document(check(stardust_db_move_if(handle_, c_path(from), c_path(to), flags, expected)));
+	}
+	void remove(const std::string &path, stardust_flags flags = 0, int64_t expected = 0) const {
+		check(stardust_db_remove_if(handle_, c_path(path), flags, expected));
+	}
+	Batch batch(const Cancel *cancel = nullptr) const {
+		stardust_batch batch = 0;
+		check(stardust_db_batch(handle_, cancel != nullptr ? cancel->get() : 0, &batch));
+		return Batch(batch);
 	}
 	Stream upload() const { return stream("upload", {}); }
 	Stream open(const Document &request) const { return stream("open", request); }

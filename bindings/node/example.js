@@ -128,7 +128,7 @@ async function wrapper(directory) {
   assert.equal(new Set(nodes.map(([node]) => node.entity)).size, 16);
   await assert.rejects(db.callAsync("get", { entity: 99999 }), StardustError);
   db.close();
-  refused("invalid_argument", () => db.info()); // there is no handle any more
+  refused("closed", () => db.info());
 }
 
 async function main(directory) {

@@ -15,6 +15,8 @@ import type { Readable, Writable } from "node:stream";
 export type Request = string | object | null | undefined;
 /** A string is stored as UTF-8. */
 export type Data = string | ArrayBufferView | ArrayBufferLike;
+/** Content that comes piece by piece, as from a Readable. */
+export type Pieces = Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>;
 export type LocalPath = string | URL;
 export type Integer = number | bigint;
 /** A path in the database, or an entity. */
@@ -80,6 +82,8 @@ export interface OpenOptions {
   lockTimeout?: number;
   /** False waits for a running serve, mount or watch, instead of writing through it. */
   guest?: boolean;
+  /** Lets any number of processes and threads write the file at once. */
+  shared?: boolean;
   /** In bytes. */
   memoryBudget?: number;
   compression?: "none" | "zstd";
@@ -108,10 +112,12 @@ export interface ForgetOptions extends Abortable {
 /** As in fs: w replaces, a appends, and x refuses a file that exists. */
 export type WriteFlag = "w" | "wx" | "a" | "ax";
 export type ReadOptions = Abortable & { encoding?: BufferEncoding | null };
-export type WriteOptions = ReadOptions & { flag?: WriteFlag };
+/** A write fails with the reason "stale_revision" unless its node has this revision. 0 allows any. */
+export type Expecting = { expectedRevision?: Integer };
+export type WriteOptions = ReadOptions & Expecting & { flag?: WriteFlag };
 /** start and end are offsets in bytes, both included. */
 export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };
-export type WriteStreamOptions = ReadOptions & { flags?: WriteFlag; highWaterMark?: number };
+export type WriteStreamOptions = ReadOptions & Expecting & { flags?: WriteFlag; highWaterMark?: number };
 
 export type Progress = Record<"directories" | "files" | "chunks" | "totalChunks" | "bytes" | "totalBytes", number>;
 
@@ -132,7 +138,7 @@ export class StardustError extends Error {
   operation: string;
   /** Of a call by path. */
   path?: string;
-  /** Of a long call that was stopped. */
+  /** Of a long call that was stopped. Of a transaction, it has the path of the edit and its number from 1. */
   report?: Report;
 }
 
@@ -168,6 +174,8 @@ export class Stream {
 export interface View extends Owner {
   readFile(path: string, options: BufferEncoding | (ReadOptions & { encoding: BufferEncoding })): Promise<string>;
   readFile(path: string, options?: ReadOptions | null): Promise<Buffer>;
+  /** Returns a file's content, and the revision that a write which depends on it should expect. */
+  readVersion(path: string): Promise<{ content: Buffer; revision: number }>;
   /** Reads the content that the file has when the stream opens it. */
   createReadStream(path: string, options?: BufferEncoding | ReadStreamOptions): Readable;
   stat(path: string): Promise<Stats>;
@@ -196,6 +204,18 @@ export class Snapshot {
   revision(): number;
 }
 
+/**
+ * The edits of a transaction. They take effect at its commit, in the order of their calls, and each sees
+ * those before it. No read sees them until then. One that fails ends the transaction. It cannot append.
+ */
+export interface Transaction extends Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
+  patch(path: string, patch: Attributes | string, options?: Expecting): Promise<void>;
+  /** Refuses the transaction unless a node still has a revision, as for a file that was only read. */
+  require(path: string, revision: Integer): Promise<void>;
+  /** Refuses the transaction if anything has a path. */
+  requireFree(path: string): Promise<void>;
+}
+
 export interface Database extends View {}
 export class Database {
   /** Opens a database, and makes it if it is missing. */
@@ -206,8 +226,10 @@ export class Database {
   closeAsync(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 
+  /** Commits the edits that build makes as one revision, and returns it: 0 if nothing changed. If build throws, nothing changes. */
+  transaction(build: (transaction: Transaction) => unknown, options?: Abortable): Promise<number>;
   /** Stores a file, with missing directories, in one commit. */
-  writeFile(path: string, data: Data | Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>, options?: BufferEncoding | WriteOptions): Promise<void>;
+  writeFile(path: string, data: Data | Pieces, options?: BufferEncoding | WriteOptions): Promise<void>;
   appendFile(path: string, data: Data, options?: BufferEncoding | WriteOptions): Promise<void>;
   /**
    * Commits the file before "finish". A stream that is destroyed earlier changes nothing. One that
@@ -215,11 +237,12 @@ export class Database {
    */
   createWriteStream(path: string, options?: BufferEncoding | WriteStreamOptions): Writable;
   mkdir(path: string, options?: { recursive?: boolean }): Promise<void>;
-  rename(from: string, to: string): Promise<void>;
+  /** exclusive refuses to replace anything. */
+  rename(from: string, to: string, options?: Expecting & { exclusive?: boolean }): Promise<void>;
   /** Removes in one commit. History keeps what is removed. */
-  rm(path: string, options?: { recursive?: boolean; force?: boolean }): Promise<void>;
-  rmdir(path: string): Promise<void>;
-  unlink(path: string): Promise<void>;
+  rm(path: string, options?: Expecting & { recursive?: boolean; force?: boolean }): Promise<void>;
+  rmdir(path: string, options?: Expecting): Promise<void>;
+  unlink(path: string, options?: Expecting): Promise<void>;
   /**
    * Changes attributes by a merge patch (RFC 7396) in one commit, and returns them all: null removes
    * a member, objects merge, and anything else replaces. A string is DUST. With expectedRevision,

@@ -248,3 +248,56 @@ withDatabase("a stream that is not ended is dropped with a warning", async (db, 
     after.close();
   }
 });
+
+withDatabase("a transaction is one revision, or nothing", async (db) => {
+  await db.writeFile("/table/old", randomBytes(300_000));
+  const { content, revision: read } = await db.readVersion("/table/old");
+  let ended;
+  const revision = await db.transaction((tx) => { // in the order of the calls, without await
+    ended = tx;
+    tx.require("/table/old", read);
+    tx.rm("/table", { recursive: true });
+    tx.writeFile("/table/a", Readable.from([content, "!"]));
+    tx.rename("/table/a", "/table/b");
+    tx.patch("/table/b", { owner: "ada" });
+  });
+  assert.deepEqual(await db.readVersion("/table/b"), { content: Buffer.concat([content, Buffer.from("!")]), revision });
+  await assert.rejects(ended.mkdir("/late"), { code: "EBADF", status: "closed" });
+  const stale = { expectedRevision: read };
+  for (const [edit, error] of [
+    [(tx) => tx.unlink("/table/b", stale), { reason: "stale_revision", report: { edit: 2, path: "/table/b" } }],
+    [(tx) => tx.requireFree("/first"), { code: "EEXIST", path: "/first" }],
+    [(tx) => tx.writeFile("/second", 7).catch(() => {}), TypeError],
+    [() => Promise.reject(new RangeError()), RangeError],
+  ]) {
+    await assert.rejects(db.transaction((tx) => tx.writeFile("/first", "1").then(() => edit(tx))), error);
+  }
+  for (const write of [
+    () => db.writeFile("/table/b", "", stale), () => db.appendFile("/table/b", "x", stale), () => db.writeFile("/gone", [""], stale),
+    () => db.rename("/table/b", "/c", stale), () => db.rm("/table/b", stale),
+  ]) {
+    await assert.rejects(write, { reason: "stale_revision" });
+  }
+  assert.equal(db.info().lastRevision, revision);
+});
+
+withDatabase("no thread and no exit leaves a lock or a log", async (_, directory) => {
+  const script = `
+    const { Worker } = require("node:worker_threads");
+    const { once } = require("node:events");
+    const open = 'new (require(${JSON.stringify(__dirname)}).Database)("left");';
+    (async () => {
+      for (const rest of ["", "throw 1", "require('node:worker_threads').parentPort.postMessage(0); for (;;);"]) {
+        const worker = new Worker(open + rest, { eval: true });
+        worker.on("message", () => worker.terminate());
+        await once(worker, "exit").catch(() => {});
+        eval(open).close();
+      }
+      const db = eval(open);
+      process.on("exit", () => console.log(db.info().files));
+      await db.writeFile("/f", "text");
+    })();`;
+  const { stdout, stderr } = spawnSync(process.execPath, ["-e", script], { cwd: directory, encoding: "utf8" });
+  assert.equal(stdout + stderr, "1\n");
+  assert.deepEqual((await fs.readdir(directory)).filter((name) => name.startsWith("left")), ["left"]);
+});

@@ -138,7 +138,7 @@ def wrapper(directory):
     assert sum(name.startswith("é\U0001f600") for name in names) == 16
     before.close()
     db.close()
-    refused("invalid_argument", db.info)  # there is no handle any more
+    refused("closed", db.info)
 
 
 def in_child(work):

@@ -15,6 +15,8 @@ import pyarrow
 import pyarrow.dataset
 import pyarrow.parquet
 import pytest
+import xarray
+import zarr
 from fsspec.tests import abstract
 
 import stardust
@@ -212,3 +214,80 @@ def test_a_revision_stays_the_same_in_a_copy_and_never_looks_empty(fs):
     for call in past.exists, past.glob, past.find, past.du, past.open:
         with pytest.raises(ValueError, match="forgotten"):
             call("a")
+
+
+def test_zarr_and_xarray_take_urls(fs):
+    array = zarr.create_array("stardust://array::./db", shape=(40,), chunks=(10,), dtype="i4")
+    array[5:] = 7
+    assert zarr.open_array("stardust://array", storage_options={"database": "db", "use_listings_cache": False})[:].sum() == 245
+    data = xarray.Dataset.from_dataframe(TABLE)
+    for _ in range(2):
+        data.to_zarr("stardust://set::./db", mode="w", consolidated=False)
+    assert xarray.open_zarr("stardust://set::./db", consolidated=False).equals(data)
+
+
+def test_a_transaction_replaces_a_table_whole_or_not_at_all(fs):
+    def replace():
+        fs.rm("table", recursive=True)
+        fs.pipe({"table/a": b"a", "table/draft": b"b"})
+        fs.mv("table/dr*", "table/done/")
+        for line in b"2", b"3":
+            with fs.open("log", "ab") as log:
+                log.write(line)
+
+    before = {"/table/old": b"old", "/log": b"1"}
+    fs.pipe(before)
+    with pytest.raises(KeyError), fs.transaction:
+        replace()
+        raise KeyError
+    assert fs.cat(fs.find("/")) == before
+    with fs.transaction:
+        replace()
+    assert fs.cat(fs.find("/")) == {"/table/a": b"a", "/table/done/draft": b"b", "/log": b"123"}
+    assert len({fs.info(name)["revision"] for name in fs.find("/")}) == 1
+
+
+@pytest.mark.parametrize("source, target, want", [
+    ("/in/*", "/in/done/", "/in/done/a /in/done/b /in/done/sub/a"),
+    ("/in/sub", "/in", "/in/a /in/done/b /in/sub/a"),
+    ("/in/sub", "/in/done", "/in/a /in/done/b /in/done/sub/a"),
+    ("/in/sub/", "/in/done", "/in/a /in/done/b /in/done/a"),
+    ("/in/**", "/out", "/out/a /out/done/b /out/sub/a"),
+    (["/in/a", "/in/done/b"], ["/x", "/y/z"], "/x /y/z /in/sub/a"),
+    (["/in/a", "/in/sub/a"], "/out/", None),
+    (["/in/a", "/in/done/b"], ["/in/done/b", "/in/a"], None),
+    ("/in", "/in/sub", None),
+])
+def test_a_move_loses_no_file(tmp_path, source, target, want):
+    names = ["/in/a", "/in/done/b", "/in/sub/a"]
+    with stardust.Database(tmp_path / "db") as db:
+        fs = fsspec.filesystem("stardust", database=db)
+        entities = [db.write_text(name, name)["entity"] for name in names]
+        if want is None:
+            pytest.raises(ValueError, fs.mv, source, target, recursive=True)
+        else:
+            fs.mv(source, target, recursive=True)
+        assert [db.stat(name)["entity"] for name in (want.split() if want else names)] == entities
+
+
+def test_an_exception_stores_no_part_of_a_file(fs):
+    class Unprintable:
+        def __str__(self):
+            raise KeyError
+
+    fs.pipe("f", b"old")
+    for opened in fs.open("f", "w"), fsspec.open("stardust://f::./db", "w"), fsspec.open("stardust://f::./db", "wt", compression="gzip"):
+        with pytest.raises(KeyError), opened as file:
+            file.write("half")
+            raise KeyError
+    with pytest.raises(KeyError):
+        pandas.DataFrame({"a": [1, Unprintable()]}).to_csv("stardust://f::./db")
+    assert fs.cat("f") == b"old"
+
+
+def test_the_database_stays_open_and_others_write_meanwhile(fs):
+    with fs.open("held", "wb"):
+        program = "import fsspec; fsspec.filesystem('stardust', database='db').pipe('other', b'text')"
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=120)
+    assert fs.cat("other") == b"text"
+    assert stardust.live_handles() == 1

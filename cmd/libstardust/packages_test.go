@@ -154,7 +154,7 @@ func TestEachVersionIsAnUpgradeOfTheOneBefore(t *testing.T) {
 	run(t, python, append([]string{"-c", ascending}, wheels...)...)
 }
 
-// testDataTools runs fsspec's own tests, pandas, pyarrow and DuckDB on the installed wheel.
+// testDataTools runs fsspec's own tests, pandas, pyarrow, DuckDB, zarr, xarray and gunicorn on the installed wheel.
 func (l *library) testDataTools(t *testing.T) {
 	python := need.Program(t, need.PythonData)
 	dir := t.TempDir()
@@ -162,6 +162,7 @@ func (l *library) testDataTools(t *testing.T) {
 	wheel := only(t, pack(t, "python", l.installed("lib/libstardust.so.1")), "*.whl")
 	runIn(t, dir, env, python, "-m", "pip", "install", "--target", "site", wheel)
 	run(t, "cp", filepath.Join("..", "..", "bindings", "python", "test_fsspec.py"), dir) // away from the source of the package
+	run(t, "cp", filepath.Join("..", "..", "bindings", "python", "test_gunicorn.py"), dir)
 	t.Log(runIn(t, dir, env, python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--basetemp", filepath.Join(need.FastDir(t), "temp")))
 	write(t, filepath.Join(dir, "tables.py"), programAfter(t, "## fsspec", "python"))
 	if got := runIn(t, dir, env, python, "tables.py"); got != "3 [(6,)] 2\n" {
@@ -230,4 +231,19 @@ func (l *library) testTarballs(t *testing.T) {
 			t.Errorf("%s prints %q", program, got)
 		}
 	}
+	for _, name := range []string{"one", "two"} {
+		write(t, filepath.Join(dir, name+".test.cjs"), jestFile)
+	}
+	runIn(t, dir, env, node, filepath.Join(need.Program(t, need.Jest), "bin", "jest.js"), "--runInBand", "--cacheDirectory", t.TempDir())
 }
+
+// jestFile is a test for Jest, which loads the package again for each file.
+const jestFile = `const { Database } = require("stardustdb");
+test("a file is read back", async () => {
+  const db = await Database.open("jest.stardust");
+  await db.transaction((tx) => tx.writeFile("/f", __filename));
+  expect(await db.readFile("/f", "utf8")).toBe(__filename);
+  expect(db.check({ progress: () => true }).damaged).toBe(0);
+  await db.closeAsync();
+}, 120000);
+`

@@ -49,8 +49,9 @@ const (
 	PkgConfig       Thing = "pkg-config"         // tells compilers where it is
 	Python          Thing = "python3"            // calls it, as does Node.js with koffi
 	Koffi           Thing = "koffi"              // calls C from Node.js, by npm
+	Jest            Thing = "jest"               // runs tests of programs for Node.js, by npm
 	Pip             Thing = "pip"                // a Python that has pip
-	PythonData      Thing = "python-data"        // conda-forge's Python with pandas, pyarrow, fsspec, DuckDB and pytest, in bin/
+	PythonData      Thing = "python-data"        // conda-forge's Python with pandas, pyarrow, fsspec, DuckDB, zarr, xarray, gunicorn and pytest, in bin/
 	Npm             Thing = "npm"                // packs and installs tarballs
 	Nfpm            Thing = "nfpm"               // makes the .deb and the .rpm, built into bin/
 	Dpkg            Thing = "dpkg-deb"           // unpacks the .deb
@@ -130,6 +131,7 @@ func entries() []entry {
 		{PkgConfig, "what pkg-config says of the C library", "apt-get install pkg-config", program("pkg-config")},
 		{Python, "the C library from Python", "apt-get install python3", program("python3")},
 		{Koffi, "the C library from Node.js", deps + ", with npm", module("bindings/node/node_modules/koffi")},
+		{Jest, "the package for Node.js under Jest", deps + ", with npm", module("tools/jest/node_modules/jest")},
 		{Pip, "the wheel", "apt-get install python3-pip", pip},
 		{PythonData, "the wheel with pandas, pyarrow, fsspec and DuckDB", deps + ", with micromamba", built("_python-data/bin/python")},
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},

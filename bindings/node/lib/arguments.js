@@ -109,4 +109,13 @@ function revisionOf(revision) {
   return revision.toISOString().replace("Z", "999999Z"); // the end of that millisecond: commits have nanoseconds
 }
 
-module.exports = { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };
+/**
+ * @param {unknown} data
+ * @returns {data is api.Pieces}
+ */
+const isPieces = (data) => !isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data));
+
+/** @param {api.Expecting | null} [options] */
+const expectedOf = (options) => integer(options?.expectedRevision ?? 0, "expectedRevision");
+
+module.exports = { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue };

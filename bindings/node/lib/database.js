@@ -5,12 +5,13 @@
 
 const { resolve } = require("node:path");
 const { pipeline } = require("node:stream/promises");
-const { bytesOf, int32, integer, isData, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
+const { bytesOf, expectedOf, int32, integer, isPieces, localPath, optionsOf, patchText, revisionOf, text, writeFlags, wrongType, wrongValue } = require("./arguments");
 const { done, doneAsync, output, outputAsync, withRequest, withRequestAsync } = require("./calls");
-const { StardustError } = require("./errors");
 const { Owner, Stream } = require("./handles");
 const { Flag, c } = require("./library");
+const lifetime = require("./lifetime");
 const { writeStream } = require("./streams");
+const { Transaction } = require("./transaction");
 const { ended, warnOfAll } = require("./unfinished");
 const { View, entryOf } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
@@ -69,21 +70,25 @@ class Database extends View {
    * @param {api.Request} options
    */
   constructor(path, options = PLUGINS) {
-    const handle = path instanceof Opened ? path.handle : withRequest(options, (given) => output(c.db_open, localPath(path), given));
+    const handle = path instanceof Opened
+      ? path.handle
+      : withRequest(options, (given) => output(c.db_open_until, localPath(path), given, lifetime.ofThisThread()));
     super(handle, (open) => done(c.db_close(open)), "db");
+    lifetime.opened(handle);
   }
 
   /** @type {typeof api.Database.open} */
   static async open(path, options) {
     const file = localPath(path);
     const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
-      const open = () => outputAsync(c.db_open, file, given);
+      const open = () => outputAsync(c.db_open_until, file, given, lifetime.ofThisThread());
       return options?.readOnly ? open() : inTurn(resolve(file), open);
     });
     return new Database(new Opened(handle));
   }
 
   close() {
+    lifetime.closing(this.handle);
     try {
       super.close();
     } finally {
@@ -101,6 +106,7 @@ class Database extends View {
   /** @param {number} handle */
   async #closeWhenSettled(handle) {
     await Promise.all([this.settled(), ended(this)]);
+    lifetime.closing(handle);
     try {
       await doneAsync(c.db_close, handle);
     } finally {
@@ -112,18 +118,24 @@ class Database extends View {
     return this.closeAsync();
   }
 
+  /** @type {api.Database["transaction"]} */
+  async transaction(build, options) {
+    return this.track(Transaction.run(this.live(), build, options?.signal));
+  }
+
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
     const { encoding, flag, signal } = optionsOf(options);
     const flags = writeFlags(flag);
+    const expected = expectedOf(optionsOf(options));
     signal?.throwIfAborted();
     await this.atPath(path, async (handle) => {
-      if (!isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data))) {
-        const open = () => outputAsync(c.db_create_file, handle, path, flags);
+      if (isPieces(data)) {
+        const open = () => outputAsync(c.db_create_file_if, handle, path, flags, expected);
         return pipeline(data, copies, writeStream(this, path, open, { encoding }), { signal });
       }
       const bytes = bytesOf(data, encoding);
-      return doneAsync(c.db_write_file, handle, path, bytes, bytes.length, flags);
+      return doneAsync(c.db_write_file_if, handle, path, bytes, bytes.length, flags, expected);
     });
   }
 
@@ -136,10 +148,11 @@ class Database extends View {
   createWriteStream(path, options) {
     const all = optionsOf(options);
     const flags = writeFlags(all.flags);
+    const expected = expectedOf(all);
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     const stream = writeStream(this, text(path, "path"), () => opened, all);
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.atPath(path, (handle) => outputAsync(c.db_create_file, handle, path, flags));
+    const opened = this.atPath(path, (handle) => outputAsync(c.db_create_file_if, handle, path, flags, expected));
     return stream;
   }
 
@@ -149,35 +162,33 @@ class Database extends View {
   }
 
   /** @type {api.Database["rename"]} */
-  async rename(from, to) {
-    await this.atPath(from, (handle) => doneAsync(c.db_move, handle, from, text(to, "path"), 0));
+  async rename(from, to, options) {
+    const flags = options?.exclusive ? Flag.EXCLUSIVE : 0;
+    await this.atPath(from, (handle) => doneAsync(c.db_move_if, handle, from, text(to, "path"), flags, expectedOf(options)));
   }
 
   /** @type {api.Database["rm"]} */
-  async rm(path, { recursive, force } = {}) {
-    try {
-      await this.#remove(path, recursive ? Flag.RECURSIVE : 0);
-    } catch (error) {
-      if (!(force && error instanceof StardustError && error.code === "ENOENT")) throw error;
-    }
+  rm(path, options) {
+    return this.#remove(path, (options?.recursive ? Flag.RECURSIVE : 0) | (options?.force ? Flag.IF_EXISTS : 0), options);
   }
 
   /** @type {api.Database["rmdir"]} */
-  rmdir(path) {
-    return this.#remove(path, Flag.DIRECTORY);
+  rmdir(path, options) {
+    return this.#remove(path, Flag.DIRECTORY, options);
   }
 
   /** @type {api.Database["unlink"]} */
-  unlink(path) {
-    return this.#remove(path, 0);
+  unlink(path, options) {
+    return this.#remove(path, 0, options);
   }
 
   /**
    * @param {string} path
    * @param {number} flags
+   * @param {api.Expecting} [options]
    */
-  #remove(path, flags) {
-    return this.atPath(path, (handle) => doneAsync(c.db_remove, handle, path, flags));
+  #remove(path, flags, options) {
+    return this.atPath(path, (handle) => doneAsync(c.db_remove_if, handle, path, flags, expectedOf(options)));
   }
 
   /** @type {api.Database["patch"]} */
@@ -185,7 +196,7 @@ class Database extends View {
     if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
     const unknown = Object.keys(options).find((name) => name !== "expectedRevision");
     if (unknown) throw wrongValue(`${unknown} is no option; the only one is expectedRevision`);
-    const expected = integer(options.expectedRevision ?? 0, "expectedRevision");
+    const expected = expectedOf(options);
     return withRequestAsync(patchText(patch), (given) =>
       this.atNode(place, (handle, entity) => doneAsync(c.db_patch, handle, entity, given, expected)));
   }

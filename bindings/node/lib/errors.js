@@ -5,7 +5,7 @@
 
 const { c } = require("./library");
 
-const INVALID_ARGUMENT = 1;
+const CLOSED = 6;
 
 /** @implements {api.StardustError} */
 class StardustError extends Error {
@@ -26,8 +26,8 @@ class StardustError extends Error {
 }
 
 /** @param {string} message */
-function invalid(message) {
-  return new StardustError({ status: INVALID_ARGUMENT, code: "", operation: "", message: `invalid_argument: ${message}` });
+function closed(message) {
+  return new StardustError({ status: CLOSED, code: "", operation: "", message: `closed: ${message}` });
 }
 
 /**
@@ -46,13 +46,12 @@ const SYSTEM_CODES = {
  * @template T
  * @param {T} error
  * @param {string} path
- * @param {string} [code] replaces the code that the error stands for
  */
-function aboutPath(error, path, code) {
+function aboutPath(error, path) {
   if (error instanceof StardustError) {
-    Object.assign(error, { code: code ?? SYSTEM_CODES[error.reason] ?? SYSTEM_CODES[error.status] ?? "EIO", path });
+    Object.assign(error, { code: SYSTEM_CODES[error.reason] ?? SYSTEM_CODES[error.status] ?? "EIO", path });
   }
   return error;
 }
 
-module.exports = { StardustError, aboutPath, invalid };
+module.exports = { StardustError, aboutPath, closed };

@@ -5,7 +5,7 @@
 
 const { bytesOf, int32, integer } = require("./arguments");
 const { done, output } = require("./calls");
-const { invalid } = require("./errors");
+const { closed } = require("./errors");
 const { c } = require("./library");
 
 /** @implements {api.Owner} */
@@ -23,7 +23,7 @@ class Owner {
 
   /** Returns the handle, unless it is closed. */
   live() {
-    if (this.handle === 0) throw invalid(`the ${this.constructor.name.toLowerCase()} is closed`);
+    if (this.handle === 0) throw closed(`the ${this.constructor.name.toLowerCase()} is closed`);
     return this.handle;
   }
 

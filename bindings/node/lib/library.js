@@ -9,17 +9,30 @@ const NAME = "libstardust.so.1";
 const bundled = join(__dirname, "..", "native", `${process.platform}-${process.arch}`, NAME);
 const library = koffi.load(process.env.STARDUST_LIBRARY || (existsSync(bundled) ? bundled : NAME));
 
-const CError = koffi.struct("stardust_error", { status: "int32_t", code: "const char *", operation: "const char *", message: "const char *" });
-const CProgress = koffi.struct("stardust_progress", {
+/**
+ * Returns a named type, which it defines once. koffi keeps names when this module is loaded again, as by Jest.
+ * @param {string} name
+ * @param {string | Record<string, string | import("koffi").IKoffiCType>} definition a prototype, or a structure's members
+ */
+function type(name, definition) {
+  try {
+    return koffi.resolve(name);
+  } catch {
+    return typeof definition === "string" ? koffi.proto(definition) : koffi.struct(name, definition);
+  }
+}
+
+const CError = type("stardust_error", { status: "int32_t", code: "const char *", operation: "const char *", message: "const char *" });
+const CProgress = type("stardust_progress", {
   directories: "int64_t", files: "int64_t", chunks: "int64_t", totalChunks: "int64_t", bytes: "int64_t", totalBytes: "int64_t",
 });
-const ProgressFn = koffi.proto("int stardust_progress_fn(void *context, const stardust_progress *progress)");
-const ProblemFn = koffi.proto("int stardust_problem_fn(void *context, const char *path, int skipped, const stardust_error *error)");
-koffi.struct("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
+const ProgressFn = type("stardust_progress_fn", "int stardust_progress_fn(void *context, const stardust_progress *progress)");
+const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *context, const char *path, int skipped, const stardust_error *error)");
+type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1003 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1003 to 1999`);
+if (version < 1004 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1004 to 1999`);
 }
 
 /**
@@ -37,7 +50,7 @@ for (const declaration of [
   "uint64_t stardust_document_parse(const void *data, size_t length, int32_t format, _Out_ uint64_t *document)",
   "uint64_t stardust_document_text(uint64_t document, int32_t format, _Out_ const char **text, void *length)",
   "int32_t stardust_document_release(uint64_t document)",
-  "uint64_t stardust_db_open(const char *path, uint64_t options, _Out_ uint64_t *db)",
+  "uint64_t stardust_db_open_until(const char *path, uint64_t options, uint64_t cancel, _Out_ uint64_t *db)",
   "uint64_t stardust_db_close(uint64_t db)",
   "uint64_t stardust_db_call(uint64_t db, const char *plugin, const char *operation, uint64_t request, _Out_ uint64_t *document)",
   "uint64_t stardust_db_plugin_stream_open(uint64_t db, const char *plugin, const char *operation, uint64_t request, _Out_ uint64_t *stream)",
@@ -53,11 +66,11 @@ for (const declaration of [
   "uint64_t stardust_db_stat(uint64_t db, const char *path)",
   "uint64_t stardust_db_list(uint64_t db, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_db_open_file(uint64_t db, const char *path, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_create_file(uint64_t db, const char *path, uint32_t flags, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_write_file(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags)",
+  "uint64_t stardust_db_create_file_if(uint64_t db, const char *path, uint32_t flags, int64_t expected, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_write_file_if(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected)",
   "uint64_t stardust_db_make_directory(uint64_t db, const char *path, uint32_t flags)",
-  "uint64_t stardust_db_move(uint64_t db, const char *from, const char *to, uint32_t flags)",
-  "uint64_t stardust_db_remove(uint64_t db, const char *path, uint32_t flags)",
+  "uint64_t stardust_db_move_if(uint64_t db, const char *from, const char *to, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_db_remove_if(uint64_t db, const char *path, uint32_t flags, int64_t expected)",
   "uint64_t stardust_db_attributes(uint64_t db, int64_t entity)",
   "uint64_t stardust_db_patch(uint64_t db, int64_t entity, uint64_t patch, int64_t expected_revision)",
   "uint64_t stardust_db_find_revision(uint64_t db, const char *name, _Out_ int64_t *revision)",
@@ -89,6 +102,20 @@ for (const declaration of [
   "uint64_t stardust_stream_seek(uint64_t stream, int64_t offset, int32_t whence, _Out_ int64_t *position)",
   "uint64_t stardust_stream_size(uint64_t stream, _Out_ int64_t *size)",
   "int32_t stardust_stream_close(uint64_t stream)",
+  "uint64_t stardust_batch_create_file(uint64_t batch, const char *path, uint32_t flags, int64_t expected, _Out_ uint64_t *stream)",
+  "uint64_t stardust_batch_write_file(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_batch_make_directory(uint64_t batch, const char *path, uint32_t flags)",
+  "uint64_t stardust_batch_move(uint64_t batch, const char *from, const char *to, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_batch_remove(uint64_t batch, const char *path, uint32_t flags, int64_t expected)",
+  "uint64_t stardust_batch_patch(uint64_t batch, const char *path, uint64_t patch, int64_t expected)",
+  "uint64_t stardust_batch_require(uint64_t batch, const char *path, int64_t revision)",
+  "uint64_t stardust_batch_require_free(uint64_t batch, const char *path)",
+  "uint64_t stardust_batch_commit(uint64_t batch, _Out_ int64_t *revision)",
+  "int32_t stardust_batch_release(uint64_t batch)",
+  "uint64_t stardust_db_batch(uint64_t db, uint64_t cancel, _Out_ uint64_t *batch)",
+  "uint64_t stardust_db_read_file(uint64_t db, const char *path, void *buffer, size_t length, void *version)",
+  "uint64_t stardust_snapshot_read_file(uint64_t snapshot, const char *path, void *buffer, size_t length, void *version)",
+  "uint64_t stardust_cancel_of_thread()",
   "uint64_t stardust_cancel_new()",
   "int32_t stardust_cancel_now(uint64_t cancel)",
   "int32_t stardust_cancel_release(uint64_t cancel)",
@@ -98,6 +125,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

@@ -7,12 +7,36 @@ const { posix } = require("node:path");
 const { integer, localPath, optionsOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath } = require("./errors");
-const { Owner, Stream } = require("./handles");
+const { Owner } = require("./handles");
 const { c } = require("./library");
 const { readStream } = require("./streams");
 const { abortable, silentWatch, watched } = require("./watch");
 
 const PAGE = 1000; // entries of a listing that one call fetches
+
+/** What a file is read into. */
+class Room {
+  /** A stardust_version: the size and the revision. */
+  version = new BigInt64Array(new ArrayBuffer(16));
+
+  /** @param {number} size in bytes */
+  constructor(size) {
+    this.bytes = Buffer.allocUnsafeSlow(size);
+  }
+}
+
+// A few reads at a time get a room for most files. The others first ask for the size.
+const ROOMS = 16;
+const ROOM_SIZE = 128 << 10;
+/** @type {Room[]} */
+const freeRooms = [];
+let roomsMade = 0;
+
+function takeRoom() {
+  if (freeRooms.length > 0 || roomsMade === ROOMS) return freeRooms.pop();
+  roomsMade++;
+  return new Room(ROOM_SIZE);
+}
 
 class Entry {
   kind = "";
@@ -65,11 +89,10 @@ class View extends Owner {
    */
   async atPath(path, call) {
     text(path, "path");
-    const closed = this.handle === 0;
     try {
       return await this.track(call(this.live()));
     } catch (error) {
-      throw aboutPath(error, path, closed ? "EBADF" : undefined);
+      throw aboutPath(error, path);
     }
   }
 
@@ -119,18 +142,31 @@ class View extends Owner {
    * @param {BufferEncoding | api.ReadOptions | null} [options]
    * @returns {Promise<any>}
    */
-  readFile(path, options) {
+  async readFile(path, options) {
+    const { encoding, signal } = optionsOf(options);
+    signal?.throwIfAborted();
+    const { content } = await this.readVersion(path);
+    signal?.throwIfAborted();
+    return encoding ? content.toString(encoding) : content;
+  }
+
+  /** @type {api.View["readVersion"]} */
+  readVersion(path) {
     return this.atPath(path, async (handle) => {
-      const { encoding, signal } = optionsOf(options);
-      signal?.throwIfAborted();
-      const reader = new Stream(await outputAsync(this.#function("open_file"), handle, path));
+      const lent = takeRoom();
       try {
-        const content = Buffer.allocUnsafeSlow(reader.size());
-        await outputAsync(c.stream_read_at, reader.handle, content, content.length, 0);
-        signal?.throwIfAborted();
-        return encoding ? content.toString(encoding) : content;
+        for (let room = lent ?? new Room(0); ;) {
+          await doneAsync(this.#function("read_file"), handle, path, room.bytes, room.bytes.length, room.version);
+          const size = Number(room.version[0]);
+          if (size <= room.bytes.length) {
+            const content = room === lent ? Buffer.allocUnsafeSlow(size) : room.bytes.subarray(0, size);
+            if (room === lent) room.bytes.copy(content);
+            return { content, revision: Number(room.version[1]) };
+          }
+          room = new Room(size);
+        }
       } finally {
-        reader.close();
+        if (lent) freeRooms.push(lent);
       }
     });
   }

@@ -27,11 +27,12 @@ from ._errors import (
 )
 from ._library import Progress, abi_version, live_handles
 from ._stream import Stream
+from ._transaction import Transaction
 from ._types import Key, Node, Stat, Tag, Version
 from ._watch import Cancel
 
 __all__ = [
     "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
     "UNAVAILABLE", "Cancel", "DataDroppedWarning", "Database", "Error", "Key", "Node", "Progress", "Snapshot", "Stat",
-    "Stream", "Tag", "Version", "abi_version", "live_handles",
+    "Stream", "Tag", "Transaction", "Version", "abi_version", "live_handles",
 ]

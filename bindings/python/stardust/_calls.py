@@ -6,11 +6,11 @@ import ctypes
 import json
 import operator
 import os
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from ctypes import byref, c_int64, c_size_t, c_uint64, c_void_p
-from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, NoReturn
 
-from ._errors import OK, Error, error_of, invalid
+from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
 from ._types import Bytes, Path, Request
 
@@ -76,6 +76,12 @@ def document(request: Request) -> Iterator[int]:
             c.document_release(handle)
 
 
+def patch_document(patch: Mapping[str, Any] | str) -> ContextManager[int]:
+    if not isinstance(patch, (Mapping, str)):
+        raise TypeError(f"patch must be a mapping or str, not {type(patch).__name__}")
+    return document(patch if isinstance(patch, str) else dict(patch))
+
+
 def text(value: str | bytes, name: str) -> bytes:
     """Returns a C string, which a NUL would cut short. The library refuses lone surrogates."""
     if not isinstance(value, (str, bytes)):
@@ -108,6 +114,10 @@ def integer(value: int, name: str, bits: int = 64) -> int:
     return value
 
 
+def expected(revision: int) -> int:
+    return integer(revision, "expected_revision")
+
+
 def as_bytes(data: Bytes) -> bytes:
     if isinstance(data, (int, str)):  # bytes(3) is three zeros
         raise TypeError(f"a bytes-like object is required, not {type(data).__name__!r}")
@@ -122,15 +132,33 @@ class Owner:
     def _end(self, handle: int) -> None:
         raise NotImplementedError
 
+    def _acquire(self, function: Callable[..., int], *arguments: object) -> None:
+        """Takes the handle that a function gives. An interrupt comes as the call returns, and must not lose it."""
+        handle = c_uint64()
+        try:
+            done(function(*arguments, byref(handle)))
+        except BaseException:
+            self._handle = handle.value
+            self.close()
+            raise
+        self._handle = handle.value
+
     def _live(self) -> int:
         if not self._handle:
-            raise invalid(f"the {type(self).__name__.lower()} is closed")
+            raise closed(f"the {type(self).__name__.lower()} is closed")
         return self._handle
 
     def close(self) -> None:
         handle, self._handle = self._handle, 0
-        if handle and not c.forked:
-            self._end(handle)
+        try:
+            if handle and not c.forked:
+                self._end(handle)
+        except Error:
+            raise
+        except BaseException:  # an interrupt, perhaps before the call; ending a handle twice does no harm
+            with suppress(Error):
+                self._end(handle)
+            raise
 
     def __enter__(self) -> Self:
         return self

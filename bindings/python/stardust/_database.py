@@ -2,27 +2,63 @@
 
 from __future__ import annotations
 
+import ctypes
+import io
 import os
 import posixpath
 import threading
+import time
 import weakref
 from datetime import date, datetime, timedelta, timezone
 from typing import IO, Any, BinaryIO, Callable, Iterator, Literal, Mapping, Sequence, TextIO, cast, overload
 
-from ._calls import Owner, as_bytes, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
+from ._calls import (
+    Owner,
+    as_bytes,
+    document,
+    done,
+    expected,
+    integer,
+    local_path,
+    new_handle,
+    number,
+    parse,
+    patch_document,
+    text,
+    tree_path,
+    value_of,
+)
 from ._errors import Error, invalid, read_only
 from ._file import Upload, open_file
-from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
+from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, CVersion, c
 from ._stream import Stream
+from ._transaction import Transaction, entered
 from ._types import Attributes, Bytes, Key, Node, Path, Place, Report, Request, Revision, Stat, Tag, Version
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _PAGE = 1000  # nodes of a listing that one call fetches
+_SMALL = 128 << 10  # bytes of a file that one call reads
+_LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
+
 _TextMode = Literal["r", "rt", "w", "wt", "x", "xt", "a", "at", "r+", "w+", "x+", "a+"]
 _BinaryMode = Literal["rb", "wb", "xb", "ab", "r+b", "w+b", "x+b", "a+b", "rb+", "wb+", "xb+", "ab+"]
 
 # The databases that this process has open for writing, by their real paths.
 writers: weakref.WeakValueDictionary[str, Database] = weakref.WeakValueDictionary()
+# Told the real path of a database that is about to be opened for writing.
+before_writing: list[Callable[[str], None]] = []
+
+
+class _Room:
+    """What a file is read into."""
+
+    def __init__(self, size: int) -> None:
+        self.bytes: Any = ctypes.create_string_buffer(size)
+        self.version = CVersion()
+        self.arguments = ctypes.addressof(self.bytes), size, ctypes.addressof(self.version)
+
+
+_rooms: list[_Room] = []  # those that no thread is using
 
 
 class View(Owner):
@@ -82,21 +118,21 @@ class View(Owner):
     @overload
     def open(
         self, request: Path, mode: _TextMode = ..., buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
     ) -> TextIO: ...
 
     @overload
-    def open(self, request: Path, mode: _BinaryMode, buffering: int = ...) -> BinaryIO: ...
+    def open(self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ...) -> BinaryIO: ...
 
     @overload
     def open(
         self, request: Path, mode: str, buffering: int = ...,
-        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
+        encoding: str | None = ..., errors: str | None = ..., newline: str | None = ..., *, expected_revision: int = ...,
     ) -> IO[Any]: ...
 
     def open(
         self, request: Any, mode: str | None = None, buffering: int = -1,
-        encoding: str | None = None, errors: str | None = None, newline: str | None = None,
+        encoding: str | None = None, errors: str | None = None, newline: str | None = None, *, expected_revision: int = 0,
     ) -> Any:
         """Opens the file at a path as the built-in open does; text is UTF-8 by default.
 
@@ -109,15 +145,35 @@ class View(Owner):
         """
         if mode is None and _names_payload(request):
             return self._payload(request)
-        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline)
+        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expected_revision)
 
     def read_bytes(self, path: Path) -> bytes:
-        with self.open(path, "rb") as file:
-            return file.read()
+        return self.read_version(path)[0]
+
+    def read_version(self, path: Path) -> tuple[bytes, int]:
+        """Returns a file's content, and the revision that a write which depends on it should expect."""
+        try:
+            small = _rooms.pop()
+        except IndexError:
+            small = _Room(_SMALL)
+        read = getattr(c, self._prefix + "read_file")
+        try:  # tree_path would take as long as the read
+            name = text(os.fspath(path), "path")
+            room = small
+            while True:
+                done(read(self._live(), name, *room.arguments))
+                size = room.version.size
+                if size <= len(room.bytes):
+                    return room.bytes[:size], room.version.revision
+                room = _Room(size)
+        except Error as error:
+            error.filename = os.fspath(path)
+            raise
+        finally:
+            _rooms.append(small)
 
     def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
-        with self.open(path, "r", encoding=encoding, errors=errors) as file:
-            return file.read()
+        return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
 
     def stat(self, path: Path) -> Stat:
         with tree_path(path) as name:
@@ -206,8 +262,8 @@ class Snapshot(View):
 class Hold(Owner):
     """Makes a database refuse writes until it is closed."""
 
-    def __init__(self, handle: int) -> None:
-        self._handle = handle
+    def __init__(self, database: int, cancel: int) -> None:
+        self._acquire(c.db_hold_writes, database, cancel)
 
     def _end(self, handle: int) -> None:
         c.hold_release(handle)
@@ -218,7 +274,11 @@ class Database(View):
 
     options are those of stardust_db_open in stardust.h, and the keywords add to them. With a
     passphrase, age identities or recipients, a new file is encrypted. lock_timeout is how many
-    seconds to wait for another writer; None means five.
+    seconds to wait for another writer; None means five. With shared, any number of processes write
+    the file at once.
+
+    A write with an expected_revision raises an Error with the code stale_revision unless its node
+    has that revision. One with exclusive raises FileExistsError unless the name is free.
     """
 
     _prefix = "db_"
@@ -226,19 +286,42 @@ class Database(View):
     def __init__(
         self, path: Path, options: Request = "plugins {objects {}}", *, read_only: bool = False,
         passphrase: str | None = None, identities: Sequence[str] | None = None, recipients: Sequence[str] | None = None,
-        lock_timeout: float | None = None,
+        lock_timeout: float | None = None, shared: bool = False,
     ) -> None:
         self._callbacks = threading.local()
         self._uploads = weakref.WeakSet()
         milliseconds = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
         keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
-        more = _given(readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds)
-        if more:
-            options = {**value_of(parse(options or {})), **more}
-        with document(options) as given:
-            self._handle = new_handle(c.db_open, local_path(path), given)
-            if not (given and value_of(parse(options)).get("readOnly")):
-                writers[os.path.realpath(os.fsdecode(path))] = self
+        more = _given(readOnly=read_only or None, encryption=keys or None, lockTimeout=milliseconds, shared=shared or None)
+        given = value_of(parse(options or {}))
+        if not isinstance(given, dict):
+            raise invalid("options: must be an object")
+        given.update(more)
+        file = local_path(path)
+        real = os.path.realpath(os.fsdecode(file))
+        try:
+            for prepare in [] if given.get("readOnly") else before_writing:
+                prepare(real)
+            self._open(file, given)
+            if not given.get("readOnly"):
+                writers[real] = self
+        except BaseException:
+            self.close()
+            raise
+
+    def _open(self, file: bytes, options: dict[str, Any]) -> None:
+        """Waits for another writer in short steps."""
+        timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
+        in_steps = isinstance(timeout, int) and _LOCK_STEP < timeout <= 24 * 3600 * 1000 and not options.get("readOnly")
+        began = time.monotonic()
+        while True:
+            try:
+                with document({**options, "lockTimeout": _LOCK_STEP if in_steps else timeout}) as given:
+                    return self._acquire(c.db_open, file, given)
+            except Error as error:
+                waited = 1000 * (time.monotonic() - began)
+                if not (in_steps and error.code == "in_use" and _LOCK_STEP <= waited < timeout):
+                    raise
 
     def _end(self, handle: int) -> None:
         try:
@@ -246,9 +329,6 @@ class Database(View):
         finally:
             for upload in list(self._uploads):
                 upload.warn_if_open()
-
-    def _writable(self) -> int:
-        return self._live()
 
     def _outside_callbacks(self, action: str) -> None:
         if getattr(self._callbacks, "depth", 0):  # it would wait for itself
@@ -275,15 +355,29 @@ class Database(View):
 
     def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
         with tree_path(path) as name:
-            return done(function(self._live(), name, *arguments))
+            return done(function(self._writable(), name, *arguments))
 
-    def write_bytes(self, path: Path, data: Bytes) -> Node:
+    def transaction(self) -> Transaction:
+        """Begins edits that become one revision. Make them on the result: with db.transaction() as tx."""
+        return Transaction(self)
+
+    def _writable(self) -> int:
+        """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
+        if any(one._database is self and one._handle for one in entered.get()):
+            raise invalid("this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx")
+        return self._live()
+
+    def write_bytes(self, path: Path, data: Bytes, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
         """Stores a file, with missing directories, in one commit."""
         whole = as_bytes(data)
-        return cast(Node, self._at(c.db_write_file, path, whole, len(whole), 0))
+        return cast(Node, self._at(c.db_write_file_if, path, whole, len(whole), EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
-    def write_text(self, path: Path, data: str, encoding: str | None = None, errors: str | None = None) -> Node:
-        return self.write_bytes(path, str.encode(data, encoding or "utf-8", errors or "strict"))
+    def write_text(
+        self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
+        *, expected_revision: int = 0, exclusive: bool = False,
+    ) -> Node:
+        encoded = str.encode(data, encoding or "utf-8", errors or "strict")
+        return self.write_bytes(path, encoded, expected_revision=expected_revision, exclusive=exclusive)
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
         return cast(Node, self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
@@ -291,21 +385,21 @@ class Database(View):
     def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
         return self.mkdir(path, parents=True, exist_ok=exist_ok)
 
-    def rename(self, source: Path, target: Path) -> Node:
+    def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
         """Moves a node as os.replace does."""
         with tree_path(target) as name:
-            return cast(Node, self._at(c.db_move, source, name, 0))
+            return cast(Node, self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
-    def remove(self, path: Path) -> None:
+    def remove(self, path: Path, *, expected_revision: int = 0) -> None:
         """Removes a file. History keeps it."""
-        self._at(c.db_remove, path, 0)
+        self._at(c.db_remove_if, path, 0, expected(expected_revision))
 
-    def rmdir(self, path: Path) -> None:
-        self._at(c.db_remove, path, DIRECTORY)
+    def rmdir(self, path: Path, *, expected_revision: int = 0) -> None:
+        self._at(c.db_remove_if, path, DIRECTORY, expected(expected_revision))
 
-    def rmtree(self, path: Path) -> None:
+    def rmtree(self, path: Path, *, expected_revision: int = 0) -> None:
         """Removes a directory and all that is in it, in one commit."""
-        self._at(c.db_remove, path, DIRECTORY | RECURSIVE)
+        self._at(c.db_remove_if, path, DIRECTORY | RECURSIVE, expected(expected_revision))
 
     def patch(self, path: Place, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
         """Changes a node's attributes by a merge patch (RFC 7396) in one commit, and returns them all.
@@ -313,15 +407,13 @@ class Database(View):
         None removes a member, dictionaries merge, and anything else replaces. A str is DUST.
         With an expected_revision, the patch is refused unless the node still has that revision.
         """
-        if not isinstance(patch, (Mapping, str)):
-            raise TypeError(f"patch must be a mapping or str, not {type(patch).__name__}")
-        expected = integer(expected_revision, "expected_revision")
-        with document(patch if isinstance(patch, str) else dict(patch)) as given:
-            return cast(Attributes, done(c.db_patch(self._live(), self._entity(path), given, expected)))
+        with patch_document(patch) as given:
+            return cast(Attributes, done(c.db_patch(self._writable(), self._entity(path), given, expected(expected_revision))))
 
     def history(self, path: Path) -> list[Version]:
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
-        return cast("list[Version]", self._at(c.db_history, path))
+        with tree_path(path) as name:
+            return cast("list[Version]", done(c.db_history(self._live(), name)))
 
     def forget(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
@@ -361,7 +453,7 @@ class Database(View):
 
     def hold_writes(self, cancel: Cancel | None = None) -> Hold:
         """Refuses all writes until it is closed: use it in a with statement."""
-        return Hold(new_handle(c.db_hold_writes, self._live(), cancel._handle if cancel else 0))
+        return Hold(self._live(), cancel._handle if cancel else 0)
 
     def snapshot(self) -> Snapshot:
         return Snapshot(new_handle(c.db_snapshot, self._live()), self)

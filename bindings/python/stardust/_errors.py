@@ -30,7 +30,7 @@ class Error(OSError):
         self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
         self.code: str = error.code.decode()
         self.operation: str = error.operation.decode()
-        self.report = report  # of a long call that was stopped
+        self.report = report  # of a long call that was stopped, or of a transaction's edit
         self.errno, self.strerror = _kind(error)[1], message
 
     def __str__(self) -> str:
@@ -111,6 +111,10 @@ def _restore(status: int, code: str, operation: str, message: str) -> Error:
 def invalid(message: str) -> Error:
     """Returns the error for an argument that cannot be handed to the library."""
     return _restore(INVALID_ARGUMENT, "", "", "invalid_argument: " + message)
+
+
+def closed(message: str) -> Error:
+    return _restore(CLOSED, "", "", "closed: " + message)
 
 
 def read_only(message: str) -> Error:

@@ -16,7 +16,7 @@ import warnings
 from collections import UserString
 from typing import IO, TYPE_CHECKING, Any, Callable, cast
 
-from ._calls import new_handle, tree_path
+from ._calls import expected, new_handle, tree_path
 from ._errors import DataDroppedWarning, invalid
 from ._library import APPEND, EXCLUSIVE, SHARED, c
 from ._stream import Stream
@@ -197,7 +197,9 @@ class _Draft(Written, io.BytesIO):  # type: ignore[misc]
         io.BytesIO.close(self)
 
 
-class _Text(io.TextIOWrapper):
+class Text(io.TextIOWrapper):
+    """A text file that an exception in its with statement discards."""
+
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
         if failure and isinstance(self.buffer, Written):
             self.buffer.discard()
@@ -209,9 +211,12 @@ class _Text(io.TextIOWrapper):
 
 def open_file(
     view: View, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
-    after_close: Callable[[], None] | None = None,
+    after_close: Callable[[], None] | None = None, expected_revision: int = 0, batch: int = 0,
 ) -> IO[Any]:
-    """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
+    """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way.
+
+    With the handle of a batch, a file that is written goes into that.
+    """
     if not re.fullmatch(r"\+?[bt]?[rwxa]", "".join(sorted(mode, key="+btrwxa".find))):
         raise invalid(f"invalid mode: {mode!r}")
     is_text = "b" not in mode
@@ -226,19 +231,21 @@ def open_file(
     raw: _File
     if "+" in mode:
         content = _content(view, path, letter)
-        raw = _upload(view, path, letter)
+        raw = _upload(view, path, letter, expected_revision, batch)
         binary = _Draft(content, raw, letter)
     elif letter == "r":
+        if expected_revision:
+            raise invalid("expected_revision is for a file that is written")
         raw = _reader(view, path)
         binary = io.BufferedReader(raw, size)
     else:
-        raw = _upload(view, path, letter)
+        raw = _upload(view, path, letter, expected_revision, batch)
         raw.is_text = is_text
         binary = _Writer(raw, size)
     raw.after_close = after_close
     if not is_text:
         return cast(IO[bytes], binary)
-    file = _Text(binary, encoding or "utf-8", errors, newline, write_through=True)
+    file = Text(binary, encoding or "utf-8", errors, newline, write_through=True)
     vars(file)["mode"] = mode
     return file
 
@@ -257,9 +264,10 @@ def _reader(view: View, path: Path) -> _File:
     return reader
 
 
-def _upload(view: View, path: Path, letter: str) -> Upload:
+def _upload(view: View, path: Path, letter: str, revision: int, batch: int) -> Upload:
+    create = c.batch_create_file if batch else c.db_create_file_if
     with tree_path(path) as name:
-        upload = Upload(new_handle(c.db_create_file, view._writable(), name, _FLAGS[letter]), True, view)
+        upload = Upload(new_handle(create, batch or view._writable(), name, _FLAGS[letter], expected(revision)), True, view)
     upload.name = _Name(os.fsdecode(path))
     upload.opened_at = _caller()
     view._uploads.add(upload)

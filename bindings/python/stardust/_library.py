@@ -8,12 +8,16 @@ from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint3
 from typing import Any
 
 DUST, JSON = 0, 1
-EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED = 1, 2, 4, 8, 16
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS = 1, 2, 4, 8, 16, 32
 _NAME = "libstardust.so.1"
 
 
 class CError(ctypes.Structure):
     _fields_ = [("status", c_int32), ("code", c_char_p), ("operation", c_char_p), ("message", c_char_p)]
+
+
+class CVersion(ctypes.Structure):
+    _fields_ = [("size", c_int64), ("revision", c_int64)]
 
 
 class Progress(ctypes.Structure):
@@ -60,11 +64,23 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_stat": [result, handle, text],
         "db_list": [result, handle, text, text, c_size_t],
         "db_open_file": [result, handle, text, out],
-        "db_create_file": [result, handle, text, flags, out],
-        "db_write_file": [result, handle, text, c_void_p, c_size_t, flags],
+        "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
+        "db_create_file_if": [result, handle, text, flags, c_int64, out],
+        "db_write_file_if": [result, handle, text, c_void_p, c_size_t, flags, c_int64],
         "db_make_directory": [result, handle, text, flags],
-        "db_move": [result, handle, text, text, flags],
-        "db_remove": [result, handle, text, flags],
+        "db_move_if": [result, handle, text, text, flags, c_int64],
+        "db_remove_if": [result, handle, text, flags, c_int64],
+        "db_batch": [result, handle, handle, out],
+        "batch_write_file": [result, handle, text, c_void_p, c_size_t, flags, c_int64],
+        "batch_create_file": [result, handle, text, flags, c_int64, out],
+        "batch_make_directory": [result, handle, text, flags],
+        "batch_move": [result, handle, text, text, flags, c_int64],
+        "batch_remove": [result, handle, text, flags, c_int64],
+        "batch_patch": [result, handle, text, handle, c_int64],
+        "batch_require": [result, handle, text, c_int64],
+        "batch_require_free": [result, handle, text],
+        "batch_commit": [result, handle, POINTER(c_int64)],
+        "batch_release": [status, handle],
         "db_attributes": [result, handle, c_int64],
         "db_patch": [result, handle, c_int64, handle, c_int64],
         "db_find_revision": [result, handle, text, POINTER(c_int64)],
@@ -88,6 +104,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "snapshot_stat": [result, handle, text],
         "snapshot_list": [result, handle, text, text, c_size_t],
         "snapshot_open_file": [result, handle, text, out],
+        "snapshot_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
         "snapshot_release": [status, handle],
         "stream_write": [result, handle, c_void_p, c_size_t],
         "stream_finish": [result, handle],
@@ -107,8 +124,8 @@ def _load() -> dict[str, Any]:
     bundled = os.path.join(os.path.dirname(os.path.abspath(__file__)), _NAME)
     library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
     version = library.stardust_abi_version()
-    if not 1003 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1003 to 1999")
+    if not 1004 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1004 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

@@ -12,44 +12,96 @@ import io
 import os
 import posixpath
 import re
+import sys
+import threading
 from contextlib import contextmanager
 from datetime import datetime, timezone
 from functools import partial
-from glob import has_magic
 from shutil import copyfileobj
 from typing import IO, Any, Callable, Iterator, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 from fsspec.compression import compr  # type: ignore[import]
 from fsspec.core import get_compression  # type: ignore[import]
+from fsspec.transaction import Transaction  # type: ignore[import]
 
 from ._database import Database, Snapshot, View
 from ._errors import invalid, read_only
-from ._file import Written, open_file
+from ._file import Text, Written, open_file
+from ._fsspec_edits import Edits, normalize
 from ._lending import Loan, before_exit, borrow
 from ._types import Node, Path, Revision
 
 _COPIED = 1 << 20  # bytes at a time
+# What fsspec and its users give to every file system. This one caches no listings.
+_COMMON = {"asynchronous", "loop", "batch_size", "use_listings_cache", "listings_expiry_time", "max_paths", "auto_mkdir"}
+
+
+class _Transaction(Transaction):  # type: ignore[misc]
+    """All writes, removals and moves through a file system, as one commit."""
+
+    def __init__(self, fs: StardustFileSystem, **options: object) -> None:
+        super().__init__(fs, **options)
+        self.lock = threading.RLock()
+        self._edits: Edits | None = None
+        self._written: dict[str, _Output] = {}  # the last file of each path that is not added yet, and so can be appended to
+
+    def edits(self) -> Edits:
+        if self._edits is None:
+            self._edits = Edits(self.fs._borrow(write=True), whole=True)
+        return self._edits
+
+    def open(self, path: str, mode: str) -> _Output:
+        with self.lock:
+            last = self._written.get(path)
+            resumes = last is not None and last.closed and "a" in mode
+            self._written[path] = _Output(last.hand_over() if last and resumes else self.edits().write(path, mode), False)
+            return self._written[path]
+
+    def add_closed_files(self) -> None:
+        """Gives them their place before the next edit."""
+        self._written = {path: file for path, file in self._written.items() if not file.closed}
+        for _ in range(len(self.files)):
+            file = self.files.popleft()
+            if file.closed:
+                file.commit()
+            else:
+                self.files.append(file)
+
+    def complete(self, commit: bool = True) -> None:
+        with self.lock:
+            edits, self._edits, self._written = self._edits, None, {}
+            try:
+                super().complete(commit)
+                if commit and edits:
+                    edits.batch.commit()
+            finally:
+                if edits:
+                    edits.close()
 
 
 class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
     """The files of a database. Any thread may use it.
 
-    database is the path of its file, or an open Database. A file is open only during a call and
-    while files of it are open; the first write makes it. as_of shows an earlier revision, as
+    database is the path of its file, or an open Database. A file is opened with shared, and closed
+    a second after its last use; the first write makes it. as_of shows an earlier revision, as
     Database.as_of does, and refuses writes. The other options are those of Database.
     """
 
     protocol = "stardust"
     root_marker = "/"
+    transaction_type = _Transaction
     cachable = False  # a relative path or time means something else later
 
     def __init__(
         self, database: Path | Database | None = None, *, as_of: Revision | None = None,
         passphrase: str | None = None, identities: Sequence[str] | None = None, lock_timeout: float | None = None,
-        fo: Path | None = None, target_protocol: str | None = None, target_options: object = None,
+        fo: Path | None = None, target_protocol: str | None = None, target_options: object = None, **common: object,
     ) -> None:
         super().__init__()
+        unknown = sorted(set(common) - _COMMON)
+        if unknown:
+            raise TypeError(f"unexpected option {unknown[0]!r}")
         if target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
             raise invalid(f"the database must be a local file, not one in {target_protocol}://")
         source = fo if database is None else database
@@ -63,7 +115,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         self._lock_timeout = lock_timeout
         self._revision: int | None = None
         if as_of is not None:
-            with self._open_database(write=False) as db, db.as_of(as_of) as past:
+            with self._borrow(write=False) as db, db.as_of(as_of) as past:
                 self._revision = past.revision()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -72,35 +124,46 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
-        if isinstance(path, list):
-            return [cls._strip_protocol(one) for one in path]
-        names = super()._strip_protocol(path).split("/")
-        return "/" + "/".join(name for name in names if name not in ("", "."))
+        return normalize(path)
 
     def _borrow(self, write: bool) -> Loan:
         if write and self._revision is not None:
             raise read_only("a file system with as_of cannot be written to")
         if isinstance(self._database, Database):
-            return self._database, lambda: None
+            return Loan(self._database)
         return borrow(self._database, write, self._keys, self._lock_timeout)
 
     @contextmanager
-    def _open_database(self, write: bool) -> Iterator[Database]:
-        """Keeps the database open, also for the calls that are made meanwhile."""
-        db, give_back = self._borrow(write)
+    def _editing(self) -> Iterator[Edits]:
+        """Lends the edits of the open transaction, or of one that is committed at the end."""
+        if self._intrans:
+            with self.transaction.lock:
+                self.transaction.add_closed_files()
+                yield self.transaction.edits()
+            return
+        if isinstance(self._database, str) and not os.path.exists(self._database):
+            raise FileNotFoundError(self._database)  # and none is made
+        edits = Edits(self._borrow(write=True), whole=False)
         try:
-            yield db
+            yield edits
+            edits.batch.commit()
         finally:
-            give_back()
+            edits.close()
 
     @contextmanager
     def _view(self) -> Iterator[View]:
-        with self._open_database(write=False) as db:
+        with self._borrow(write=False) as db:
             if self._revision is None:
                 yield db
             else:
                 with _past(db, self._revision) as past:
                     yield past
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
+        if start is not None or end is not None or options:
+            return super().cat_file(path, start, end, **options)
+        with self._view() as view:
+            return view.read_bytes(self._strip_protocol(path))
 
     def info(self, path: str, **_: object) -> dict[str, Any]:
         path = self._strip_protocol(path)
@@ -149,8 +212,7 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
         try:
-            with self._open_database(write=False):
-                found = super().find(path, maxdepth, withdirs, detail=True, **options)
+            found = super().find(path, maxdepth, withdirs, detail=True, **options)
         except FileNotFoundError:  # there is no database yet
             found = {}
         if not str(path).startswith(("/", "stardust:")):  # pyarrow refuses names that do not begin as its directory does
@@ -161,7 +223,11 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: object = None,
         compression: str | None = None, **options: Any,
     ) -> Any:
-        if "b" not in mode or "r" in mode or "+" in mode or compression is None:
+        if "b" not in mode and mode.strip("t") != "r":
+            of_text = {name: options.pop(name, None) for name in ("encoding", "errors", "newline")}
+            binary = self.open(path, mode.replace("t", "") + "b", block_size, cache_options, compression, **options)
+            return Text(binary, write_through=True, **of_text)
+        if "r" in mode or "+" in mode or compression is None:
             return super().open(path, mode, block_size, cache_options, compression, **options)
         # fsspec would return the compressor, whose close does not close the file beneath it.
         codec = get_compression(self._strip_protocol(path), compression)
@@ -174,13 +240,15 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         writes = "r" not in mode or "+" in mode
         if "+" in mode and not autocommit:
             raise invalid("a transaction takes no mode with +")
-        db, give_back = self._borrow(writes)
-        give_back = before_exit.watch(give_back)
+        if writes and not autocommit and self._intrans:
+            return self.transaction.open(path, mode)
+        loan = self._borrow(writes)
+        db, ended = loan.database, before_exit.watch(loan)
         try:
             view = db if self._revision is None else _past(db, self._revision)
-            file: Any = open_file(view, path, mode, -1, None, None, None, after_close=give_back)
+            file: Any = open_file(view, path, mode, -1, None, None, None, after_close=ended)
         except BaseException:
-            give_back()
+            ended()
             raise
         if "+" in mode:
             return file
@@ -189,51 +257,32 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         file.size = file.raw.size()  # fsspec's callers expect it
         return file
 
+    def _make_directory(self, path: str, parents: bool, exist_ok: bool) -> None:
+        if not self._intrans:
+            with self._borrow(write=True) as db:
+                db.mkdir(self._strip_protocol(path), parents=parents, exist_ok=exist_ok)
+            return
+        with self.transaction.lock:
+            self.transaction.edits().make_directory(self._strip_protocol(path), parents, exist_ok)
+
     def mkdir(self, path: str, create_parents: bool = True, **_: object) -> None:
-        with self._open_database(write=True) as db:
-            db.mkdir(self._strip_protocol(path), parents=create_parents)
+        self._make_directory(path, create_parents, exist_ok=False)
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
-        with self._open_database(write=True) as db:
-            db.makedirs(self._strip_protocol(path), exist_ok=exist_ok)
+        self._make_directory(path, True, exist_ok)
 
     def rmdir(self, path: str) -> None:
-        self.info(path)  # so that no database is made
-        with self._open_database(write=True) as db:
-            db.rmdir(self._strip_protocol(path))
+        with self._editing() as edits:
+            edits.rmdir(self._strip_protocol(path))
 
     def rm_file(self, path: str) -> None:
-        self.info(path)  # so that no database is made
-        with self._open_database(write=True) as db:
-            db.remove(self._strip_protocol(path))
+        with self._editing() as edits:
+            edits.rm_file(self._strip_protocol(path))
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Removes files; with recursive also directories, each whole in one commit."""
-        whole = recursive and maxdepth is None
-        paths = self.expand_path(path, recursive=recursive and not whole, maxdepth=maxdepth)
-        kinds = {one: self.info(one)["type"] for one in paths}  # a path that is missing removes nothing
-        with self._open_database(write=True) as db:
-            for one in sorted(kinds, reverse=True):  # what is in a directory comes before it
-                if kinds[one] == "file" or not recursive:
-                    db.remove(one)
-                elif whole:
-                    db.rmtree(one)
-                elif not db.listdir(one):
-                    db.rmdir(one)
-
-    # These three are fsspec's own, with the database opened once instead of several times for each file.
-
-    def get(self, *arguments: Any, **options: Any) -> Any:
-        with self._open_database(write=False):
-            return super().get(*arguments, **options)
-
-    def put(self, *arguments: Any, **options: Any) -> Any:
-        with self._open_database(write=True):
-            return super().put(*arguments, **options)
-
-    def copy(self, *arguments: Any, **options: Any) -> Any:
-        with self._open_database(write=True):
-            return super().copy(*arguments, **options)
+        """Removes files, and with recursive also directories, in one commit."""
+        with self._editing() as edits:
+            edits.rm(path, recursive, maxdepth)
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
         if self.info(path1)["type"] == "directory":
@@ -242,25 +291,10 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self.open(path2, "wb") as target, self.open(path1, "rb") as source:
             copyfileobj(source, target, _COPIED)
 
-    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        """Renames a file or directory in one commit, with its history. Patterns and lists are copied and removed."""
-        target = self._renamed(path1, path2, recursive and maxdepth is None)
-        if target is None:
-            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
-            return
-        with self._open_database(write=True) as db:
-            db.makedirs(self._parent(target), exist_ok=True)
-            db.rename(self._strip_protocol(path1), target)
-
-    def _renamed(self, source: Any, target: Any, with_directories: bool) -> str | None:
-        """Returns the path that a move gives to one node, or None if it is more than a rename."""
-        if not isinstance(source, str) or not isinstance(target, str) or has_magic(source):
-            return None
-        path: str = self._strip_protocol(target)
-        into_directory = target.endswith("/") or self.isdir(path)
-        if self.info(source)["type"] == "directory":
-            return path if with_directories and not into_directory else None
-        return posixpath.join(path, posixpath.basename(self._strip_protocol(source))) if into_directory else path
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> None:
+        """Renames files, and with recursive also directories, in one commit. They keep their attributes and history."""
+        with self._editing() as edits:
+            edits.mv(path1, path2, recursive, maxdepth)
 
 
 class _Output(Written, io.BufferedIOBase):
@@ -273,6 +307,19 @@ class _Output(Written, io.BufferedIOBase):
         self._file = file
         self._sink = file
         self._autocommit = autocommit
+        self._handled_at_open = sys.exc_info()[1]
+        self._handed_over = False
+
+    def hand_over(self) -> Any:
+        """Returns the file beneath, for another _Output to go on with and to commit."""
+        if self._sink is not self._file:
+            self._sink.close()
+        self._handed_over = True
+        return self._file
+
+    def __del__(self) -> None:
+        if not self._handed_over:
+            super().__del__()
 
     def compress(self, compressor: Callable[..., IO[bytes]]) -> None:
         self._sink = compressor(_Compressed(self._file), mode="w")
@@ -290,14 +337,17 @@ class _Output(Written, io.BufferedIOBase):
         return int(self._sink.tell())
 
     def close(self) -> None:
-        if self._autocommit:
+        if not self.closed and sys.exc_info()[1] not in (None, self._handled_at_open) and _is_cleanup():
+            self.discard()
+        elif self._autocommit:
             super().close()
         else:
             io.BufferedIOBase.close(self)
 
     def commit(self) -> None:
         self._wrapper_is_collected = False
-        super().close()
+        if not self._handed_over:
+            super().close()
 
     def _commit(self) -> None:
         self._sink.close()
@@ -319,6 +369,12 @@ class _Compressed(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         return memoryview(data).nbytes if self._file.closed else self._file.write(data)
+
+
+def _is_cleanup() -> bool:
+    """Reports whether a close comes from fsspec.open or pandas, which close a file also after an exception."""
+    caller = sys._getframe(2)
+    return str(caller.f_globals.get("__name__")).startswith(("fsspec.", "pandas."))
 
 
 def _past(db: Database, revision: int) -> Snapshot:
