@@ -122,7 +122,11 @@ func (p program) checkDatabase(db string, flags ...string) {
 func (p program) checkBucket(bucket string, flags ...string) {
 	url, first, second := "file:"+bucket, bucket+"-first.db", bucket+"-second.db"
 	report := p.run(append(flags, "fsck", url, "--read", "--json")...)
-	if bucket == "bucket" && !(bytes.Contains(report, []byte(`"bundles":1`)) && bytes.Contains(report, []byte(`"snapshots":1`))) {
+	// The one snapshot of a38e37b7's bucket is a spare, which fsck verifies and does not count.
+	spares, err := filepath.Glob(filepath.Join(p.dir, bucket, "snapshots", "*.spare"))
+	must(p.t, err)
+	snapshots := fmt.Appendf(nil, `"snapshots":%d`, 1-len(spares))
+	if bucket == "bucket" && !(bytes.Contains(report, []byte(`"bundles":1`)) && bytes.Contains(report, snapshots)) {
 		p.t.Errorf("fsck saw no bundle or no snapshot: %s", report)
 	}
 	p.run(append(flags, "clone", url, first)...)
