@@ -15,7 +15,7 @@ git archive "$1" | tar -x -C "$work/source"
 (cd "$work/source" && ${GO:-go} build -o ../stardust ./cmd/stardust)
 ${GO:-go} test -count=1 -vet=off ./internal/compat -run '^TestRecord$' -record "$work"
 cp "$work/source"/*example_test.go "$work/record/examples"
-cat >"$work/record/examples/helpers_test.go" <<'END'
+grep -qr "^func withObjects" "$work/record/examples" || cat >"$work/record/examples/helpers_test.go" <<'END'
 package stardust_test
 
 import "github.com/stardustdb/stardust"
