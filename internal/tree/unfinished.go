@@ -2,6 +2,7 @@ package tree
 
 import (
 	"cmp"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ type UnfinishedRun struct {
 }
 
 // UnfinishedRuns returns the directories whose last run had not finished at a revision, which is the
-// view's. A directory does not count once it is gone, or once a later run has covered it. A run
+// view's. A directory counts wherever it was moved, until it is gone or a later run has covered it. A run
 // without a destination counts as one into the root, but only at its own revisions.
 func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err error) {
 	rows, err := currentRuns(v)
@@ -29,10 +30,12 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 		}
 		destination, named := row.destination()
 		counts := row.Revision == revision
-		if !counts && named && !covered(rows, destination, row.Revision) {
-			if counts, err = isDirectoryAt(v, destination); err != nil {
+		if !counts && named {
+			destination, err = presentPath(v, destination, row.Revision, revision)
+			if err != nil {
 				return nil, err
 			}
+			counts = destination != "" && !covered(rows, destination, &row)
 		}
 		if !counts {
 			continue
@@ -78,25 +81,65 @@ func (r *RunRow) destination() (path string, named bool) {
 	return "/", false
 }
 
-// covered reports whether a run into a directory above a path has finished after a revision.
-func covered(rows []RunRow, path string, after int64) bool {
+// covered reports whether a later run has brought what one that was cut short owes to a path.
+func covered(rows []RunRow, path string, cut *RunRow) bool {
 	return slices.ContainsFunc(rows, func(row RunRow) bool {
-		return row.Finished && row.Revision > after && slices.ContainsFunc(row.Destinations, func(above string) bool {
-			return strings.HasPrefix(path, strings.TrimSuffix(above, "/")+"/")
-		})
+		if !row.Finished || row.Revision <= cut.Revision {
+			return false
+		}
+		return slices.Contains(row.Destinations, path) || isWithinAny(path, row.Destinations) && row.repeats(&cut.RunMark)
 	})
 }
 
-func isDirectoryAt(v *catalog.View, path string) (bool, error) {
+// repeats reports whether a run has read all that an earlier one was to read.
+func (m *RunMark) repeats(earlier *RunMark) bool {
+	if m.Series != "" && m.Series == earlier.Series {
+		return true
+	}
+	leftOut := func(source string) bool { return !isWithinAny(source, m.Sources) }
+	return m.Host == earlier.Host && !slices.ContainsFunc(earlier.Sources, leftOut)
+}
+
+func isWithinAny(path string, tops []string) bool {
+	return slices.ContainsFunc(tops, func(top string) bool {
+		return strings.HasPrefix(filepath.ToSlash(path)+"/", strings.TrimSuffix(filepath.ToSlash(top), "/")+"/")
+	})
+}
+
+// presentPath returns where the directory that had a path at one revision is at the view's. If it is
+// gone, another at that path stands for it. The result is empty if there is none.
+func presentPath(v *catalog.View, path string, then, now int64) (string, error) {
+	then, err := v.KeptFrom(then)
+	if err != nil {
+		return "", err
+	}
+	entity, found, err := directoryAt(v.At(then), path)
+	if err != nil {
+		return "", err
+	}
+	if found && entity != catalog.Root {
+		moved, err := NewPastPaths(v).of(entity, now)
+		if err != nil || moved != "" {
+			return moved, err
+		}
+	}
+	_, found, err = directoryAt(v, path)
+	if !found {
+		return "", err
+	}
+	return path, nil
+}
+
+func directoryAt(v *catalog.View, path string) (entity int64, found bool, err error) {
 	names, err := SplitPath(path)
 	var at Place
 	if err == nil {
 		at, err = Find(v, path, names)
 	}
 	if Refused(err) {
-		return false, nil
+		return 0, false, nil
 	}
-	return err == nil && at.Depth == len(names) && !at.Node.File, err
+	return at.Node.Entity, err == nil && at.Depth == len(names) && !at.Node.File, err
 }
 
 // lastFinished returns the last readable revision that shows a finished mark before a given one, or zero.
