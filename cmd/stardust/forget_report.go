@@ -96,8 +96,11 @@ func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 	}
 	f.printPlaces(e)
 	if f.hasRules() || !f.given {
-		for i := range report.Series {
-			e.Println("Series: " + describeSeries(e, &report.Series[i]) + ".")
+		for _, series := range report.Series {
+			if f.In != "" && series.Rule == noRule && series.Kept == series.Runs {
+				series.Rule = "outside --in"
+			}
+			e.Println("Series: " + describeSeries(e, &series) + ".")
 		}
 	}
 }

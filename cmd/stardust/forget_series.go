@@ -49,6 +49,9 @@ func (n *seriesName) String() string { return string(*n) }
 // Type implements pflag.Value.
 func (*seriesName) Type() string { return "string" }
 
+// noRule is the Rule of a series that no policy holds for.
+var noRule = retain.Policy{}.String()
+
 // describeSeries says in one line what a job has left, so that one that has stopped is noticed.
 func describeSeries(e *env, s *stardust.Series) string {
 	kind := "imports into"
@@ -59,8 +62,12 @@ func describeSeries(e *env, s *stardust.Series) string {
 	if s.Name != "" {
 		job = "named " + e.Name(s.Name)
 	}
+	rule := s.Rule
+	if rule == noRule && s.Kept < s.Runs { // a named job's earlier runs went elsewhere
+		rule = "the rules of each run's path"
+	}
 	return fmt.Sprintf("%s (%s): %d of %s kept, the newest at %s", job,
-		s.Rule, s.Kept, ui.Plural(int64(s.Runs), "run", "runs"), s.NewestTime.Local().Format(time.DateTime))
+		rule, s.Kept, ui.Plural(int64(s.Runs), "run", "runs"), s.NewestTime.Local().Format(time.DateTime))
 }
 
 const (
@@ -71,6 +78,7 @@ const (
 // noticeSeries tells of the series that keep what their owner may believe to be gone.
 func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 	var keepers, idle []string
+	notices := 0
 	idleRevisions := make(map[int64]bool)
 	for _, s := range all {
 		if s.Idle {
@@ -80,8 +88,12 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 		if s.Deleted == "" {
 			continue
 		}
-		keepers = append(keepers, s.ID)
-		if len(keepers) <= maxDeletedNotices {
+		// Ending a job that may be healthy is too high a price for another job's file.
+		if s.Idle || isOwn(&s, s.Deleted) {
+			keepers = append(keepers, s.ID)
+		}
+		if notices < maxDeletedNotices {
+			notices++
 			f.noticeDeleted(e, &s)
 		}
 	}
@@ -104,8 +116,17 @@ func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
 	if s.File {
 		run = "put"
 	}
-	e.Notice("%s was deleted, but the last %s of %s still has it; to purge it from all history: %s",
-		ui.Quote(s.Deleted), run, ui.Quote(s.ID), f.command("--path", patternOf(s.Deleted)))
+	why := ""
+	if !isOwn(s, s.Deleted) {
+		why = ", since a kept run keeps the whole tree of its time"
+	}
+	e.Notice("%s was deleted, but the last %s of %s still has it%s; to purge it from all history: %s",
+		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.command("--path", patternOf(s.Deleted)))
+}
+
+// isOwn reports whether a path is a series' destination, or beneath it.
+func isOwn(s *stardust.Series, path string) bool {
+	return strings.HasPrefix(path+"/", strings.TrimSuffix(s.Destination, "/")+"/")
 }
 
 // patternOf returns the pattern that matches just one path of the tree.

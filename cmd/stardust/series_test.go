@@ -121,7 +121,17 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 			w.putText("/note", "0")
 			w.putText("/note", "1")
 			w.importText("/home", "small")
-			w.says(0, w.forgetWith("--keep-last", "1"), "/home/large was deleted, but the last put", "--end-series")
+			said := w.says(0, w.forgetWith("--keep-last", "1"), "/home/large was deleted, but the last put", "the whole tree")
+			if strings.Contains(said, "--end-series") {
+				w.Errorf("forget offers to end a job that is not idle: %s", said)
+			}
+		},
+		"a series is shown with no rule that does not hold": func(w *world) {
+			w.importText("/old", "0", "--series", "job")
+			w.importText("/old", "1", "--series", "job")
+			w.importText("/new", "2", "--series", "job")
+			w.importText("/other", "3")
+			w.says(0, w.forgetWith("--in", "/old", "--keep-last", "1"), "(the rules of each run's path): 2 of 3", "(outside --in): 1 of 1")
 		},
 		"an unknown or empty name changes nothing": func(w *world) {
 			w.importText("/home", "0", "--series", "home")
