@@ -127,6 +127,29 @@ func TestARestoreOfSeveralFilesIsOneCommit(t *testing.T) {
 	wantHistory(t, "the restore", db, last, []plain{{"/d": {}, "/d/a": {content: "a"}, "/d/b": {content: "b"}, "/d/c": {content: "c"}}})
 }
 
+func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
+	for _, names := range [][2]string{{"/a", "/b"}, {"/b", "/a"}} {
+		db, tree := openAt(t, newPath(t), nil)
+		write(t, tree, "/stays", "stays")
+		write(t, tree, "/a", "harmless")
+		secret := write(t, tree, "/b", "first secret")
+		write(t, tree, "/b", "second secret")
+		ok(t, errorOf(tree.Transact(func(b *stardust.Batch) error {
+			ok(t, b.Rename(names[0], "/third", nil))
+			ok(t, b.Rename(names[1], names[0], nil))
+			return b.Rename("/third", names[1], nil)
+		})))
+		ok(t, tree.Delete("/b", nil))
+		ok(t, errorOf(db.Purge(t.Context(), []string{"/a"}, nil)))
+		past, err := db.AsOf(secret.Revision)
+		ok(t, err)
+		content, err := past.Tree().ReadFile("/b")
+		if err == nil {
+			t.Errorf("the history still has %q", content)
+		}
+	}
+}
+
 func TestTheCallsByPath(t *testing.T) {
 	_, tree := openAt(t, newPath(t), nil)
 	first := write(t, tree, "a/f", "one")

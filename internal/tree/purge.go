@@ -32,12 +32,14 @@ type occupant struct {
 // beneath a match matches too. It refuses to take nothing or everything, and a node that
 // lives on under a path that does not match.
 func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*Purge, error) {
-	all, err := occupants(v, match)
+	swaps := newSwaps()
+	all, err := occupants(v, match, swaps)
 	if err != nil {
 		return nil, err
 	}
 	p := &Purge{Entities: make(map[int64]bool)}
 	children := make(map[int64][]int64)
+	sameFile := swaps.sameFiles()
 	var waiting []int64
 	for entity, places := range all {
 		for _, o := range places {
@@ -54,6 +56,7 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 			continue
 		}
 		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
+		waiting = append(waiting, sameFile[entity]...)
 		for _, o := range all[entity] {
 			if o.live && !o.matches {
 				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote("/"+o.path))
@@ -119,8 +122,8 @@ func (p *Purge) findNamesakes(all map[int64][]occupant) {
 	p.Namesakes = slices.Sorted(maps.Keys(found))
 }
 
-// occupants returns every path that each node had in a readable revision.
-func occupants(v *catalog.View, match func(path string, directory bool) bool) (map[int64][]occupant, error) {
+// occupants returns every path that each node had in a readable revision. It shows swaps each path's history.
+func occupants(v *catalog.View, match func(path string, directory bool) bool, swaps *swaps) (map[int64][]occupant, error) {
 	type directory struct {
 		history PathHistory
 		prefix  string
@@ -136,6 +139,7 @@ func occupants(v *catalog.View, match func(path string, directory bool) bool) (m
 				return nil, err
 			}
 			for _, history := range page {
+				swaps.note(history)
 				path := d.prefix + history[0].Name
 				asFile, asDirectory := d.matches || match(path, false), d.matches || match(path, true)
 				for _, one := range history {
