@@ -118,7 +118,7 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrLocked):
 		e.Status, e.Code = StatusConflict, CodeInUse
 		if _, byWriter := errors.AsType[*container.LockedError](err); byWriter && !container.RefusedAtOnce(err) {
-			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go)", err)
+			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a server must start before them, and without --upstream", err)
 		}
 	case errors.Is(err, container.ErrEmpty), errors.Is(err, container.ErrNotDatabase), errors.Is(err, syscall.EISDIR):
 		e.Status, e.Code = StatusInvalidArgument, CodeNotDatabase

@@ -226,6 +226,37 @@ def test_zarr_and_xarray_take_urls(fs):
     assert xarray.open_zarr("stardust://set::./db", consolidated=False).equals(data)
 
 
+def test_an_inner_transaction_is_part_of_the_outer(fs):
+    def edit():
+        fs.rm("a")
+        with fs.transaction:
+            fs.pipe("b", b"b")
+
+    fs.pipe("a", b"a")
+    with pytest.raises(KeyError), fs.transaction:
+        edit()
+        raise KeyError
+    with pytest.raises(ValueError, match="nothing was committed"), fs.transaction, pytest.raises(KeyError), fs.transaction:
+        edit()
+        raise KeyError
+    assert fs.find("/") == ["/a"]
+    with fs.transaction:
+        edit()
+    assert fs.find("/") == ["/b"]
+
+
+def test_touch_and_copy_know_the_edits_of_their_transaction(fs):
+    fs.pipe({"a": b"a", "b": b"old"})
+    with fs.transaction:
+        fs.mv("a", "moved")
+        with pytest.raises(NotImplementedError):
+            fs.touch("moved", truncate=False)
+        fs.pipe("b", b"new")
+        with pytest.warns(UserWarning, match="before the transaction"):
+            fs.cp("b", "c")
+    assert fs.cat(fs.find("/")) == {"/moved": b"a", "/b": b"new", "/c": b"old"}
+
+
 def test_a_transaction_replaces_a_table_whole_or_not_at_all(fs):
     def replace():
         fs.rm("table", recursive=True)

@@ -3,7 +3,7 @@
 
 /** @import * as api from "../stardust" */
 
-const { bytesOf, expectedOf, integer, isPieces, optionsOf, patchText, text, writeFlags } = require("./arguments");
+const { bytesOf, expectedOf, integer, isPieces, optionsOf, patchText, text, writeFlags, wrongValue } = require("./arguments");
 const { doneAsync, onPool, output, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
@@ -77,6 +77,7 @@ class Transaction {
   writeFile(path, data, options) {
     return this.#edit(path, async () => {
       const all = optionsOf(options);
+      if (writeFlags(all.flag) & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file, and write it with expectedRevision");
       const conditions = [writeFlags(all.flag), expectedOf(all)];
       all.signal?.throwIfAborted();
       if (!isPieces(data)) {

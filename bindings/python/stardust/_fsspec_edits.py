@@ -93,6 +93,11 @@ class Edits(_Protocol):
             self._place(above, _Node("directory"))
         self._existing(above).children[name] = node
 
+    def has_replaced(self, path: str) -> bool:
+        """Reports whether an edit has written or moved a file to a path."""
+        node = self._node(path)
+        return node is not None and node.kind == "file" and node.origin != path
+
     def info(self, path: str, **_: object) -> dict[str, Any]:
         return {"name": normalize(path), "type": self._existing(normalize(path)).kind, "size": 0}
 

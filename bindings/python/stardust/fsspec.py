@@ -14,6 +14,7 @@ import posixpath
 import re
 import sys
 import threading
+import warnings
 from contextlib import contextmanager
 from datetime import datetime, timezone
 from functools import partial
@@ -43,8 +44,26 @@ class _Transaction(Transaction):  # type: ignore[misc]
     def __init__(self, fs: StardustFileSystem, **options: object) -> None:
         super().__init__(fs, **options)
         self.lock = threading.RLock()
+        self._depth = 0  # of with blocks
+        self._failure: type[BaseException] | None = None
         self._edits: Edits | None = None
         self._written: dict[str, _Output] = {}  # the last file of each path that is not added yet, and so can be appended to
+
+    def __enter__(self) -> _Transaction:
+        if self._depth == 0:
+            self.start()
+        self._depth += 1
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: object, trace: object) -> None:
+        """An inner block is part of the outer one, and cannot be taken back alone."""
+        self._depth -= 1
+        self._failure = self._failure or kind
+        if self._depth > 0:
+            return
+        super().__exit__(self._failure, error, trace)
+        if self._failure and kind is None:
+            raise invalid("nothing was committed, since a block within the transaction has failed")
 
     def edits(self) -> Edits:
         if self._edits is None:
@@ -284,7 +303,19 @@ class StardustFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self._editing() as edits:
             edits.rm(path, recursive, maxdepth)
 
+    def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
+        if self._intrans and not truncate:
+            with self._editing() as edits:
+                truncate = not edits.exists(path)
+            if not truncate:
+                raise NotImplementedError("the time of a file cannot be set")
+        super().touch(path, truncate, **options)
+
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
+        if self._intrans:
+            with self.transaction.lock:
+                if self.transaction.edits().has_replaced(self._strip_protocol(path1)):
+                    warnings.warn(f"{path1} is copied as it was before the transaction", stacklevel=2)
         if self.info(path1)["type"] == "directory":
             self.makedirs(path2, exist_ok=True)
             return
