@@ -49,7 +49,7 @@ class _Transaction(Transaction):  # type: ignore[misc]
         self._edits: Edits | None = None
         self._written: dict[str, _Output] = {}  # the last file of each path that is not added yet, and so can be appended to
 
-    def __enter__(self) -> _Transaction:
+    def __enter__(self) -> _Transaction:  # noqa: PYI034 (Self needs Python 3.11)
         if self._depth == 0:
             self.start()
         self._depth += 1
