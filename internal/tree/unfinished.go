@@ -96,6 +96,9 @@ func (m *RunMark) repeats(earlier *RunMark) bool {
 	if m.Series != "" && m.Series == earlier.Series {
 		return true
 	}
+	if len(earlier.Sources) == 0 && len(m.Sources) > 0 { // no local path has what came from a stream
+		return false
+	}
 	leftOut := func(source string) bool { return !isWithinAny(source, m.Sources) }
 	return m.Host == earlier.Host && !slices.ContainsFunc(earlier.Sources, leftOut)
 }
