@@ -153,7 +153,8 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 		case replaced || isDiskFull(err):
 			return nil, err
 		default: // it is damaged, and so nobody holds it
-			if replaced = true; os.Remove(path) != nil {
+			replaced = true
+			if os.Remove(path) != nil {
 				return nil, err
 			}
 		}

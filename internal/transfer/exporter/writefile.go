@@ -52,7 +52,8 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 				return transfer.Failed, err
 			}
 		}
-		if outcome = transfer.Updated; !ex.replaceMetadata && info.Mode().IsRegular() && ex.otherMode(info, &node.Attributes) {
+		outcome = transfer.Updated
+		if !ex.replaceMetadata && info.Mode().IsRegular() && ex.otherMode(info, &node.Attributes) {
 			ex.keepMetadata()
 		}
 	}

@@ -36,7 +36,8 @@ func privateMode(from fs.FS) fs.FileMode {
 
 // setParentMode notes the private mode of the source's top, unless the target has its own.
 func (im *importer) setParentMode(ctx context.Context, mode fs.FileMode) error {
-	if im.parentMode = 0; mode == 0 {
+	im.parentMode = 0
+	if mode == 0 {
 		return nil
 	}
 	text, err := im.to.Attributes(ctx, im.into)

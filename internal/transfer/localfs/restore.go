@@ -31,7 +31,8 @@ func (r *Restorer) Restore(file *os.File, chmod bool, mode fs.FileMode, kept *at
 	}
 	// Before the permissions, which may forbid it.
 	if err := SetXattrs(file, kept.Xattrs); err != nil {
-		if lost = errors.Join(lost, err); ReadACL(file) == nil {
+		lost = errors.Join(lost, err)
+		if ReadACL(file) == nil {
 			mode = WithoutACL(mode, kept)
 		}
 	}
