@@ -24,26 +24,47 @@ import (
 
 // flakyNetwork stands between a machine and its bucket.
 type flakyNetwork struct {
-	next  http.Handler
-	down  atomic.Bool
-	packs atomic.Int64 // requests for packs until it goes down
+	next http.Handler
+	down atomic.Bool
+	// left is how many bytes of packs pass until it goes down. The number of requests varies between runs.
+	left atomic.Int64
 }
 
-func (n *flakyNetwork) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if strings.Contains(r.URL.Path, "/packs/") && n.packs.Add(-1) == 0 {
+// pass counts bytes of a pack, and breaks the connection if the network is down.
+func (n *flakyNetwork) pass(bytes int64) {
+	left := n.left.Add(-bytes)
+	if left <= 0 && left+bytes > 0 {
 		n.down.Store(true)
 	}
 	if n.down.Load() {
 		panic(http.ErrAbortHandler)
 	}
+}
+
+func (n *flakyNetwork) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var uploaded int64
+	if strings.Contains(r.URL.Path, "/packs/") {
+		w, uploaded = packResponse{w, n}, max(0, r.ContentLength)
+	}
+	n.pass(uploaded)
 	n.next.ServeHTTP(w, r)
 }
 
-// during runs a job that loses the network at its nth request for a pack. Once the job says that
+type packResponse struct {
+	http.ResponseWriter
+	network *flakyNetwork
+}
+
+func (w packResponse) Write(p []byte) (int, error) {
+	w.network.pass(int64(len(p)))
+	return w.ResponseWriter.Write(p)
+}
+
+// during runs a job that loses the network after some bytes of packs. Once the job says that
 // it waits, it calls meanwhile and brings the network back.
-func (n *flakyNetwork) during(t *testing.T, nth int64, job *exec.Cmd, meanwhile func()) error {
+func (n *flakyNetwork) during(t *testing.T, bytes int64, job *exec.Cmd, meanwhile func()) error {
 	t.Helper()
-	n.packs.Store(nth)
+	n.left.Store(bytes)
 	stderr, err := job.StderrPipe()
 	if err := errors.Join(err, job.Start()); err != nil {
 		t.Fatal(err)
@@ -53,11 +74,12 @@ func (n *flakyNetwork) during(t *testing.T, nth int64, job *exec.Cmd, meanwhile 
 		t.Log(lines.Text())
 		if strings.Contains(lines.Text(), "waiting up to") {
 			meanwhile()
-			waited = n.down.Swap(false)
+			n.down.Store(false)
+			waited = true
 		}
 	}
 	if !waited {
-		t.Fatalf("%v did not say that it waits", job.Args)
+		t.Fatalf("%v did not say that it waits, and ended with %v", job.Args, job.Wait())
 	}
 	return job.Wait()
 }
@@ -80,6 +102,7 @@ func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
 	if os.Getenv("STARDUST_LONG") != "" {
 		count = 100_000
 	}
+	const midway = 16 << 20 // of the 22 MiB that do not compress
 	image := slices.Concat(noise.Bytes(1, 20<<20), make([]byte, 24<<20), bytes.Repeat(noise.Bytes(2, 2<<20), 6))
 	files := map[string]string{"identity": identity.String(), "machine/vm/disk.img": string(image)}
 	for i := range count {
@@ -91,7 +114,7 @@ func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
 	url := "s3://" + server.Bucket(t, "backups") + "/laptop?path-style=true&endpoint=" + front.URL
 	old := &laptop{t: t, name: "old", home: dir + "/old", identity: dir + "/identity"}
 	old.run("create", url, "--encrypt")
-	if err := network.during(t, 2, old.command("import", url, "machine", "--delete"), func() {}); err != nil {
+	if err := network.during(t, midway, old.command("import", url, "machine", "--delete"), func() {}); err != nil {
 		t.Fatal(err)
 	}
 	old.run("forget", url, "--keep-daily", "7", "--compact")
@@ -99,7 +122,7 @@ func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
 	fresh := &laptop{t: t, name: "new", home: dir + "/new", identity: old.identity}
 	export := []string{"export", url, "restored", "--preserve", "all"}
 	killed := fresh.command(export...)
-	_ = network.during(t, 10, killed, func() { _ = killed.Process.Kill() })
+	_ = network.during(t, midway, killed, func() { _ = killed.Process.Kill() })
 	if err := network.during(t, 1, fresh.command(export...), func() {}); err != nil {
 		t.Fatal(err)
 	}
