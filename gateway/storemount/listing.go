@@ -61,8 +61,10 @@ func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
 		skip := l.at
 		l.begin(request)
 		for l.at = 0; l.at < skip; {
-			if ok, errno := l.advance(request); !ok || errno != 0 {
-				return ok, errno
+			ok, errno = l.advance(request)
+			if !ok {
+				l.at = skip
+				return false, errno
 			}
 		}
 	}
@@ -115,7 +117,9 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last.name != name {
-		return l.directory.Lookup(ctx, name, out)
+		// After a signal or a full buffer the kernel asks again for entries of the last answer,
+		// whose attributes it has kept. A lookup would cost a request and a node for each.
+		return nil, syscall.ENODATA
 	}
 	if b := l.directory.bucket; l.at > b.described {
 		b.recent.add(l.directory.prefix+name, l.last, b.now().Add(min(keepRecent, b.refresh)))

@@ -3,12 +3,16 @@
 package storemount
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -65,5 +69,76 @@ func TestALargeDirectoryIsListedInBoundedMemory(t *testing.T) {
 	seconds.Add(1)
 	if err := statDeleted(keys[filled+maxRecent+1]); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("an entry listed a second ago, and deleted since: %v", err)
+	}
+}
+
+// watchedList calls a function before each listed object. Its error ends the list.
+type watchedList struct {
+	objectstore.Store
+	see func(prefix string) error
+}
+
+func (w watchedList) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		for meta, err := range w.Store.List(ctx, options) {
+			err = errors.Join(err, w.see(options.Prefix))
+			if !yield(meta, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// A buffer for one entry makes the kernel ask again for the rest of each answer, as a signal does.
+func TestEntriesThatTheKernelAsksForAgainCostNoRequest(t *testing.T) {
+	keys := []string{"a", "b", "c", "d", "e"}
+	store := watchedList{storeOf(t, keys...), func(prefix string) error {
+		if prefix != "" {
+			t.Errorf("%s was looked up", prefix)
+		}
+		return nil
+	}}
+	dir, err := os.Open(mounted(t, store, nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	var names []string
+	for buffer := make([]byte, 32); len(names) < len(keys); {
+		n, err := syscall.ReadDirent(int(dir.Fd()), buffer)
+		if errors.Is(err, syscall.EINTR) {
+			continue
+		}
+		if n <= 0 {
+			t.Fatalf("the listing ends after %q: %v", names, err)
+		}
+		_, _, names = syscall.ParseDirent(buffer[:n], -1, names)
+	}
+	if !slices.Equal(names, keys) {
+		t.Errorf("listed %q, want %q", names, keys)
+	}
+}
+
+func TestAListingThatIsInterruptedTwiceRepeatsNoName(t *testing.T) {
+	keys := []string{"a", "b", "c", "d", "e", "f"}
+	seen := 0
+	store := watchedList{storeOf(t, keys...), func(string) error {
+		seen++
+		if seen == 5 || seen == 8 { // the second time on its way back to where it was
+			return context.Canceled
+		}
+		return nil
+	}}
+	l := &listing{directory: &directory{bucket: &bucket{store: store}}}
+	defer l.Releasedir(t.Context(), 0)
+	var names []string
+	for range 3 * len(keys) {
+		e, _ := l.Readdirent(t.Context())
+		if e != nil {
+			names = append(names, e.Name)
+		}
+	}
+	if !slices.Equal(names, keys) {
+		t.Errorf("listed %q, want %q", names, keys)
 	}
 }
