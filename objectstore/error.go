@@ -13,6 +13,8 @@ var (
 	// objects in does not exist. It is not ErrNotFound, which says that an
 	// object is gone.
 	ErrNoBucket = errors.New("the store's bucket does not exist")
+	// ErrRedirected: the server says that the bucket is in another region, or at another endpoint.
+	ErrRedirected = errors.New("the server redirects the request")
 	// ErrAlreadyExists: a create-only write met an existing object.
 	ErrAlreadyExists = errors.New("object already exists")
 	// ErrPrecondition: a condition (If-Match, expected version) did not hold.

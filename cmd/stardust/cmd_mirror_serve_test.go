@@ -39,6 +39,7 @@ type served struct {
 	http   *http.Client
 	// drained is closed when standard error has ended.
 	drained chan struct{}
+	said    bytes.Buffer // after the address; whole once drained
 }
 
 // serve starts stardust mirror serve on a free port and waits for it to print its
@@ -67,7 +68,7 @@ func serve(t *testing.T, dir string, args ...string) *served {
 	// Nobody else reads it, and a full pipe would stop the process.
 	go func() {
 		defer close(s.drained)
-		_, _ = io.Copy(io.Discard, s.stderr) // ends with the process
+		_, _ = io.Copy(&s.said, s.stderr) // ends with the process
 	}()
 	return s
 }

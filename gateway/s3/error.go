@@ -35,6 +35,7 @@ func asFailure(err error) *Failure {
 		{retry.ErrAmbiguous, s3err.InternalError},
 		{objectstore.ErrNotFound, s3err.NoSuchKey},
 		{objectstore.ErrNoBucket, s3err.NoBucketBehind},
+		{objectstore.ErrRedirected, s3err.BehindRedirects}, // a client that followed would bypass this endpoint
 		{objectstore.ErrAlreadyExists, s3err.PreconditionFailed},
 		{objectstore.ErrPrecondition, s3err.PreconditionFailed},
 		{objectstore.ErrNotModified, s3err.NotModified},

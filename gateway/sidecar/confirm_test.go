@@ -147,6 +147,23 @@ func TestObjectsThatCannotBeMirroredAreCountedAndLeftUntilTheNextScan(t *testing
 	}
 }
 
+func TestABucketThatDeniesEveryObjectDoesNotKeepTheSidecarUnready(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.fault.Store(new(func(op, _ string) error {
+			if op == objectstore.OpList {
+				return nil
+			}
+			return objectstore.ErrPermissionDenied
+		}))
+		all := &mirror.KeepAll{WithoutWarming: true}
+		s.keep(all, all.Retention())
+		s.start()
+		s.wantState(10*time.Second, http.StatusOK, "degraded", objectstore.ErrPermissionDenied.Error())
+		s.fail("", nil)
+		s.wantState(time.Minute, http.StatusOK, "warm", "")
+	})
+}
+
 func TestADatabaseUnderACustomersKeyDoesNotKeepTheSidecarUnready(t *testing.T) {
 	for _, refused := range []string{".manifest", ".sst"} {
 		inScene(t, func(s *scene) {

@@ -278,3 +278,22 @@ func TestOverOtherStoresNothingIsWrittenFromAStaleCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestARedirectOfTheBucketIsNamedAndNotBlamedOnTheClient(t *testing.T) {
+	for status, region := range map[int]string{301: "eu-west-1", 302: "", 307: "eu-west-1", 308: ""} {
+		_, _, endpoint := beforeFake(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("X-Amz-Bucket-Region", region)
+			if r.Method == http.MethodPut { // other requests would follow it
+				w.Header().Set("Location", "/elsewhere")
+			}
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, "<Error><Code>Redirect</Code></Error>")
+		})
+		for method, body := range map[string]string{"GET": "", "PUT": "bytes", "DELETE": ""} {
+			got := sidecarParty(t, endpoint).do(method, "k", "", body)
+			if got.status != http.StatusBadGateway || !strings.Contains(got.text("Message"), "redirects") {
+				t.Errorf("%d to a %s gives %d %s; want a 502 that names the redirect", status, method, got.status, got.body)
+			}
+		}
+	}
+}

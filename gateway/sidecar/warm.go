@@ -83,6 +83,8 @@ func (s *Sidecar) triedAll() bool {
 		return false
 	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound), isUnmirrorable(w.Err):
 		return true
+	case s.database == nil && errors.Is(w.Err, objectstore.ErrPermissionDenied):
+		return true // the upstream knows the credentials, and clients may need none of these objects
 	}
 	// An upstream that has delivered nothing would fail the clients too.
 	_, local := errors.AsType[*mirror.Local](w.Err)

@@ -24,7 +24,8 @@ func classify(err error) error {
 		return err
 	}
 	if region := otherRegion(err); region != "" {
-		return fmt.Errorf("%w: the bucket is in the region %s: add region=%[2]s to the URL, or set AWS_REGION", objectstore.ErrInvalidOption, region)
+		return fmt.Errorf("%w: %w: the bucket is in the region %s: add region=%[3]s to the URL, or set AWS_REGION",
+			objectstore.ErrInvalidOption, objectstore.ErrRedirected, region)
 	}
 	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		if sentinel := sentinelOf(api.ErrorCode()); sentinel != nil {
@@ -143,6 +144,8 @@ func isTransientCode(code string) bool {
 func classifyStatus(status int, err error) error {
 	sentinel := wire.Sentinel(status)
 	switch status {
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+		return fmt.Errorf("%w: give the bucket's own region or endpoint in the URL: %w", objectstore.ErrRedirected, err)
 	case http.StatusNotFound:
 		var api smithy.APIError
 		if errors.As(err, &api) && api.ErrorCode() != "" && api.ErrorCode() != "UnknownError" {

@@ -194,6 +194,7 @@ const (
 	OperationNotImplemented
 	ConditionalConflict
 	CopySourceGrown
+	BehindRedirects
 
 	end // of the table
 )
@@ -382,6 +383,7 @@ func (r Row) entry() entry {
 		TooManyBodies:   {"SlowDown", http.StatusServiceUnavailable, "Please reduce your request rate: the memory for request bodies is in use."},
 		TooManyUploads:  {"SlowDown", http.StatusServiceUnavailable, "There are more multipart uploads in progress than this endpoint keeps. Please complete or abort some."},
 		BehindTooSlow:   {"SlowDown", http.StatusServiceUnavailable, "The store behind this endpoint is too slow. Please reduce your request rate."},
+		BehindRedirects: {"BadGateway", http.StatusBadGateway, "The store behind this endpoint redirects its requests. Give this endpoint the bucket's own region or address."},
 		NoSpace:         {"InsufficientStorage", http.StatusInsufficientStorage, "There is no space left in the store."},
 
 		LifecycleInvalid:     {"InvalidArgument", http.StatusBadRequest, "The lifecycle configuration is not valid. %s"},

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// unsigned returns the status of a request without a signature or a body.
+func (s *served) unsigned(method, key string) int {
+	s.t.Helper()
+	request, err := http.NewRequestWithContext(s.t.Context(), method, s.url+"/mirror/"+key, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	response, err := s.http.Do(request)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	return response.StatusCode
+}
+
+func TestAnAnonymousSidecarIsReadOnlyOrSaysWhoCanWrite(t *testing.T) {
+	for readOnly, want := range map[bool][3]int{false: {200, 200, 204}, true: {200, 403, 403}} {
+		dir := upstreamDir(t, "old")
+		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--read-only="+strconv.FormatBool(readOnly))
+		got := [3]int{s.unsigned("GET", "old"), s.unsigned("PUT", "new"), s.unsigned("DELETE", "old")}
+		if got != want {
+			t.Errorf("read-only %v: GET, PUT and DELETE got %v, want %v", readOnly, got, want)
+		}
+		for key, there := range map[string]bool{"old": readOnly, "new": !readOnly} {
+			_, err := os.Stat(filepath.Join(dir, "up", key))
+			if (err == nil) != there {
+				t.Errorf("read-only %v: %s: %v; in the bucket: want %v", readOnly, key, err, there)
+			}
+		}
+		s.stop()
+		if strings.Contains(s.said.String(), "every user of this machine can write") == readOnly {
+			t.Errorf("read-only %v: it said %q; want the notice only if anybody can write", readOnly, &s.said)
+		}
+	}
+}
+
+func TestWithWriteOnceACopyAnswersAHEAD(t *testing.T) {
+	for writeOnce, want := range map[bool]int{false: http.StatusNotFound, true: http.StatusOK} {
+		dir := upstreamDir(t, "object")
+		s := serve(t, dir, "--upstream", "./up", "--anonymous", "--write-once="+strconv.FormatBool(writeOnce))
+		s.waitReady()
+		if err := os.Remove(filepath.Join(dir, "up", "object")); err != nil {
+			t.Fatal(err)
+		}
+		got := s.unsigned("HEAD", "object")
+		if got != want {
+			t.Errorf("write-once %v: a HEAD of an object that left the bucket got %d, want %d", writeOnce, got, want)
+		}
+	}
+}
