@@ -51,51 +51,50 @@ func backup(b *bench) error {
 	if err != nil {
 		return err
 	}
-	var summary strings.Builder
-	fmt.Fprintf(&summary, "Our figure, of the best peer's: wall time, and CPU time in parentheses. Repositories and restores are on %s.\n\n", b.fileSystem(targets))
-	summary.WriteString("| data | first backup | again, unchanged | restore | check | size | our peak memory |\n| --- | --- | --- | --- | --- | --- | --- |\n")
 	// One unchanged file measures only how fast a program starts.
 	for i, goals := range []backupGoals{{again: backupBar, size: 1.12}, {}, {again: backupBar, size: 1.3}} {
 		r := &backupRun{b: b, all: all, source: sources[i], target: filepath.Join(targets, "restored")}
-		cells, err := r.measure(goals)
-		if err != nil {
+		if err := r.measure(goals); err != nil {
 			return err
 		}
-		summary.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}
-	b.summary = summary.String() + "\n"
 	return nil
 }
 
-// measure adds the rows of the source, and returns its cells of the summary.
-func (r *backupRun) measure(goals backupGoals) ([]string, error) {
+// measure adds the rows and the table of the source.
+func (r *backupRun) measure(goals backupGoals) error {
 	for _, p := range r.all {
 		p.peak, p.sizes = 0, nil
 	}
-	first, err := r.phase("first backup", backupBar, r.first)
-	if err != nil {
-		return nil, err
+	r.b.figures.begin(r.cells(r.source.name, "unit", func(i int) string { return r.all[i].name })...)
+	for _, phase := range []backupPhase{
+		{"first backup", backupBar, r.first},
+		{"check of all data", backupBar, r.check},
+		{"restore", backupBar, r.restore},
+		{"again, unchanged", goals.again, r.again},
+	} {
+		if err := r.phase(phase); err != nil {
+			return err
+		}
 	}
-	check, err := r.phase("check of all data", backupBar, r.check)
-	if err != nil {
-		return nil, err
-	}
-	restore, err := r.phase("restore", backupBar, r.restore)
-	if err != nil {
-		return nil, err
-	}
-	again, err := r.phase("again, unchanged", goals.again, r.again)
-	if err != nil {
-		return nil, err
-	}
-	size := r.compare("size, of the smallest peer's", goals.size, "%.1f MB", func(i int) float64 { return median(r.all[i].sizes) / 1e6 })
+	size := func(i int) float64 { return median(r.all[i].sizes) / 1e6 }
+	r.compare("size, of the smallest peer's", goals.size, "%.1f MB", size)
+	r.b.figures.line(r.cells("size", "MB", func(i int) string { return fmt.Sprintf("%.1f", size(i)) })...)
 	peak := func(i int) float64 { return float64(r.all[i].peak) / (1 << 20) }
-	memory := "not measured"
 	if peak(0) > 0 {
 		r.b.add(row{what: r.source.name + ": peak memory, MiB", ratio: peak(0), bar: backupMemoryBar, atMost: true, details: r.byProgram("%.0f", peak)})
-		memory = fmt.Sprintf("%.0f MiB", peak(0))
+		r.b.figures.line(r.cells("peak memory", "MiB", func(i int) string { return fmt.Sprintf("%.0f", peak(i)) })...)
 	}
-	return []string{r.source.name, first, again, restore, check, fmt.Sprintf("%.2f", size), memory}, nil
+	return nil
+}
+
+// cells returns a line of the source's table.
+func (r *backupRun) cells(what, unit string, cell func(program int) string) []string {
+	cells := []string{what}
+	for i := range r.all {
+		cells = append(cells, cell(i))
+	}
+	return append(cells, unit)
 }
 
 func (r *backupRun) first(p *backupProgram) step {
@@ -122,30 +121,39 @@ func (r *backupRun) again(p *backupProgram) step {
 	return step{before: r.source.warm, work: p.runs("", p.again(p.stored.path, r.source.path))}
 }
 
-// phase has the programs take turns at a step, adds its rows, and returns its cell of the summary.
-func (r *backupRun) phase(name string, bar float64, stepOf func(*backupProgram) step) (string, error) {
+// backupPhase is a step that every program makes, and our goal for its time.
+type backupPhase struct {
+	name   string
+	bar    float64
+	stepOf func(*backupProgram) step
+}
+
+// phase has the programs take turns at a step, and adds its rows and its line.
+func (r *backupRun) phase(phase backupPhase) error {
 	var steps []step
 	for _, p := range r.all {
-		steps = append(steps, stepOf(p))
+		steps = append(steps, phase.stepOf(p))
 	}
 	took, err := turns(r.b.ctx, r.b.rounds, steps...)
 	if err != nil {
-		return "", err
+		return err
 	}
-	wall := r.compare(name+", time of the fastest peer", bar, "%.2f s", func(i int) float64 { return median(took[i].wall) })
-	cpu := r.compare(name+", CPU of the peer that takes least", 0, "%.2f s", func(i int) float64 { return median(took[i].cpu) })
-	return fmt.Sprintf("%.2f (%.2f)", wall, cpu), nil
+	wall := func(i int) float64 { return median(took[i].wall) }
+	cpu := func(i int) float64 { return median(took[i].cpu) }
+	r.compare(phase.name+", time of the fastest peer", phase.bar, "%.2f s", wall)
+	r.compare(phase.name+", CPU of the peer that takes least", 0, "%.2f s", cpu)
+	r.b.figures.line(r.cells(phase.name, "s (of CPU)", func(i int) string { return fmt.Sprintf("%.2f (%.2f)", wall(i), cpu(i)) })...)
+	return nil
 }
 
-// compare adds the row of a figure, and returns ours divided by the least of the peers'.
-func (r *backupRun) compare(what string, bar float64, format string, figure func(program int) float64) float64 {
-	figures := make([]float64, len(r.all))
-	for i := range figures {
-		figures[i] = figure(i)
+// compare adds the row of a figure: ours, divided by the least of the peers'.
+func (r *backupRun) compare(what string, bar float64, format string, figure func(program int) float64) {
+	values := make([]float64, len(r.all))
+	for i := range values {
+		values[i] = figure(i)
 	}
-	ratio := figures[0] / slices.Min(figures[1:])
+	ratio := values[0] / slices.Min(values[1:])
 	r.b.add(row{what: r.source.name + ": " + what, ratio: ratio, bar: bar, atMost: true, details: r.byProgram(format, figure)})
-	return ratio
 }
 
 func (r *backupRun) byProgram(format string, figure func(program int) float64) string {

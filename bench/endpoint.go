@@ -18,8 +18,7 @@ import (
 const endpointPath objectstore.Path = "object.wasm"
 
 // endpoint compares reads through the S3 endpoint with those from net/http's
-// file server. Every request to the endpoint is signed, and its signature
-// checked, except where a row says otherwise.
+// file server. Every request to the endpoint is signed, and its signature checked.
 func endpoint(b *bench) error {
 	root := filepath.Join(b.dir, "endpoint")
 	defer os.RemoveAll(root)
@@ -31,58 +30,31 @@ func endpoint(b *bench) error {
 	if _, err := store.Put(b.ctx, endpointPath, objectstore.Stream(io.LimitReader(noise.Reader(6), b.size), b.size), nil); err != nil {
 		return err
 	}
-	same := func() (objectstore.Store, func() error, error) { return store, func() error { return nil }, nil }
-	sources := []struct {
-		name     string
-		bar      float64
-		unsigned bool
-		open     func() (objectstore.Store, func() error, error)
-	}{
-		{"the file store", 0.85, false, same},
-		{"the file store, unsigned", 0, true, same},
-		{"a mirror", 0, false, func() (objectstore.Store, func() error, error) {
-			return b.endpointMirror(filepath.Join("endpoint", "plain"), store, false)
-		}},
-		{"a mirror, verified", 0, false, func() (objectstore.Store, func() error, error) {
-			return b.endpointMirror(filepath.Join("endpoint", "verified"), store, true)
-		}},
-	}
 	fileServer, stop, err := b.serve(serveHTTP(http.FileServer(http.Dir(root))))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	for _, source := range sources {
-		store, closeStore, err := source.open()
-		if err != nil {
-			return err
-		}
-		err = b.endpointRows(fileServer, store, source.name, source.bar, !source.unsigned)
-		if closed := closeStore(); err == nil {
-			err = closed
-		}
-		if err != nil {
-			return err
-		}
+	if err := b.endpointRows(fileServer, store, "the file store", 0.85); err != nil {
+		return err
 	}
-	return b.verifiedGet(store, filepath.Join(root, benchBucket, endpointPath.String()))
-}
-
-// endpointMirror opens a mirror that has the object.
-func (b *bench) endpointMirror(dir string, store objectstore.Store, verify bool) (objectstore.Store, func() error, error) {
-	m, err := b.openMirror(dir, store, localPolicy{}, verify)
+	m, err := b.openMirror(filepath.Join("endpoint", "verified"), store, localPolicy{}, true)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	return m, m.Close, m.Handle().Fetch(endpointPath).Wait(b.ctx)
+	defer m.Close()
+	if err := m.Handle().Fetch(endpointPath).Wait(b.ctx); err != nil {
+		return err
+	}
+	return b.endpointRows(fileServer, m, "a mirror, verified", 0)
 }
 
 // endpointTarget is the path of the object's URL.
 const endpointTarget = "/" + benchBucket + "/" + string(endpointPath)
 
-func (b *bench) serveEndpoint(store objectstore.Store, signed bool) (url string, stop func(), err error) {
+func (b *bench) serveEndpoint(store objectstore.Store) (url string, stop func(), err error) {
 	handler, err := gateway.NewHandler(store, gateway.Options{
-		Bucket: benchBucket, Region: benchRegion, Credentials: map[string]string{benchAccess: benchSecret}, Anonymous: !signed,
+		Bucket: benchBucket, Region: benchRegion, Credentials: map[string]string{benchAccess: benchSecret},
 	})
 	if err != nil {
 		return "", nil, err
@@ -90,8 +62,8 @@ func (b *bench) serveEndpoint(store objectstore.Store, signed bool) (url string,
 	return b.serve(gateway.NewServer(handler, gateway.ServerOptions{}).Serve)
 }
 
-func (b *bench) endpointRows(fileServer string, store objectstore.Store, name string, bar float64, signed bool) error {
-	url, stop, err := b.serveEndpoint(store, signed)
+func (b *bench) endpointRows(fileServer string, store objectstore.Store, name string, bar float64) error {
+	url, stop, err := b.serveEndpoint(store)
 	if err != nil {
 		return err
 	}
@@ -100,7 +72,7 @@ func (b *bench) endpointRows(fileServer string, store objectstore.Store, name st
 	if err != nil {
 		return err
 	}
-	ours, err := newReadClient(b.ctx, url+endpointTarget, signed)
+	ours, err := newReadClient(b.ctx, url+endpointTarget, true)
 	if err != nil {
 		return err
 	}

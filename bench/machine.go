@@ -7,24 +7,34 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/klauspost/cpuid/v2"
 )
 
 // conditions says in Markdown how, where and with what the run was made.
-func (b *bench) conditions(args []string, took time.Duration) string {
+func (b *bench) conditions(args []string) string {
 	hashing := "without"
 	if cpuid.CPU.AnyOf(cpuid.SHA, cpuid.SHA2) {
 		hashing = "with"
 	}
-	return fmt.Sprintf("```console\n$ %s\n```\n\n", strings.Join(append([]string{"go run ./bench"}, args...), " ")) +
-		fmt.Sprintf("- Machine: %s, %d cores, %s SHA instructions; %s on %s; %s; %s.\n",
-			cmp.Or(cpuid.CPU.BrandName, "an unnamed processor"), runtime.NumCPU(), hashing,
-			cmp.Or(b.output("uname", "-sr"), runtime.GOOS), runtime.GOARCH, b.fileSystem(b.top), runtime.Version()) +
-		fmt.Sprintf("- Peers: %s; %s; %s.\n", b.version("restic", "version"), b.version("borg", "--version"), b.kopiaVersion()) +
-		fmt.Sprintf("- Sizes: payloads of %s, %d objects, clones and backups of %d files; rounds: %d. The run took %v.\n",
-			bytesText(b.size), b.objects, b.files, b.rounds, took.Round(time.Second))
+	programs := []string{runtime.Version()}
+	for _, name := range b.peers {
+		programs = append(programs, b.peerVersion(name))
+	}
+	return fmt.Sprintf("`%s`\n\n", strings.Join(append([]string{"go run ./bench"}, args...), " ")) +
+		fmt.Sprintf("%s, %d cores, %s SHA instructions; %s/%s; %s; %s.\n",
+			cmp.Or(cpuid.CPU.BrandName, "An unnamed processor"), runtime.NumCPU(), hashing,
+			runtime.GOOS, runtime.GOARCH, b.fileSystem(b.top), strings.Join(programs, ", "))
+}
+
+func (b *bench) peerVersion(name string) string {
+	switch name {
+	case "kopia":
+		return b.kopiaVersion()
+	case "restic":
+		return b.version(name, "version")
+	}
+	return b.version(name, "--version")
 }
 
 // fileSystem returns the type of the file system that has a directory.
@@ -53,7 +63,7 @@ func (b *bench) version(name, arg string) string {
 	if fields := strings.Fields(b.output(name, arg)); len(fields) >= 2 {
 		return name + " " + fields[1]
 	}
-	return "no " + name
+	return name
 }
 
 // output returns what a program prints, or nothing if it fails.

@@ -1,10 +1,9 @@
 // Command bench measures Stardust against the limits of the machine and against
-// its peers, in one run, and prints ratios: absolute figures depend on the
-// machine and its mood.
+// its peers, in one run. It prints each result as a ratio, with its goal and its figures.
 //
-//	go run ./bench                            every case
-//	go run ./bench -only mirror               those with the word in their name
-//	go run ./bench -page docs/benchmarks.md   also write the table into the page
+//	go run ./bench                                         every case
+//	go run ./bench -only mirror                            those with the word in their name
+//	go run ./bench -only backup -page docs/benchmarks.md   also write the case's tables into the page
 //
 // Run it in the root of the source tree, after "make bench-deps", which installs the peers.
 // docs/benchmarks.md describes the method.
@@ -57,7 +56,8 @@ type bench struct {
 	tree    string // the source tree; empty means Go's
 	targets string // a directory in memory, for what the case backup writes
 	rows    []row
-	summary string // Markdown that comes before the rows
+	figures figures
+	peers   []string // that have taken part
 
 	soakTime time.Duration
 	nights   int
@@ -74,7 +74,7 @@ func run() error {
 	flag.StringVar(&b.tree, "tree", "", "the source tree to back up and mount (default: Go's own)")
 	flag.StringVar(&b.targets, "targets", "/dev/shm", "a directory in memory for the repositories and restores of backup")
 	timeout := flag.Duration("timeout", 0, "give up the cases that are not done after this long (default: never)")
-	page := flag.String("page", "", "write the results into this Markdown file, between the markers that name -only")
+	page := flag.String("page", "", "write the tables of backup, slatedb-rust or sidecar-cpu into this Markdown file, between the markers that name -only")
 	profile := flag.String("cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.DurationVar(&b.soakTime, "soak", 10*time.Minute, "how long each soak case runs; those run only with -only soak")
 	flag.IntVar(&b.nights, "nights", 365, "nights of each nights case; those run only with -only nights")
@@ -104,7 +104,7 @@ func run() error {
 	}
 	into := section{page: *page, only: *only}
 	if *page != "" {
-		if chosen, err = into.casesOf(chosen); err != nil {
+		if _, _, err := into.split(); err != nil {
 			return err
 		}
 	}
@@ -132,34 +132,32 @@ func run() error {
 	return b.report(chosen, *timeout, into)
 }
 
-// report runs cases and prints the results. Unless it is interrupted, it also writes them
+// report runs cases and prints the results. If all were measured, it also writes the figures
 // to the page, if there is one.
 func (b *bench) report(cases []benchCase, timeout time.Duration, into section) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	limited, cancel := context.WithTimeoutCause(ctx, cmp.Or(timeout, math.MaxInt64), errors.New("the run's -timeout has passed"))
 	defer cancel()
-	start := time.Now()
 	b.ctx = limited
 	failed := b.runCases(cases)
 	b.ctx = context.WithoutCancel(ctx)
-	results := b.conditions(os.Args[1:], time.Since(start)) + "\n" + b.summary
+	results := b.conditions(os.Args[1:]) + b.figures.String()
+	fmt.Println(results)
 	if len(b.rows) > 0 {
-		results += table(b.rows)
+		fmt.Print(table(b.rows))
 	}
-	fmt.Print(results)
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if into.page != "" {
-		if err := into.write(results); err != nil {
-			return err
-		}
-	}
-	if len(failed) > 0 {
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case len(failed) > 0:
 		return fmt.Errorf("failed: %s", strings.Join(failed, ", "))
+	case into.page == "":
+		return nil
+	case slices.ContainsFunc(b.rows, func(r row) bool { return r.absent != "" }):
+		return fmt.Errorf("%s was not written, since a peer is missing", into.page)
 	}
-	return nil
+	return into.write(results)
 }
 
 // runCases runs every case, and returns the names of those that failed.

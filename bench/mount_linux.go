@@ -22,7 +22,6 @@ func mountCases() []benchCase {
 	return []benchCase{
 		{"mount-read", mountRead},
 		{"mount-tree", mountTree},
-		{"mount-mirror", mountMirror},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 )
 
 // peer is a program that stores files. Stardust's own takes part as one, so that both
@@ -76,8 +77,12 @@ func (b *bench) installed(p peer) bool {
 	_, err := exec.LookPath(p.name)
 	if err != nil {
 		b.lacks(p.name)
+		return false
 	}
-	return err == nil
+	if !slices.Contains(b.peers, p.name) {
+		b.peers = append(b.peers, p.name)
+	}
+	return true
 }
 
 // ourProgram builds the command line, once a run, and returns its path.

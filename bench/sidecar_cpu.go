@@ -55,14 +55,16 @@ func sidecarCPU(b *bench) error {
 	if err != nil {
 		return err
 	}
-	b.summary += "| µs of the server's CPU | sidecar | bare `net/http` |\n| --- | --- | --- |\n| a warm range of 4 KiB |"
+	cells := []string{"a warm range of 4 KiB"}
 	for side, both := range took {
 		for round := range both.cpu {
 			both.cpu[round] -= clients[side][round]
 		}
-		b.summary += fmt.Sprintf(" %.1f |", median(both.cpu)*1e6/rangeRequests)
+		cells = append(cells, fmt.Sprintf("%.1f", median(both.cpu)*1e6/rangeRequests))
 	}
-	b.summary += "\n\n"
+	b.figures.begin("µs of the server's CPU", "sidecar", "bare `net/http`")
+	b.figures.line(cells...)
+	b.add(row{what: cells[0] + ", CPU of the bare handler", ratio: median(took[0].cpu) / median(took[1].cpu), bar: 1.3, atMost: true})
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/slatenode"
@@ -112,21 +113,22 @@ func (b *bench) dropPages(dir string) error {
 }
 
 func (b *bench) rustReads(sides []rustSide) error {
-	b.summary += "| µs for a row | with the crate | sidecar alone | SlateDB's mirror |\n| --- | --- | --- | --- |\n"
+	b.figures.begin("µs for a row", "with the crate", "sidecar alone", "SlateDB's mirror")
 	for _, c := range []struct {
 		what, op string
 		count    int
 		args     slatenode.Args
 		cold     bool
+		bar      float64
 	}{
-		{"get, one caller", "get", 10_000, slatenode.Args{"callers": 1}, false},
-		{"get, 16 callers", "get", 16_000, slatenode.Args{"callers": 16}, false},
-		{"scan, defaults", "scan", 40_000, slatenode.Args{}, false},
-		{"scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, false},
-		{"cold page cache: get, one caller", "get", 800, slatenode.Args{"callers": 1}, true},
-		{"cold page cache: get, 16 callers", "get", 800, slatenode.Args{"callers": 16}, true},
-		{"cold page cache: scan, defaults", "scan", 40_000, slatenode.Args{}, true},
-		{"cold page cache: scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, true},
+		{"get, one caller", "get", 10_000, slatenode.Args{"callers": 1}, false, 0.5},
+		{"get, 16 callers", "get", 16_000, slatenode.Args{"callers": 16}, false, 0.65},
+		{"scan, defaults", "scan", 40_000, slatenode.Args{}, false, 0.65},
+		{"scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, false, 1},
+		{"cold page cache: get, one caller", "get", 800, slatenode.Args{"callers": 1}, true, 0},
+		{"cold page cache: get, 16 callers", "get", 800, slatenode.Args{"callers": 16}, true, 0},
+		{"cold page cache: scan, defaults", "scan", 40_000, slatenode.Args{}, true, 0},
+		{"cold page cache: scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, true, 0},
 	} {
 		c.args["rows"], c.args["count"] = rustRows, c.count
 		steps := make([]step, len(sides))
@@ -136,7 +138,7 @@ func (b *bench) rustReads(sides []rustSide) error {
 				steps[i].before = func() error { return b.dropPages(side.dir) }
 			}
 		}
-		if err := b.summarize(c.what, c.count, steps...); err != nil {
+		if err := b.summarize(c.what, c.bar, c.count, steps...); err != nil {
 			return err
 		}
 	}
@@ -152,7 +154,7 @@ func (b *bench) rustRanges(theirs rustSide) error {
 	if err := theirs.do("store", slatenode.Args{"dir": filepath.Join(b.dir, "ranges"), "size": readObject}); err != nil {
 		return err
 	}
-	b.summary += "\n| µs for a ranged get | our Go library, verified | SlateDB's mirror |\n| --- | --- | --- |\n"
+	b.figures.begin("µs for a ranged get", "our Go library, verified", "SlateDB's mirror")
 	// Their get returns new memory, so ours reads into new memory too.
 	read := func(p []byte, off int64) error { return b.get(ours)(make([]byte, len(p)), off) }
 	for _, c := range []struct {
@@ -160,25 +162,27 @@ func (b *bench) rustRanges(theirs rustSide) error {
 		length, callers, count int
 	}{{"4 KiB, one caller", 4 << 10, 1, 32_000}, {"4 KiB, 16 callers", 4 << 10, 16, 32_000}, {"1 MiB, one caller", 1 << 20, 1, 1000}} {
 		args := slatenode.Args{"count": c.count, "length": c.length, "callers": c.callers}
-		err := b.summarize(c.what, c.count, batch(read, c.callers, c.count, int64(c.length)), step{work: func() error { return theirs.do("ranges", args) }})
+		err := b.summarize(c.what, 0, c.count, batch(read, c.callers, c.count, int64(c.length)), step{work: func() error { return theirs.do("ranges", args) }})
 		if err != nil {
 			return err
 		}
 	}
-	b.summary += "\n"
 	return nil
 }
 
 // summarize has steps of count operations take turns, and adds a line with each one's µs for an operation.
-func (b *bench) summarize(what string, count int, steps ...step) error {
+// The first step is ours, and the last that of SlateDB's mirror.
+func (b *bench) summarize(what string, bar float64, count int, steps ...step) error {
 	took, err := turns(b.ctx, b.rounds, steps...)
 	if err != nil {
 		return err
 	}
-	b.summary += "| " + what + " |"
+	cells := []string{what}
 	for _, one := range took {
-		b.summary += fmt.Sprintf(" %.1f |", median(one.wall)*1e6/float64(count))
+		cells = append(cells, fmt.Sprintf("%.1f", median(one.wall)*1e6/float64(count)))
 	}
-	b.summary += "\n"
+	b.figures.line(cells...)
+	ratio := median(took[0].wall) / median(took[len(took)-1].wall)
+	b.add(row{what: what + ", time of SlateDB's mirror", ratio: ratio, bar: bar, atMost: true, details: strings.Join(cells[1:], ", ") + " µs"})
 	return nil
 }

@@ -3,11 +3,10 @@ package main
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 )
 
-// row is a line of the table.
+// row is a result beside its goal. Rows are printed, and never written to the page.
 type row struct {
 	what    string
 	ratio   float64
@@ -51,6 +50,20 @@ func table(rows []row) string {
 	return text.String()
 }
 
+// figures are small tables for the page, in Markdown. Lower is better in all of them.
+type figures struct{ strings.Builder }
+
+// begin starts a table. The first heading is that of the lines' names.
+func (f *figures) begin(headings ...string) {
+	f.WriteString("\n")
+	f.line(headings...)
+	f.WriteString(strings.Repeat("| --- ", len(headings)) + "|\n")
+}
+
+func (f *figures) line(cells ...string) {
+	f.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+}
+
 // section is the part of a page that runs with one value of -only write. It has all of one run and
 // nothing else, so its command and conditions hold for each row.
 type section struct{ page, only string }
@@ -59,9 +72,6 @@ const endMarker = "<!-- end of results -->\n"
 
 // beginMarker returns the line after which the results stand.
 func (s section) beginMarker() string {
-	if s.only == "" {
-		return "<!-- results: written by go run ./bench -page -->\n"
-	}
 	return "<!-- results: written by go run ./bench -only " + s.only + " -page -->\n"
 }
 
@@ -77,17 +87,6 @@ func (s section) split() (before, after string, err error) {
 		return "", "", fmt.Errorf("%s needs the line %q and, after it, %q", s.page, s.beginMarker(), endMarker)
 	}
 	return before + s.beginMarker(), endMarker + after, nil
-}
-
-// casesOf leaves out the cases that have another section of their own.
-func (s section) casesOf(chosen []benchCase) ([]benchCase, error) {
-	before, after, err := s.split()
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(chosen, func(c benchCase) bool {
-		return c.name != s.only && strings.Contains(before+after, section{only: c.name}.beginMarker())
-	}), nil
 }
 
 // write replaces the results.

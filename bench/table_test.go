@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -35,7 +34,7 @@ func TestARunReplacesOnlyTheResultsOfThePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "page.md")
-	for _, s := range []section{{path, ""}, {path, "backup"}} {
+	for _, s := range []section{{path, "slatedb-rust"}, {path, "backup"}} {
 		if err := errors.Join(os.WriteFile(path, page, 0o600), s.write("first\n"), s.write("second\n")); err != nil {
 			t.Fatal(err)
 		}
@@ -53,12 +52,27 @@ func TestARunReplacesOnlyTheResultsOfThePage(t *testing.T) {
 	}
 }
 
-func TestACaseWithItsOwnSectionIsWrittenOnlyThere(t *testing.T) {
-	for only, want := range map[string]string{"": "upload", "backup": "backup"} {
-		chosen := slices.DeleteFunc([]benchCase{{name: "upload"}, {name: "backup"}}, func(c benchCase) bool { return !strings.Contains(c.name, only) })
-		got, err := section{"../docs/benchmarks.md", only}.casesOf(chosen)
-		if err != nil || len(got) != 1 || got[0].name != want {
-			t.Errorf("-only %q runs %v, %v", only, got, err)
+func TestThePageGetsOnlyTheFiguresOfAWholeRun(t *testing.T) {
+	for name, end := range map[string]func(*bench) error{
+		"whole":          func(*bench) error { return nil },
+		"failed":         func(*bench) error { return errors.New("broken") },
+		"without a peer": func(b *bench) error { b.lacks("restic"); return nil },
+	} {
+		into := section{filepath.Join(t.TempDir(), "page.md"), "case"}
+		if err := os.WriteFile(into.page, []byte(into.beginMarker()+endMarker), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		b := &bench{top: t.TempDir()}
+		err := b.report([]benchCase{{"case", func(b *bench) error {
+			b.figures.begin("seconds", "ours")
+			b.figures.line("a read", "2")
+			b.add(row{what: "a read", ratio: 2, bar: 1, atMost: true})
+			return end(b)
+		}}}, 0, into)
+		page, _ := os.ReadFile(into.page)
+		written := strings.Contains(string(page), "| seconds | ours |\n| --- | --- |\n| a read | 2 |\n")
+		if written != (name == "whole") || written != (err == nil) || strings.Contains(string(page), "MISSED") {
+			t.Errorf("%s: %v, and the page is\n%s", name, err, page)
 		}
 	}
 }
