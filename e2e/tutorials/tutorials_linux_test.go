@@ -57,7 +57,7 @@ func forThisMachine(t *testing.T, page, source string) string {
 		return free[address]
 	})
 	return strings.NewReplacer(
-		"$ go get github.com/stardustdb/stardust\n", fmt.Sprintf("$ go work init . '%s'\n", source),
+		"$ go work init . /path/to/stardust\n", fmt.Sprintf("$ go work init . '%s'\n", source),
 		"$ python3 -m venv venv && . venv/bin/activate && pip install slatedb==0.17.0\n", fmt.Sprintf("$ export PYTHONPATH='%s/bin/_slatedb'\n", source),
 	).Replace(page)
 }
