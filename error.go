@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 
 	"github.com/stardustdb/stardust/internal/addressspace"
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -14,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -183,7 +183,7 @@ func asError(err error) error {
 		return damaged(nil, "%v", err)
 	case payload.IsDamage(err), errors.Is(err, container.ErrTruncated):
 		return &Error{Status: StatusEvaluationFailed, Err: err}
-	case errors.Is(err, catalog.ErrFull), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case errors.Is(err, catalog.ErrFull), system.IsFull(err):
 		return &Error{
 			Status: StatusIO, Code: CodeNoSpace,
 			Message: "the disk is full; make room and try again, nothing was lost", Err: err,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/holder"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // AcceptGuests lets other processes write the file through this one, if they open it with
@@ -16,7 +17,7 @@ import (
 //
 // It does nothing with [Options.Shared], in a guest, or in a database with an upstream, whose guests would write to
 // the bucket with this process's credentials. It returns StatusUnavailable on a read-only
-// database, StatusIO when it cannot listen, and StatusClosed.
+// database and on Windows, StatusIO when it cannot listen, and StatusClosed.
 func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	const op = "accept_guests"
 	if err := db.writable(); err != nil {
@@ -34,6 +35,9 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 
 // listen accepts guests until stop is called or the database is closed.
 func (db *DB) listen() (stop func(context.Context), err error) {
+	if system.Windows {
+		return nil, &Error{Status: StatusUnavailable, Err: container.ErrNoGuests}
+	}
 	if err := db.enter(); err != nil {
 		return nil, err
 	}

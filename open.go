@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Open opens the database in a file, and creates it if it is missing and the options
@@ -119,6 +120,9 @@ func openError(path string, err error) error {
 		e.Status, e.Code = StatusConflict, CodeInUse
 		if _, byWriter := errors.AsType[*container.LockedError](err); byWriter && !container.RefusedAtOnce(err) {
 			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a server must start before them, and without --upstream", err)
+			if system.Windows {
+				e.Err = fmt.Errorf("%w; %w", err, container.ErrNoGuests)
+			}
 		}
 	case errors.Is(err, container.ErrEmpty), errors.Is(err, container.ErrNotDatabase), errors.Is(err, syscall.EISDIR):
 		e.Status, e.Code = StatusInvalidArgument, CodeNotDatabase

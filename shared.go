@@ -63,7 +63,12 @@ func hold(path string, o Options, last bool) (*DB, error) {
 	if err != nil || !o.Shared {
 		return db, err
 	}
-	if _, err := db.listen(); err != nil {
+	_, err = db.listen()
+	if errors.Is(err, container.ErrNoGuests) {
+		o.Logger.Warn("other programs cannot write while this one runs", "path", path, "error", err)
+		return db, nil
+	}
+	if err != nil {
 		return nil, errors.Join(withOp("open", err), db.Close())
 	}
 	return db, nil

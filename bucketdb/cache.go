@@ -11,11 +11,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -174,7 +174,7 @@ func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
 
 // isDiskFull reports whether a local disk is full, other than that of a store.
 func isDiskFull(err error) bool {
-	full := hasCode(err, stardust.CodeNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	full := hasCode(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
 }
 

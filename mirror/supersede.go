@@ -6,6 +6,7 @@ import (
 	"errors"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
@@ -32,7 +33,7 @@ func isRefusal(err error) bool {
 		objectstore.ErrPermissionDenied, objectstore.ErrUnauthenticated, objectstore.ErrUnsupported,
 		objectstore.ErrInvalidOption, objectstore.ErrNoSpace, syscall.ECONNREFUSED,
 	} {
-		if errors.Is(err, refusal) {
+		if system.Is(err, refusal) {
 			return true
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Transient marks err as one that a retry of the same call may fix, such as a server's
@@ -62,7 +64,7 @@ func IsTransient(err error) bool {
 		syscall.ECONNRESET, syscall.ECONNREFUSED, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT,
 		syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.ENETRESET, syscall.EHOSTDOWN,
 	} {
-		if errors.Is(err, broken) {
+		if system.Is(err, broken) {
 			return true
 		}
 	}

@@ -8,10 +8,10 @@ import "C"
 import (
 	"errors"
 	"sync"
-	"syscall"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // result is the outcome of a call: a document, an error, or both.
@@ -77,7 +77,7 @@ func asError(err error) *stardust.Error {
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
 		return e
 	}
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if system.IsFull(err) {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: err}
 	}
 	return &stardust.Error{Status: stardust.StatusIO, Err: err}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // lockSuffix ends the name of an empty file beside the accounts. A change holds
@@ -28,7 +29,7 @@ func (f *File) change(edit func(*content) error) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }() // and the lock is gone
-	if err := flock(lock); err != nil {
+	if err := system.Lock(lock); err != nil {
 		return fmt.Errorf("%s: %w", lock.Name(), err)
 	}
 	if err := f.read(); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -66,20 +67,21 @@ func (f *File) replace(next *content) error {
 	if err != nil {
 		return err
 	}
-	temp, err := os.CreateTemp(filepath.Dir(f.path), ".accounts-*") // with mode 0600
+	temp, err := system.CreateTemp(filepath.Dir(f.path), ".accounts-")
 	if err != nil {
 		return err
 	}
 	f.ownLikeAccounts(temp)
 	_, err = temp.Write(append(text, '\n'))
 	if err = errors.Join(err, temp.Sync(), temp.Close()); err == nil {
-		err = os.Rename(temp.Name(), f.path)
+		err = system.Rename(temp.Name(), f.path)
 	}
 	if err != nil {
 		_ = os.Remove(temp.Name())
 		return err
 	}
-	return syncDirectory(filepath.Dir(f.path))
+	_ = system.SyncDir(filepath.Dir(f.path)) // the change is in force, even in a directory that cannot be read
+	return nil
 }
 
 // ownLikeAccounts gives a new file the owner of the accounts, whom a server that root runs
@@ -88,15 +90,4 @@ func (f *File) ownLikeAccounts(file *os.File) {
 	if f.info != nil {
 		newfile.OwnLike(file, f.info)
 	}
-}
-
-// syncDirectory makes a rename in a directory durable, where directories can be
-// synced.
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return nil // such as one that may be written but not read
-	}
-	_ = dir.Sync() // some file systems refuse it and don't need it
-	return dir.Close()
 }

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io/fs"
 	"net/http"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -15,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const (
@@ -193,7 +192,7 @@ func (h *Handler) revoke(r *http.Request) error {
 
 // notKept names the cause of an error, which may be nil, if the accounts file cannot be replaced.
 func notKept(err error) error {
-	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
+	if !system.IsReadOnly(err) {
 		return err
 	}
 	return &stardust.Error{

@@ -8,13 +8,13 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"syscall"
 
 	"github.com/tus/tusd/v2/pkg/handler"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/staging"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Problem codes specific to resumable uploads.
@@ -240,7 +240,7 @@ func tusError(ctx context.Context, err error) error {
 		err = newProblem(stardust.StatusConflict, codeBusy, err.Error(), http.StatusLocked)
 	case errors.Is(err, staging.ErrTooMany):
 		err = newProblem(stardust.StatusUnavailable, codeTooMany, err.Error(), http.StatusTooManyRequests)
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case system.IsFull(err):
 		err = newProblem(stardust.StatusIO, stardust.CodeNoSpace, "there is no space for more of this upload: the bytes received so far are kept", http.StatusInsufficientStorage)
 	}
 	p := problemOf(err).told(ctx)

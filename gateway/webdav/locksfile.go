@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // openLocks reads the locks that a file keeps, if it is named. With an error there are none.
@@ -53,5 +55,5 @@ func (l *locks) save() error {
 	if err := os.WriteFile(written, text, 0o600); err != nil {
 		return errors.Join(err, os.Remove(written))
 	}
-	return os.Rename(written, l.path)
+	return system.Rename(written, l.path)
 }

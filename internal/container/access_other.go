@@ -2,15 +2,22 @@
 
 package container
 
-import "os"
+import (
+	"os"
 
+	"github.com/stardustdb/stardust/internal/system"
+)
+
+// writableDir reports whether files can be made in a directory. Only a try tells, given access lists.
 func writableDir(dir string) bool {
-	info, err := os.Stat(dir)
-	return err == nil && info.IsDir()
+	f, err := system.CreateNameless(dir, ".stardust-probe-")
+	if err != nil {
+		return !system.IsReadOnly(err)
+	}
+	return f.Close() == nil
 }
 
-func writableFile(string) bool { return true }
-
-func isReadOnlyMedium(error) bool { return false }
-
-func isNoSpace(error) bool { return false }
+func writableFile(path string) bool {
+	f, err := system.OpenFile(path, os.O_RDWR, 0)
+	return err == nil && f.Close() == nil
+}

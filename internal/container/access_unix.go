@@ -2,11 +2,7 @@
 
 package container
 
-import (
-	"errors"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // writableDir reports whether files can be made in a directory.
 func writableDir(dir string) bool {
@@ -14,9 +10,3 @@ func writableDir(dir string) bool {
 }
 
 func writableFile(path string) bool { return unix.Access(path, unix.W_OK) == nil }
-
-func isReadOnlyMedium(err error) bool { return errors.Is(err, unix.EROFS) }
-
-func isNoSpace(err error) bool {
-	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EFBIG)
-}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // claimName keeps a writer and a reader apart that reach the file under different names:
@@ -25,7 +27,7 @@ func (c *Container) claimName(timeout time.Duration) error {
 	if c.readOnly {
 		mine, theirs, who = readerNames, writerNames, "written"
 	}
-	if err := c.locks.set(mine+name, false); err != nil {
+	if err := c.locks.Set(mine+name, false); err != nil {
 		return err
 	}
 	err = retry(timeout, nil, func() error {
@@ -44,7 +46,7 @@ func (c *Container) claimName(timeout time.Duration) error {
 // nameNumber returns a number below nameBytes that is the same for all paths that lead
 // to the same side files, however their directory is reached.
 func (c *Container) nameNumber() (int64, error) {
-	dir, err := os.Stat(c.dir())
+	dir, err := system.FileID(c.dir())
 	if err != nil {
 		return 0, err
 	}
@@ -52,7 +54,7 @@ func (c *Container) nameNumber() (int64, error) {
 	if lower := strings.ToLower(name); c.isCalled(lower) && c.isCalled(strings.ToUpper(name)) {
 		name = lower // the file system ignores case
 	}
-	sum := sha256.Sum256(fmt.Append(nil, fileNumbers(dir), name))
+	sum := sha256.Sum256(fmt.Append(nil, dir, name))
 	return int64(binary.LittleEndian.Uint64(sum[:]) % uint64(nameBytes)), nil
 }
 

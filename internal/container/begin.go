@@ -57,7 +57,7 @@ func (c *Container) Begin() error {
 		return err
 	}
 	c.begun.Store(true)
-	return c.locks.set(readyByte, true)
+	return c.locks.Set(readyByte, true)
 }
 
 // beginNotes writes both notes with this process's name.

@@ -12,6 +12,7 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Container is an open file. All methods may be called concurrently. Close it
@@ -125,7 +126,7 @@ func (c *Container) close(atRest func() error) error {
 		err = atRest()
 	}
 	c.pins.end()
-	return errors.Join(err, c.disk.file.Close(), c.locks.close())
+	return errors.Join(err, c.disk.file.Close(), c.locks.Close())
 }
 
 // settle brings the file to rest. c.mu is held.
@@ -169,7 +170,7 @@ func (c *Container) leave() error {
 	if c.immutable || c.Placed() != nil {
 		return nil
 	}
-	if err := c.locks.set(presentByte, true); err != nil {
+	if err := c.locks.Set(presentByte, true); err != nil {
 		return nil // open elsewhere, or we may not write: leave removal to others
 	}
 	info, err := os.Stat(c.logPath())
@@ -177,7 +178,7 @@ func (c *Container) leave() error {
 	case err == nil && info.Size() > 0:
 		return nil // needs the recovery of the next writer
 	case err == nil:
-		err = c.removeLog(os.Remove)
+		err = c.removeLog(system.Remove)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil

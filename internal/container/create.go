@@ -3,14 +3,13 @@ package container
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // create makes a new file with an empty SQLite database in it. It is written
@@ -20,9 +19,9 @@ import (
 func create(path string, o *Options) (err error) {
 	removeUnfinished(path)
 	temp := unfinishedPrefix(path) + randomHex() + unfinishedSuffix
-	f, err := os.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newMode)
+	f, err := system.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newMode)
 	if err != nil {
-		if errors.Is(err, fs.ErrPermission) || isReadOnlyMedium(err) {
+		if system.IsReadOnly(err) {
 			err = fmt.Errorf("%w: %w", ErrReadOnly, err)
 		}
 		return err
@@ -32,7 +31,7 @@ func create(path string, o *Options) (err error) {
 			err = closed
 		}
 		if err != nil {
-			_ = os.Remove(temp) // what matters is why it failed
+			_ = system.Remove(temp) // what matters is why it failed
 		}
 	}()
 	if err := writeEmpty(&disk{file: f, hook: o.Hook}, o); err != nil {
@@ -96,13 +95,7 @@ func writeBlankPages(d *disk, sums pageSums, e Extent, off int64) error {
 
 // syncDir makes the names in a directory durable.
 func syncDir(dir string, hook Hook) error {
-	return hook.run(Op{Kind: OpSyncDir}, func() error {
-		d, err := os.Open(dir)
-		if err != nil {
-			return err
-		}
-		return errors.Join(d.Sync(), d.Close())
-	})
+	return hook.run(Op{Kind: OpSyncDir}, func() error { return system.SyncDir(dir) })
 }
 
 func randomHex() string {

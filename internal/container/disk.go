@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // disk is the open file: everything that is read from it and written to it,
@@ -51,14 +53,14 @@ func readEach(file io.ReaderAt, off int64, pieces [][]byte) error {
 
 // readAround is ReadAt, with zeros for the pages that the medium cannot read.
 func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
-	if n, err = file.ReadAt(p, off); !errors.Is(err, syscall.EIO) {
+	if n, err = file.ReadAt(p, off); !system.Is(err, syscall.EIO) {
 		return n, err
 	}
 	for err = nil; n < len(p) && err == nil; {
 		at := off + int64(n)
 		page := p[n:min(len(p), n+int(PageSize-at%PageSize))]
 		var got int
-		if got, err = file.ReadAt(page, at); errors.Is(err, syscall.EIO) {
+		if got, err = file.ReadAt(page, at); system.Is(err, syscall.EIO) {
 			clear(page)
 			got, err = len(page), nil
 		}
@@ -140,3 +142,6 @@ func (d *disk) size() (int64, error) {
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) }
+
+// isNoSpace reports whether the file cannot grow.
+func isNoSpace(err error) bool { return system.IsFull(err) || system.Is(err, syscall.EFBIG) }

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // ErrNotDraft means that the file is in use, not an abandoned draft.
@@ -49,7 +50,7 @@ func (c *Container) finish(path string) error {
 		err = c.endDraft()
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(path))
+		return errors.Join(err, system.Remove(path))
 	}
 	return nil
 }
@@ -79,8 +80,8 @@ func RemoveDraft(path string) error {
 	if c.locks, err = openLocks(path); err != nil {
 		return err
 	}
-	defer c.locks.close()
-	if err := c.locks.set(writerByte, true); err != nil {
+	defer c.locks.Close()
+	if err := c.locks.Set(writerByte, true); err != nil {
 		return &atOnceError{c.lockError(err)}
 	}
 	n, kind, err := c.readNote(holderOff)
@@ -98,7 +99,7 @@ func RemoveDraft(path string) error {
 
 // removeAny removes a file that may be missing.
 func removeAny(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+	if err := system.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

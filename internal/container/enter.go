@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // readyTimeout bounds how long a reader waits for a writer to find out which log
@@ -76,6 +78,9 @@ func (c *Container) enterReader(o Options) error {
 		}
 		there := c.lies(c.logPath()) && c.lies(c.memoryPath())
 		writable := writableDir(c.dir())
+		if system.Windows { // where the driver cannot use shared memory that it may only read
+			there = there && writableFile(c.memoryPath())
+		}
 		// A log on a full disk is left to SQLite, which may yet find room. A reader that may not
 		// write the file could not remove its shared memory, nor could the file's owner use it.
 		if !pinned && (there || writable && (fate == logOurs || !fullDisk(c.dir()) && writableFile(c.path))) {
@@ -85,7 +90,7 @@ func (c *Container) enterReader(o Options) error {
 			return fmt.Errorf("%w: it was not closed cleanly, and its directory %s cannot be written; open it once where it can be written",
 				ErrNotRecovered, c.dir())
 		}
-		switch err := c.locks.set(pinByte, false); {
+		switch err := c.locks.Set(pinByte, false); {
 		case err == nil && c.immutable:
 			return nil
 		case err == nil:
@@ -132,6 +137,9 @@ func (c *Container) beside(over time.Time) (bool, error) {
 
 // lockError turns errLockTaken into an error that names the holder.
 func (c *Container) lockError(err error) error {
+	if errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%w: %w", ErrUnsupported, err)
+	}
 	if !errors.Is(err, errLockTaken) {
 		return err
 	}

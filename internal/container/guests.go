@@ -4,7 +4,10 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Only who may write a file can lock a byte of it exclusively. So such a lock can say where a
@@ -14,11 +17,17 @@ const (
 	proofBytes   = lockBase + 4*nameBytes
 )
 
+// ErrNoGuests is the error of Announce on Windows. There a reader can lock exclusively, too, so a lock proves nothing.
+var ErrNoGuests = errors.New("on Windows only one process at a time can write a database: it has no guests, and the option shared admits no other writer")
+
 // Addresses is how many addresses there are, from zero on.
 const Addresses = nameBytes
 
 // Announce says at which address this writer accepts guests, until withdraw is called.
 func (c *Container) Announce(address int64) (withdraw func(), err error) {
+	if system.Windows {
+		return nil, ErrNoGuests
+	}
 	return c.locks.borrow(addressBytes + address)
 }
 
@@ -30,7 +39,7 @@ func (c *Container) Announced() (address int64, found bool) {
 
 // AcceptsGuests reports whether the file at path has a writer that does.
 func AcceptsGuests(path string) bool {
-	return peek(path, func(l *locks) bool {
+	return !system.Windows && peek(path, func(l *locks) bool {
 		_, found := l.find(addressBytes, Addresses)
 		return found
 	})
@@ -54,7 +63,7 @@ func peek(path string, ask func(*locks) bool) bool {
 		return false
 	}
 	answer := ask(l)
-	return l.close() == nil && answer
+	return l.Close() == nil && answer
 }
 
 // Prove shows others, until end is called, that this process may write the file and has its key.
@@ -80,8 +89,8 @@ func (c *Container) proofByte(challenge []byte) int64 {
 
 // borrow locks a byte exclusively for a while.
 func (l *locks) borrow(at int64) (release func(), err error) {
-	if err := l.set(at, true); err != nil {
+	if err := l.Set(at, true); err != nil {
 		return nil, err
 	}
-	return func() { l.release(at) }, nil
+	return func() { l.Release(at) }, nil
 }

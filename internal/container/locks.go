@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Our locks are on bytes far beyond any file's end, on a descriptor that SQLite
@@ -23,6 +25,8 @@ const (
 	readyByte = lockBase + 3
 	// pushesByte is held exclusively by whoever changes the list of pushes.
 	pushesByte = lockBase + 4
+	// connectionByte stands for SQLite's own locks on Windows.
+	connectionByte = lockBase + 5
 
 	// The writer and the readers each have a range of nameBytes, in which they share the
 	// byte that stands for the name under which they opened the file.
@@ -35,29 +39,31 @@ const (
 const lockPoll = 10 * time.Millisecond
 
 // errLockTaken means that somebody else has the lock.
-var errLockTaken = errors.New("lock is taken")
+var errLockTaken = system.ErrLocked
 
 // locks are the locks of one Container. Closing them, or the process's death,
 // releases all.
-type locks struct{ file *os.File }
+type locks struct{ *system.ByteLocks }
+
+func newLocks(f *os.File) *locks { return &locks{system.NewByteLocks(f)} }
 
 // openLocks opens the descriptor that the locks belong to. When the file cannot
 // be written, only shared locks can be had.
 func openLocks(path string) (*locks, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := system.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		f, err = os.Open(path)
+		f, err = system.Open(path)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &locks{f}, nil
+	return newLocks(f), nil
 }
 
 // wait tries to get a lock until it has it, ready says stop, or the timeout expires;
 // then it returns errLockTaken.
 func (l *locks) wait(at int64, exclusive bool, timeout time.Duration, ready func() bool) error {
-	return retry(timeout, ready, func() error { return l.set(at, exclusive) })
+	return retry(timeout, ready, func() error { return l.Set(at, exclusive) })
 }
 
 // retry calls try for as long as it returns errLockTaken, until ready says stop or the
@@ -80,8 +86,28 @@ func retry(timeout time.Duration, ready func() bool, try func() error) error {
 	}
 }
 
-// close releases the locks first: a forked child shares the descriptor, and would keep them.
-func (l *locks) close() error {
-	l.releaseAll()
-	return l.file.Close()
+// taken reports whether somebody else has a lock exclusively.
+func (l *locks) taken(at int64) (bool, error) {
+	_, found, err := l.Conflict(system.Range{First: at, Last: at}, false)
+	return found, err
+}
+
+// free returns errLockTaken when somebody else has a lock of any kind among n bytes.
+func (l *locks) free(at, n int64) error {
+	if n <= 0 {
+		return nil
+	}
+	_, found, err := l.Conflict(system.Range{First: at, Last: at + n - 1}, true)
+	if found {
+		return errLockTaken
+	}
+	return err
+}
+
+// find returns where somebody else's exclusive lock of a single byte is, among n bytes.
+func (l *locks) find(from, n int64) (at int64, found bool) {
+	// A byte more on each side shows a lock that is wider.
+	locked, found, err := l.Conflict(system.Range{First: from - 1, Last: from + n}, false)
+	at = locked.First
+	return at, err == nil && found && at == locked.Last && from <= at && at < from+n
 }

@@ -13,7 +13,7 @@ import (
 func TestALockEndsAtCloseThoughAChildHasItsDescriptor(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	c := openTest(t, path, Options{Create: true})
-	inherited, err := unix.Dup(int(c.locks.file.Fd()))
+	inherited, err := unix.Dup(int(c.locks.File().Fd()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/ncruces/go-sqlite3/vfs"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // maxPath leaves room for the longest name SQLite makes from the file's.
@@ -93,7 +95,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	defer func() {
 		if err != nil {
 			if c.locks != nil {
-				err = errors.Join(err, c.locks.close())
+				err = errors.Join(err, c.locks.Close())
 			}
 			err = errors.Join(err, f.Close())
 		}
@@ -161,9 +163,9 @@ func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
 	if readOnly {
 		flag = os.O_RDONLY
 	}
-	f, err := os.OpenFile(path, flag, 0)
+	f, err := system.OpenFile(path, flag, 0)
 	if err != nil {
-		if !readOnly && (errors.Is(err, fs.ErrPermission) || isReadOnlyMedium(err)) {
+		if !readOnly && system.IsReadOnly(err) {
 			err = fmt.Errorf("%w: open it read-only: %w", ErrReadOnly, err)
 		}
 		return nil, 0, err

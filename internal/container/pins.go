@@ -3,6 +3,8 @@ package container
 import (
 	"errors"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // A pin tells every process that has the file open that somebody needs something, such as a
@@ -64,13 +66,13 @@ func (c *Container) CountPin(kind PinKind, number int64, change int) {
 		p.counts = make(map[int64]int)
 	}
 	if locked && p.counts[at] == 0 {
-		_ = c.locks.set(at, false) // it fails only on a medium without locks, where nobody writes
+		_ = c.locks.Set(at, false) // it fails only on a medium without locks, where nobody writes
 	}
 	p.counts[at] += change
 	if p.counts[at] == 0 {
 		delete(p.counts, at)
 		if locked {
-			c.locks.release(at)
+			c.locks.Release(at)
 		}
 	}
 }
@@ -95,13 +97,13 @@ func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
 		if r.First > r.Last {
 			continue
 		}
-		first, last, found, err := c.locks.anyIn(base+r.First, base+r.Last)
+		locked, found, err := c.locks.Conflict(system.Range{First: base + r.First, Last: base + r.Last}, true)
 		if err != nil {
 			return nil, err
 		}
 		if found {
-			all = append(all, PinRange{first - base, last - base})
-			left = append(left, PinRange{r.First, first - base - 1}, PinRange{last - base + 1, r.Last})
+			all = append(all, PinRange{locked.First - base, locked.Last - base})
+			left = append(left, PinRange{r.First, locked.First - base - 1}, PinRange{locked.Last - base + 1, r.Last})
 		}
 	}
 	return all, nil

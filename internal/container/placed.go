@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Locks belong to a file, but the log and the shared memory to its name. So a Container
@@ -115,15 +117,18 @@ var errSideTaken = fmt.Errorf("%w: another process still has the file open that 
 // use by the connections of another file. It goes by SQLite's locks, so it notices
 // processes of any release.
 func (c *Container) waitForSide(timeout time.Duration) error {
+	if system.Windows {
+		return nil // a file that has connections cannot be replaced there
+	}
 	// A connection to this file may come and go between two of the questions.
 	err := retry(max(timeout, 5*lockPoll), nil, func() error {
-		f, err := os.Open(c.memoryPath())
+		f, err := system.Open(c.memoryPath())
 		if err != nil {
 			return nil // nobody's, or not ours to use either
 		}
 		defer f.Close()
 		connected := func() bool { return c.locks.free(sqliteLocks, sqliteLockBytes) != nil }
-		if !connected() && errors.Is((&locks{f}).free(sqliteMemoryByte, 1), errLockTaken) && !connected() {
+		if !connected() && errors.Is(newLocks(f).free(sqliteMemoryByte, 1), errLockTaken) && !connected() {
 			return errLockTaken
 		}
 		return nil

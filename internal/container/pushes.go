@@ -84,8 +84,8 @@ func (c *Container) changePushes(change func(*pushList)) error {
 	if err != nil {
 		return err
 	}
-	own := &locks{f} // so that two calls in one process wait for each other, too
-	defer own.close()
+	own := newLocks(f) // so that two calls in one process wait for each other, too
+	defer own.Close()
 	if err := c.Placed(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // CheckAside returns an error that wraps fs.ErrExist when CloseOver could not keep the
@@ -44,7 +45,7 @@ func (c *Container) CloseOver(w *Wreck, aside string) error {
 			if err := w.c.Placed(); err != nil {
 				return err
 			}
-			return os.Rename(c.path, w.c.path)
+			return system.Displace(c.path, w.c.path)
 		})
 		if err != nil {
 			return err

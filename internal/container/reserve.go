@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Removing files and forgetting them are commits, and so need room before they make any. A server
@@ -35,11 +37,10 @@ func (c *Container) KeepReserve() (end func()) {
 	if r.file != nil {
 		return func() {}
 	}
-	f, err := os.CreateTemp(filepath.Dir(c.path), ".stardust-reserve-")
+	f, err := system.CreateNameless(filepath.Dir(c.path), ".stardust-reserve-")
 	if err != nil {
 		return func() {}
 	}
-	_ = os.Remove(f.Name()) // at worst it stays, empty
 	r.file, r.size = f, 0
 	r.fill()
 	return func() {

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // side is what is known of the files beside the database's own: the log and its
@@ -31,18 +32,18 @@ func (c *Container) memoryPath() string { return c.path + c.side.names.memory() 
 // Beside returns the paths of the open file's side files.
 func (c *Container) Beside() []string { return []string{c.logPath(), c.memoryPath()} }
 
-// openSide is os.OpenFile for a side file. One that it makes gets the database's owner and group.
+// openSide is system.OpenFile for a side file. One that it makes gets the database's owner and group.
 // One that is there keeps its own, since it may be a link to anything.
 func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE == 0 {
-		return os.OpenFile(path, flag, mode)
+		return system.OpenFile(path, flag, mode)
 	}
-	f, err := os.OpenFile(path, flag|os.O_EXCL, mode)
+	f, err := system.OpenFile(path, flag|os.O_EXCL, mode)
 	if err != nil {
-		return os.OpenFile(path, flag, mode)
+		return system.OpenFile(path, flag, mode)
 	}
-	if own, err := c.Stat(); err == nil {
-		newfile.OwnLike(f, own)
+	if err := newfile.Accompany(f, c.disk.file); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
@@ -84,7 +85,10 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	if !info.Mode().IsRegular() {
 		return false, nil
 	}
-	f, err := os.Open(path)
+	f, err := system.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return true, nil // removed meanwhile
+	}
 	if errors.Is(err, fs.ErrPermission) {
 		return true, nil // left to a process that may read it
 	}
@@ -163,7 +167,7 @@ func (c *Container) examine(accept bool) error {
 
 // scan reads the log, if there is one.
 func (c *Container) scan(e *evidence) (*scannedLog, error) {
-	f, err := os.Open(c.logPath())
+	f, err := system.Open(c.logPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return &scannedLog{}, nil
 	}
@@ -237,6 +241,9 @@ func (c *Container) readNote(off int64) (note, noteKind, error) {
 // recall saves the leftover shared memory, so that a refused open leaves it as it was.
 // Whoever opens it first rebuilds it.
 func (c *Container) recall() error {
+	if system.Windows && c.lies(c.memoryPath()) {
+		return nil // a reader may have locked some of its bytes
+	}
 	p, err := os.ReadFile(c.memoryPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		p, err = nil, nil
@@ -250,11 +257,11 @@ func (c *Container) recall() error {
 
 // restore undoes what SQLite did to the shared memory.
 func (c *Container) restore() error {
-	if !c.side.recalled || c.Placed() != nil || c.locks.set(presentByte, true) != nil {
+	if !c.side.recalled || c.Placed() != nil || c.locks.Set(presentByte, true) != nil {
 		return nil // somebody uses it
 	}
 	if c.side.memory == nil {
-		err := os.Remove(c.memoryPath())
+		err := system.Remove(c.memoryPath())
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
@@ -298,7 +305,7 @@ func (c *Container) setAside() error {
 
 // copyNew copies a file to a new one with the same permissions.
 func copyNew(from, to string) (err error) {
-	in, err := os.Open(from)
+	in, err := system.Open(from)
 	if err != nil {
 		return err
 	}
@@ -307,10 +314,13 @@ func copyNew(from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
+	out, err := system.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, in)
+	err = newfile.Accompany(out, in)
+	if err == nil {
+		_, err = io.Copy(out, in)
+	}
 	return errors.Join(err, out.Sync(), out.Close())
 }

@@ -16,7 +16,7 @@ import (
 // DSN returns the URI to open SQLite connections with, by sqlite3.OpenFlags and
 // OPEN_URI. Run [Pragmas] on each before anything else.
 func (c *Container) DSN() string {
-	uri := url.URL{Scheme: "file", Path: c.path, OmitHost: true}
+	uri := url.URL{Scheme: "file", Opaque: url.PathEscape(c.path)}
 	dsn := uri.String() + "?vfs=" + c.vfsName
 	if c.readOnly {
 		dsn += "&mode=ro"

@@ -2,7 +2,8 @@ package container
 
 import (
 	"errors"
-	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Supersede is CloseOver for a database that is closed already: it takes the place of an old one
@@ -22,7 +23,7 @@ func (w *Wreck) Supersede(old *Wreck, aside string) error {
 	if err := old.c.Placed(); err != nil {
 		return err
 	}
-	if err := os.Rename(w.c.path, old.c.path); err != nil {
+	if err := system.Displace(w.c.path, old.c.path); err != nil {
 		return err
 	}
 	if err := syncDir(old.c.dir(), nil); err != nil {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const (
@@ -43,7 +45,7 @@ func removeUnfinished(path string) {
 			continue
 		}
 		if full := filepath.Join(filepath.Dir(path), entry.Name()); isUnfinished(full) {
-			_ = os.Remove(full)
+			_ = system.Remove(full)
 		}
 	}
 }
@@ -51,7 +53,7 @@ func removeUnfinished(path string) {
 // isUnfinished reports whether a file is one that was begun long ago: of zeros,
 // pages and the magic, and no larger than a new file.
 func isUnfinished(path string) bool {
-	f, err := os.Open(path)
+	f, err := system.Open(path)
 	if err != nil {
 		return false
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/ncruces/go-sqlite3/util/vfsutil"
 	"github.com/ncruces/go-sqlite3/vfs"
 	"github.com/ncruces/go-sqlite3/vfs/xts"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // database is the VFS of one Container. The main database is in our file; the
@@ -49,7 +51,11 @@ func (d *database) Delete(name string, sync bool) error {
 	if err := d.c.endLog(); err != nil {
 		return vfs.SystemError(err, sqlite3.IOERR_DELETE)
 	}
-	return d.c.removeLog(func(path string) error { return d.system().Delete(path, sync) })
+	err := d.c.removeLog(removeAny)
+	if err == nil && sync {
+		err = system.SyncDir(d.c.dir())
+	}
+	return vfs.SystemError(err, sqlite3.IOERR_DELETE)
 }
 
 // Open implements vfs.VFS; SQLite calls OpenFilename instead.
@@ -95,6 +101,13 @@ func (d *database) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, v
 	m := &mainFile{File: file, c: d.c, memory: vfsutil.WrapSharedMemory(file)}
 	if d.c.immutable {
 		return m, flags, nil
+	}
+	if system.Windows {
+		far, err := openLocks(d.c.path)
+		if err != nil {
+			return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
+		}
+		m.File = &farLocks{File: file, locks: far}
 	}
 	// Creating it here gives it the database's permissions and not those of a new file.
 	// It stays writable for its owner, or a reader of a read-only file would make the next writer fail.

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Wreck is a damaged file, read for what is left of it. Nothing of it changes,
@@ -41,7 +42,7 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 		return nil, err
 	}
 	for _, at := range []int64{presentByte, pinByte} {
-		if err := w.c.locks.set(at, false); err != nil {
+		if err := w.c.locks.Set(at, false); err != nil {
 			return nil, &atOnceError{w.c.lockError(err)}
 		}
 	}
@@ -111,7 +112,7 @@ func (w *Wreck) readLog() error {
 	if w.c.side.fate != logOurs {
 		return nil
 	}
-	f, err := os.Open(w.c.logPath())
+	f, err := system.Open(w.c.logPath())
 	if err != nil {
 		return err
 	}
@@ -187,7 +188,7 @@ func (w *Wreck) Close() error {
 		err = errors.Join(err, w.logFile.Close())
 	}
 	if w.c.locks != nil {
-		err = errors.Join(err, w.c.locks.close())
+		err = errors.Join(err, w.c.locks.Close())
 	}
 	return err
 }

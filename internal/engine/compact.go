@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"syscall"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // compactStep bounds how many holes are made while writes wait.
@@ -46,7 +46,7 @@ func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactP
 // the reserve and of the log.
 func (e *Engine) withRoom(write func() error) error {
 	err := write()
-	if !errors.Is(err, catalog.ErrFull) && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+	if !errors.Is(err, catalog.ErrFull) && !system.IsFull(err) {
 		return err
 	}
 	takeBack, lent := e.Container.LendReserve()

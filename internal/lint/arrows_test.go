@@ -48,7 +48,8 @@ var rules = []rule{
 	{"bucketdb/internal/check", bucketParts("crypt", "lineage", "collect", "lazy"), "a check looks at the bucket alone, and changes nothing"},
 	{"bucketdb/internal/collect", bucketParts("crypt", "lineage", "lazy"), "a GC needs no replica"},
 	{"bucketdb/internal/lazy", bucketParts("crypt", "lineage", "check", "collect"), "fetching content moves no rows"},
-	{"internal/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours"},
+	{"internal/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours but the system"},
+	{"internal/system", []string{module + "/", "net/http"}, "what the system gives depends on nothing of ours"},
 	{"bucketdb/internal/damage", []string{module + "/internal/", module + "/objectstore"}, "errors depend on nothing of ours"},
 	{"internal/dust", []string{module + "/", "net/http"}, "DUST is a format and depends on nothing of ours"},
 	{"internal/status", []string{module + "/", "net/http"}, "errors depend on nothing of ours"},
@@ -167,7 +168,7 @@ func checkArrows(t *testing.T, p *listed) {
 			if dep == module+"/internal/crc" && applies("gateway/s3/internal", r.folder) {
 				continue // the arithmetic that the endpoint's checksums share with the mirror
 			}
-			if dep == module+"/internal/status" && r.folder == "internal/digest" {
+			if dep == module+"/internal/status" && r.folder == "internal/digest" || dep == module+"/internal/system" && r.folder == "internal/spool" {
 				continue
 			}
 			for _, banned := range r.banned {

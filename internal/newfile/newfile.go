@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Name moves the file from to the name to, which must be free: the error is
@@ -37,9 +39,5 @@ func NameDurably(from, to string) error {
 	if err := Name(from, to); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return system.SyncDir(filepath.Dir(to))
 }

@@ -1,4 +1,4 @@
-//go:build !unix
+//go:build !unix && !windows
 
 package newfile
 
@@ -14,3 +14,6 @@ func TakeOver(_ *os.File, _ *os.Root, _ string, old fs.FileInfo) (fs.FileMode, e
 
 // OwnLike does nothing where files have no owner.
 func OwnLike(*os.File, fs.FileInfo) {}
+
+// Accompany does nothing where files have no owner.
+func Accompany(_, _ *os.File) error { return nil }

@@ -44,3 +44,12 @@ func OwnLike(file *os.File, other fs.FileInfo) {
 		takeOwner(file, now, other)
 	}
 }
+
+// Accompany is [OwnLike] for a file that belongs to an open one.
+func Accompany(file, main *os.File) error {
+	info, err := main.Stat()
+	if err == nil {
+		OwnLike(file, info)
+	}
+	return err
+}

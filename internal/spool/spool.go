@@ -18,6 +18,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const (
@@ -130,15 +132,12 @@ func (s *Spool) create() error {
 	if s.cipher, err = cipher.NewGCM(block); err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(s.dir, ".stardust-spool-")
+	file, err := system.CreateNameless(s.dir, ".stardust-spool-")
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		file, err = os.CreateTemp("", ".stardust-spool-")
+		file, err = system.CreateNameless("", ".stardust-spool-")
 	}
 	if err != nil {
 		return err
-	}
-	if err := os.Remove(file.Name()); err != nil {
-		return errors.Join(err, file.Close())
 	}
 	s.file = file
 	return nil

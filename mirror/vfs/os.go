@@ -7,6 +7,8 @@ import (
 	"iter"
 	"os"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // OS is the operating system's file system. The zero value is ready to use.
@@ -24,7 +26,7 @@ func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o700) }
 
 // Open implements FS; the File is an [OSFile].
 func (OS) Open(name string) (File, error) {
-	f, err := os.Open(name)
+	f, err := system.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +35,7 @@ func (OS) Open(name string) (File, error) {
 
 // Create implements FS.
 func (OS) Create(name string) (Writer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := system.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -41,10 +43,10 @@ func (OS) Create(name string) (Writer, error) {
 }
 
 // Rename implements FS.
-func (OS) Rename(from, to string) error { return os.Rename(from, to) }
+func (OS) Rename(from, to string) error { return system.Displace(from, to) }
 
 // Remove implements FS. It refuses a directory, which os.Remove would take.
-func (OS) Remove(name string) error { return removeFile(name) }
+func (OS) Remove(name string) error { return system.Remove(name) }
 
 // List implements FS.
 func (OS) List(dir string) iter.Seq2[DirEntry, error] {
@@ -142,11 +144,15 @@ func (w *osWriter) Close() error {
 
 // Lock implements FS.
 func (OS) Lock(name string) (Lock, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := system.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	if err := lockFile(f); err != nil {
+	err = system.TryLock(f)
+	if errors.Is(err, system.ErrLocked) {
+		err = ErrLocked
+	}
+	if err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
 	return &osLock{f}, nil

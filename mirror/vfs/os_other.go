@@ -1,21 +1,13 @@
-//go:build !windows && (!unix || solaris || aix)
+//go:build !unix || solaris || aix
 
 package vfs
 
 import (
-	"errors"
-	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
-
-// lockFile refuses: without a lock that ends with its process, two mirrors
-// could ruin each other's directory.
-func lockFile(*os.File) error {
-	return fmt.Errorf("file locks on this operating system: %w", errors.ErrUnsupported)
-}
-
-func removeFile(name string) error { return os.Remove(name) }
 
 func newStatter(*os.File) func(fs.DirEntry) (Info, error) {
 	return func(name fs.DirEntry) (Info, error) {
@@ -28,4 +20,9 @@ func newStatter(*os.File) func(fs.DirEntry) (Info, error) {
 }
 
 // OpenFileLimit returns how many files this process may have open.
-func OpenFileLimit() int { return 256 }
+func OpenFileLimit() int {
+	if system.Windows {
+		return 1 << 14
+	}
+	return 256
+}

@@ -11,28 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile locks by open file description: a second open of the same file in
-// this process is another owner, and the lock ends with the process.
-func lockFile(f *os.File) error {
-	for {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		switch {
-		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.EWOULDBLOCK):
-			return ErrLocked
-		default:
-			return err
-		}
-	}
-}
-
-func removeFile(name string) error {
-	if err := unix.Unlink(name); err != nil {
-		return &fs.PathError{Op: "remove", Path: name, Err: err}
-	}
-	return nil
-}
-
 // newStatter returns a stat relative to the open directory: the kernel need
 // not walk its path again for each of millions of names.
 func newStatter(dir *os.File) func(fs.DirEntry) (Info, error) {

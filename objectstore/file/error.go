@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -41,7 +42,7 @@ func classify(err error) error {
 		{fs.ErrNotExist, objectstore.ErrNotFound},
 		{syscall.ENOTDIR, objectstore.ErrNotFound},
 	} {
-		if errors.Is(err, c.cause) {
+		if system.Is(err, c.cause) {
 			return fmt.Errorf("%w: %w", c.sentinel, err)
 		}
 	}

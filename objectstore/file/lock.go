@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -44,7 +45,7 @@ func (l *locks) lock(paths ...objectstore.Path) (unlock func(), err error) {
 	unlock = func() {
 		for _, s := range slices.Backward(held) {
 			// The lock goes with the process at the latest.
-			_ = unlockFile(s.file)
+			_ = system.Unlock(s.file)
 			s.mu.Unlock()
 		}
 	}
@@ -83,7 +84,7 @@ func (l *locks) lockFile(s *stripe, number int) error {
 			return err
 		}
 	}
-	return lockFile(s.file)
+	return system.Lock(s.file)
 }
 
 // close waits for those that hold a lock.

@@ -2,10 +2,9 @@ package file
 
 import (
 	"fmt"
-	"path/filepath"
-	"runtime"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -41,10 +40,10 @@ func checkPath(path objectstore.Path) error {
 		case strings.EqualFold(segment, folderFile):
 			return fmt.Errorf("%w: %s is reserved", objectstore.ErrInvalidPath, folderFile)
 		}
+		if err := system.CheckName(segment); err != nil {
+			return fmt.Errorf("%w: %w", objectstore.ErrInvalidPath, err)
+		}
 		first = false
-	}
-	if runtime.GOOS == "windows" && (strings.ContainsAny(string(path), `<>:"|?*\`) || !filepath.IsLocal(string(path))) {
-		return fmt.Errorf("%w: Windows cannot hold %q", objectstore.ErrInvalidPath, path)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -136,12 +137,14 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 	}
 	changed = []string{parent(path)}
 	for attempt := 1; ; attempt++ {
-		err := move(name, fileName(path))
+		err := system.Patiently(func() error { return s.explainDenial(path, move(name, fileName(path))) })
 		switch {
 		case err == nil:
 			return changed, nil
 		case attempt == maxInstalls:
 			return nil, err
+		case errors.Is(err, syscall.ENOTDIR): // first, since it is an ErrNotExist on Windows
+			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrNotExist):
 			// No directory yet, or a delete has just removed an empty one.
 			made, err := s.makeParents(path)
@@ -151,8 +154,6 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 			changed = append(changed, made...)
 		case create && (errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported)):
 			return nil, fmt.Errorf("%w: create-only writes need hard links: %w", objectstore.ErrUnsupported, err)
-		case errors.Is(err, syscall.ENOTDIR):
-			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrExist), errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTEMPTY):
 			info, e := s.root.Lstat(fileName(path))
 			switch {
@@ -173,6 +174,18 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 			return nil, err
 		}
 	}
+}
+
+// explainDenial returns EISDIR where Windows denies a move because a directory is in the way.
+func (s *Store) explainDenial(path objectstore.Path, err error) error {
+	if !system.Windows || !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	info, missing := s.root.Lstat(fileName(path))
+	if missing == nil && info.IsDir() {
+		return syscall.EISDIR
+	}
+	return err
 }
 
 // makeParents makes the directories of path and returns those that have new
@@ -218,10 +231,9 @@ func (s *Store) syncDirs(dirs []string) error {
 		if err != nil {
 			return err
 		}
-		err = file.Sync()
+		err = system.SyncOpenDir(file)
 		_ = file.Close()
-		// Some file systems cannot sync directories, or need not.
-		if err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, syscall.ENOTSUP) {
+		if err != nil {
 			return err
 		}
 	}

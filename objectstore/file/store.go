@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/fileurl"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -80,7 +82,7 @@ func Open(dir string, options *Options) (*Store, error) {
 		s.options = *options
 	}
 	if s.options.Now == nil {
-		s.options.Now = time.Now //nolint:forbidigo // the default clock
+		s.options.Now = system.Now
 	}
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
@@ -109,7 +111,7 @@ func (s *Store) Close() error {
 }
 
 // String returns the store's URL.
-func (s *Store) String() string { return "file://" + filepath.ToSlash(s.dir) }
+func (s *Store) String() string { return "file://" + fileurl.Of(s.dir, "").Path }
 
 // removeOldTemps is best effort: the files do no harm but take space.
 func (s *Store) removeOldTemps() {
@@ -184,7 +186,7 @@ func (s *Store) nextTime(detailed bool) time.Time {
 	}
 	for {
 		last, now := s.lastTime.Load(), s.options.Now().UnixNano()
-		now = max(now, last)
+		now = max(now, last+int64(system.TimeStep)-1)
 		now += 10 - now%10 + digit
 		if s.lastTime.CompareAndSwap(last, now) {
 			return time.Unix(0, now)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"path/filepath"
 
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
 )
@@ -24,7 +25,7 @@ func Opener(options *Options) opener.Opener {
 		params.Bool("create", &create)
 		params.Bool("sync", &sync)
 		o.MustExist, o.NoSync = !create, !sync
-		dir := u.Path
+		dir := fileurl.Path(u)
 		if u.Opaque != "" {
 			var err error
 			if dir, err = url.PathUnescape(u.Opaque); err != nil {
@@ -32,7 +33,7 @@ func Opener(options *Options) opener.Opener {
 			}
 		}
 		switch {
-		case u.Host != "" && u.Host != "localhost":
+		case !fileurl.IsLocal(u):
 			return nil, nil, "", fmt.Errorf("%w: host %q: write file:///%s%s for a directory, or file:%s%s for one that is relative",
 				objectstore.ErrInvalidOption, u.Host, u.Host, u.Path, u.Host, u.Path)
 		case dir == "":

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/opener"
@@ -121,10 +122,8 @@ func (r *Registry) open(ctx context.Context, rawURL string, options Options) (ob
 
 // parse makes a URL of what people write.
 func parse(rawURL string) (*url.URL, error) {
-	for _, start := range []string{"/", "./", "../"} {
-		if strings.HasPrefix(rawURL, start) || rawURL == "." || rawURL == ".." {
-			return &url.URL{Scheme: "file", Path: rawURL, OmitHost: true}, nil
-		}
+	if fileurl.IsPath(rawURL) {
+		return &url.URL{Scheme: "file", Path: rawURL, OmitHost: true}, nil
 	}
 	u, err := redact.ParseURL(rawURL)
 	if err != nil {

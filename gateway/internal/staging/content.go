@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // File name suffixes of an upload.
@@ -177,7 +178,7 @@ func (a *Area) save(u *Upload) error {
 	}
 	_, err = file.Write(text)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = os.Rename(temp, a.file(u.ID, described))
+		err = system.Rename(temp, a.file(u.ID, described))
 	}
 	if err != nil {
 		_ = os.Remove(temp) // it is only space

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/stardustdb/stardust/internal/ignore"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -364,7 +364,7 @@ func (ex *exporter) write(ctx context.Context) error {
 
 // written reports a file's outcome, and whether the export ends with err.
 func (ex *exporter) written(ctx context.Context, node *Node, outcome transfer.Outcome, err error) (end bool, _ error) {
-	if full(err) {
+	if system.IsFull(err) {
 		err = &EndError{err} // no other file would fare better
 	}
 	var ending *EndError
@@ -392,9 +392,4 @@ func (ex *exporter) written(ctx context.Context, node *Node, outcome transfer.Ou
 		ex.Changed(transfer.Change{Action: transfer.ActionChanged, Path: node.Path})
 	}
 	return false, nil
-}
-
-// full reports whether an error says that the disk has no room.
-func full(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -65,7 +66,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 		switch err := ex.saveSmall(f); {
 		case err == nil:
 			return transfer.Created, nil
-		case full(err):
+		case system.IsFull(err):
 			return transfer.Failed, err
 		}
 	}

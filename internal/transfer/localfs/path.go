@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+
+	"github.com/stardustdb/stardust/internal/fileurl"
 )
 
 // Resolved returns the absolute path without symbolic links, as far as it exists.
@@ -25,7 +27,7 @@ func Resolved(path string) string {
 func DirOf(place string) string {
 	u, err := url.Parse(place)
 	if err == nil && u.Scheme == "file" {
-		place = filepath.FromSlash(u.Path)
+		place = fileurl.Path(u)
 	}
 	info, err := os.Stat(place)
 	if err != nil || !info.IsDir() {

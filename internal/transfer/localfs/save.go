@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Save writes a file under a temporary name and renames it over any existing file, so
@@ -59,16 +60,13 @@ func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	if err == nil && old != nil {
 		err = file.Sync() // or a late write error or a power cut leaves neither version
 	}
-	if err == nil && renamesOpen {
+	if err == nil {
 		// Renamed while it is locked, or another run could take it for a
 		// leftover.
-		err = root.Rename(temporary, name)
+		err = system.Patiently(func() error { return root.Rename(temporary, name) })
 	}
 	if closed := file.Close(); err == nil {
 		err = closed
-	}
-	if err == nil && !renamesOpen {
-		err = root.Rename(temporary, name)
 	}
 	return err
 }
@@ -92,7 +90,8 @@ func createTemporary(root *os.Root, mode fs.FileMode) (*os.File, string, error) 
 		if err != nil {
 			return nil, "", err
 		}
-		if held, taken := lock(file); taken || held && !lies(root, name) {
+		err = system.TryLock(file) // on a file system without locks, nobody removes leftovers
+		if errors.Is(err, system.ErrLocked) || err == nil && !lies(root, name) {
 			_ = file.Close() // another run just mistook it for a leftover
 			continue
 		}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // temporaryPrefix begins the names of files that are being written.
@@ -72,7 +74,7 @@ func removeLeftover(root *os.Root, name string) error {
 		return nil // another user's, who will remove it, or gone
 	}
 	defer func() { _ = file.Close() }() // nothing was written
-	if held, _ := lock(file); !held {
+	if system.TryLock(file) != nil {
 		return nil
 	}
 	return removeIfOurs(root, name)

@@ -3,8 +3,8 @@ package local
 import (
 	"errors"
 	"fmt"
-	"syscall"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -33,7 +33,7 @@ func (e *Error) Unwrap() error { return e.Source }
 // Is reports whether target is objectstore.ErrNoSpace and the disk was full, or
 // a quota used up.
 func (e *Error) Is(target error) bool {
-	return target == objectstore.ErrNoSpace && (errors.Is(e.Source, syscall.ENOSPC) || errors.Is(e.Source, syscall.EDQUOT))
+	return target == objectstore.ErrNoSpace && system.IsFull(e.Source)
 }
 
 // Fail wraps err in a Local error, unless err is nil.

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
@@ -127,7 +128,7 @@ func (o *OpenFiles) spare(ctx context.Context, maxWaits int, open func() error) 
 
 // IsTooManyFiles reports whether the process or the system has no descriptor left.
 func IsTooManyFiles(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	return system.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 // Release gives a file back after its read.

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -27,7 +27,7 @@ func fullCache(err error) error {
 
 // isFull reports whether a local disk is full, other than that of a store.
 func isFull(err error) bool {
-	full := hasCode(err, stardust.CodeNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	full := hasCode(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
 }
 

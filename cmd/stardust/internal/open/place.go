@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -23,7 +24,7 @@ type Place struct {
 // FindPlace tells files from stores: a URL is a store and so is a directory; every
 // other path is a file.
 func FindPlace(text string) (Place, error) {
-	if !isPlainPath(text) {
+	if !fileurl.IsPath(text) {
 		if u, err := url.Parse(text); err == nil && len(u.Scheme) > 1 { // one letter is a drive
 			return Place{Text: text}, nil
 		}
@@ -34,7 +35,7 @@ func FindPlace(text string) (Place, error) {
 	info, err := os.Stat(text)
 	switch {
 	case err == nil && info.IsDir():
-		if !isPlainPath(text) {
+		if !fileurl.IsPath(text) {
 			text = "./" + text
 		}
 		return Place{Text: text}, nil
@@ -46,7 +47,7 @@ func FindPlace(text string) (Place, error) {
 
 // Absolute returns the place in a form that works from every directory.
 func (p Place) Absolute() (string, error) {
-	if p.File != "" || isPlainPath(p.Text) {
+	if p.File != "" || fileurl.IsPath(p.Text) {
 		return filepath.Abs(p.Text)
 	}
 	u, err := url.Parse(p.Text)
@@ -58,7 +59,7 @@ func (p Place) Absolute() (string, error) {
 		return "", ui.Usagef("%s is not a URL: %w", p.Text, err)
 	}
 	absolute, err := filepath.Abs(filepath.FromSlash(name))
-	last := url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: u.RawQuery}
+	last := fileurl.Of(absolute, u.RawQuery)
 	return last.String(), err
 }
 
@@ -69,14 +70,14 @@ func LocalDir(text string) string {
 		return ""
 	}
 	absolute, err := p.Absolute()
-	if err != nil || isPlainPath(absolute) {
+	if err != nil || fileurl.IsPath(absolute) {
 		return absolute
 	}
 	u, err := url.Parse(absolute)
 	if err != nil || u.Scheme != "file" {
 		return ""
 	}
-	return filepath.FromSlash(u.Path)
+	return fileurl.Path(u)
 }
 
 // CheckOther refuses a place that is the database itself.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -127,7 +128,7 @@ func Redacted(rawURL string) string { return redact.Text(rawURL) }
 
 // WithoutQuery returns a URL without its parameters, and a path as it is.
 func WithoutQuery(rawURL string) string {
-	if !isPlainPath(rawURL) {
+	if !fileurl.IsPath(rawURL) {
 		rawURL, _, _ = strings.Cut(rawURL, "?")
 	}
 	return rawURL

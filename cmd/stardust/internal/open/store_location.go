@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/internal/redact"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
@@ -28,7 +29,7 @@ type Location struct {
 // file is the nearest directory at or above it that is a store already, so that
 // one store doesn't grow within another; see enclosingStore.
 func Locate(rawURL string, object bool) (Location, error) {
-	if isPlainPath(rawURL) {
+	if fileurl.IsPath(rawURL) {
 		return locateFile(rawURL, rawURL, "", object)
 	}
 	u, err := redact.ParseURL(rawURL)
@@ -38,13 +39,13 @@ func Locate(rawURL string, object bool) (Location, error) {
 	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // it would name another object
 		return Location{}, ui.Usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", Redacted(rawURL))
 	}
-	file := u.Path
+	file := fileurl.Path(u)
 	if u.Opaque != "" {
 		if file, err = url.PathUnescape(u.Opaque); err != nil {
 			return Location{}, ui.Usagef("%s is not a URL: %w", rawURL, err)
 		}
 	}
-	local := u.Host == "" || u.Host == "localhost"
+	local := fileurl.IsLocal(u)
 	switch {
 	case u.Scheme == "file" && local && file != "" && u.Fragment == "" && u.User == nil:
 		return locateFile(rawURL, file, u.RawQuery, object)
@@ -56,25 +57,12 @@ func Locate(rawURL string, object bool) (Location, error) {
 	return Location{rawURL, u.String(), path}, nil
 }
 
-// isPlainPath reports whether a URL is a local path as people write it; those of
-// storeurl are taken literally, too.
-func isPlainPath(rawURL string) bool {
-	if rawURL == "." || rawURL == ".." {
-		return true
-	}
-	for _, start := range []string{"/", "./", "../"} {
-		if strings.HasPrefix(rawURL, start) {
-			return true
-		}
-	}
-	return false
-}
-
 func locateFile(text, name, query string, object bool) (Location, error) {
 	absolute, err := filepath.Abs(filepath.FromSlash(name))
 	if err != nil {
 		return Location{}, err
 	}
+	name = filepath.ToSlash(name)
 	dir := absolute
 	if object && !strings.HasSuffix(name, "/") {
 		dir = filepath.Dir(absolute)
@@ -90,7 +78,7 @@ func locateFile(text, name, query string, object bool) (Location, error) {
 	if strings.HasSuffix(name, "/") && path != "" {
 		path += "/"
 	}
-	store := url.URL{Scheme: "file", Path: filepath.ToSlash(root), RawQuery: query}
+	store := fileurl.Of(root, query)
 	return Location{text, store.String(), path}, nil
 }
 
@@ -162,7 +150,7 @@ func (l Location) Directory() string {
 	if err != nil || u.Scheme != "file" {
 		return ""
 	}
-	return filepath.Join(filepath.FromSlash(u.Path), filepath.FromSlash(l.path))
+	return filepath.Join(fileurl.Path(u), filepath.FromSlash(l.path))
 }
 
 // checkDirectory returns an error when the location is a local directory that is

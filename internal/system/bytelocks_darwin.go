@@ -1,4 +1,4 @@
-package container
+package system
 
 // F_OFD_SETLK and F_OFD_GETLK of Darwin's fcntl.h; package unix lacks them.
 const (

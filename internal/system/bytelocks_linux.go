@@ -1,4 +1,4 @@
-package container
+package system
 
 import "golang.org/x/sys/unix"
 

@@ -1,0 +1,55 @@
+//go:build linux || darwin
+
+package system
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+type byteLocks struct{ file *os.File }
+
+func (l *byteLocks) set(at int64, exclusive bool) error {
+	err := l.fcntl(setLock, &unix.Flock_t{Type: lockType(exclusive), Start: at, Len: 1})
+	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
+		return ErrLocked
+	}
+	return err
+}
+
+func (l *byteLocks) conflict(in Range, exclusive bool) (Range, bool, error) {
+	query := unix.Flock_t{Type: lockType(exclusive), Start: in.First, Len: in.Last - in.First + 1}
+	err := l.fcntl(getLock, &query)
+	if err != nil || query.Type == unix.F_UNLCK {
+		return Range{}, false, err
+	}
+	in.First = max(in.First, query.Start)
+	if query.Len != 0 { // or it has no end
+		in.Last = min(in.Last, query.Start+query.Len-1)
+	}
+	return in, true, nil
+}
+
+func (l *byteLocks) release(at int64) {
+	_ = l.fcntl(setLock, &unix.Flock_t{Type: unix.F_UNLCK, Start: at, Len: 1})
+}
+
+func (l *byteLocks) releaseAll() { _ = l.fcntl(setLock, &unix.Flock_t{Type: unix.F_UNLCK}) }
+
+func (l *byteLocks) fcntl(command int, lock *unix.Flock_t) error {
+	for {
+		err := unix.FcntlFlock(l.file.Fd(), command, lock)
+		if !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}
+
+func lockType(exclusive bool) int16 {
+	if exclusive {
+		return unix.F_WRLCK
+	}
+	return unix.F_RDLCK
+}

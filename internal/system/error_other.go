@@ -1,0 +1,5 @@
+//go:build !windows
+
+package system
+
+func equivalents(error) []error { return nil }

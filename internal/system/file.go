@@ -1,0 +1,85 @@
+package system
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// OpenFile is os.OpenFile without O_APPEND and O_SYNC. On Windows, too, the file can be renamed and
+// removed while it is open, and a new one is private if perm grants group and others nothing.
+func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
+	return openFile(path, flag, perm)
+}
+
+// Open is [OpenFile] for reading.
+func Open(path string) (*os.File, error) { return openFile(path, os.O_RDONLY, 0) }
+
+// CreateTemp makes a private file in a directory. Its name begins with a prefix.
+func CreateTemp(dir, prefix string) (*os.File, error) {
+	return openFile(randomPath(dir, prefix), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+}
+
+// CreateNameless makes a private file that ends when it is closed or its process dies. Windows lists
+// it until then, under a name that begins with the prefix. An empty dir means the temporary directory.
+func CreateNameless(dir, prefix string) (*os.File, error) {
+	return createNameless(cmp.Or(dir, os.TempDir()), prefix)
+}
+
+func randomPath(dir, prefix string) string { return filepath.Join(dir, prefix+rand.Text()) }
+
+// Remove removes a file, but no directory. Its name is free at once, even if [OpenFile] has it open.
+func Remove(path string) error { return remove(path) }
+
+// Rename is os.Rename. On Windows it is written through, and is [Patiently] repeated.
+func Rename(from, to string) error { return rename(from, to) }
+
+// Displace is [Rename] over a file that [OpenFile] may have open. Where Windows cannot do that in one
+// step, as on FAT, the name leads nowhere for a moment.
+func Displace(from, to string) error { return displace(from, to) }
+
+// Patiently runs a rename or a removal. Windows refuses those while another program, such as a virus
+// scanner, has the file open: there it tries for two seconds.
+func Patiently(change func() error) error { return patiently(change) }
+
+// SyncDir is [SyncOpenDir] by a path.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(SyncOpenDir(dir), dir.Close())
+}
+
+// SyncOpenDir makes the names in a directory as durable as a program can. Windows and some shares
+// have no call for that, and decide themselves when names reach the disk.
+func SyncOpenDir(dir *os.File) error {
+	if Windows {
+		return nil
+	}
+	err := dir.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+// repeat calls try for as long as its error may pass, until a timeout.
+func repeat(timeout time.Duration, passing func(error) bool, try func() error) error {
+	const longestPause = 10 * time.Millisecond
+	pause := 50 * time.Microsecond
+	for {
+		err := try()
+		if timeout <= 0 || !passing(err) {
+			return err
+		}
+		time.Sleep(pause) //nolint:forbidigo // waits for another process
+		timeout -= pause
+		pause = min(2*pause, longestPause)
+	}
+}

@@ -1,0 +1,11 @@
+//go:build !linux && !darwin && !windows
+
+package system
+
+import "os"
+
+// isShare cannot rule it out here.
+func isShare(string) bool { return true }
+
+// dropCaches has nothing to add to the open.
+func dropCaches(*os.File) {}
