@@ -144,17 +144,30 @@ bench-backup:
 # The C library, into build/. Without DWARF it is a third smaller; names stay.
 BUILD    := build
 COMMA    := ,
-SONAME   := libstardust.so.1
+SYSTEM   := $(shell $(GO) env GOOS)
 ABI      := $(shell sed -n 's/^.define STARDUST_ABI_VERSION //p' cmd/libstardust/stardust.h)
-LINK     := -w $(if $(filter linux,$(shell $(GO) env GOOS)),-extldflags=-Wl$(COMMA)-soname$(COMMA)$(SONAME))
+# SONAME is what programs load, and LINKNAME what -lstardust finds.
+ifeq ($(SYSTEM),windows)
+SONAME   := stardust.dll
+LINKNAME := libstardust.dll
+LINK     := -w
+else ifeq ($(SYSTEM),darwin)
+SONAME   := libstardust.1.dylib
+LINKNAME := libstardust.dylib
+LINK     := -w -extldflags=-Wl,-install_name,@rpath/$(SONAME)
+else
+SONAME   := libstardust.so.1
+LINKNAME := libstardust.so
+LINK     := -w -extldflags=-Wl,-soname,$(SONAME)
+endif
 library: shared
 	$(GO) build -buildmode=c-archive -ldflags=-w -o "$(BUILD)/libstardust.a" ./cmd/libstardust
-	ln -sf $(SONAME) "$(BUILD)/libstardust.so"
+	ln -sf $(SONAME) "$(BUILD)/$(LINKNAME)"
 
 # The shared library alone, which the wheel and the Node package hold.
 shared:
 	$(GO) build -buildmode=c-shared -ldflags='$(LINK)' -o "$(BUILD)/$(SONAME)" ./cmd/libstardust
-	rm -f "$(BUILD)/libstardust.so.h"
+	rm -f "$(BUILD)/$(basename $(SONAME)).h"
 
 # The program with its man pages and completions.
 program:
@@ -192,7 +205,7 @@ LDCONFIG := if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ] && command -v ldconfig
 install-library: library
 	install -d "$(DESTDIR)$(LIBDIR)/pkgconfig" "$(DESTDIR)$(INCLUDEDIR)"
 	install -m 755 "$(BUILD)/$(SONAME)" "$(DESTDIR)$(LIBDIR)/$(SONAME)"
-	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/libstardust.so"
+	ln -sf $(SONAME) "$(DESTDIR)$(LIBDIR)/$(LINKNAME)"
 	install -m 644 "$(BUILD)/libstardust.a" "$(DESTDIR)$(LIBDIR)/libstardust.a"
 	install -m 644 cmd/libstardust/stardust.h bindings/cpp/stardust.hpp "$(DESTDIR)$(INCLUDEDIR)/"
 	sed -e 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@INCLUDEDIR@|$(INCLUDEDIR)|; s|@VERSION@|$(ABI)|; s|@RPATH@|$(RPATH)|' \
@@ -204,7 +217,7 @@ install-library: library
 uninstall:
 	rm -f "$(DESTDIR)$(BINDIR)/stardust" "$(DESTDIR)$(MANDIR)/man1/stardust.1" "$(DESTDIR)$(MANDIR)"/man1/stardust-*.1 \
 	  "$(DESTDIR)$(BASHDIR)/stardust" "$(DESTDIR)$(ZSHDIR)/_stardust" "$(DESTDIR)$(FISHDIR)/stardust.fish" \
-	  "$(DESTDIR)$(LIBDIR)/$(SONAME)" "$(DESTDIR)$(LIBDIR)/libstardust.so" "$(DESTDIR)$(LIBDIR)/libstardust.a" \
+	  "$(DESTDIR)$(LIBDIR)/$(SONAME)" "$(DESTDIR)$(LIBDIR)/$(LINKNAME)" "$(DESTDIR)$(LIBDIR)/libstardust.a" \
 	  "$(DESTDIR)$(LIBDIR)/pkgconfig/stardust.pc" "$(DESTDIR)$(INCLUDEDIR)/stardust.h" "$(DESTDIR)$(INCLUDEDIR)/stardust.hpp"
 	$(LDCONFIG)
 

@@ -71,9 +71,10 @@ has() { # program, what is left out without it
 	command -v "$1" >/dev/null || { echo "release: left out for want of $1: $2" >&2; return 1; }
 }
 if has cc "the packages with the C library"; then
-	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage
-	if has python3 "the wheel"; then tools/package.sh python dist dist/stage/libstardust.so.1 "$version"; fi
-	if has npm "the package for Node"; then tools/package.sh node dist dist/stage/libstardust.so.1 "$version"; fi
+	CGO_ENABLED=1 GOFLAGS="$GOFLAGS -trimpath" make shared BUILD=dist/stage/library
+	library=$(echo dist/stage/library/*)
+	if has python3 "the wheel"; then tools/package.sh python dist "$library" "$version"; fi
+	if has npm "the package for Node"; then tools/package.sh node dist "$library" "$version"; fi
 fi
 if has npm "the TypeScript client"; then tools/package.sh client dist "$version"; fi
 rm -rf dist/stage

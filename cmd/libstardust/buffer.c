@@ -6,38 +6,38 @@
  * address, even one that means something to Go's garbage collector, so Go gets
  * all of them as numbers. */
 
-stardust_result stardust_document_parse(const void *data, size_t length, stardust_format format, stardust_document *document) {
+STARDUST_EXPORT stardust_result stardust_document_parse(const void *data, size_t length, stardust_format format, stardust_document *document) {
 	return libstardust_document_parse((uintptr_t)data, length, format, document);
 }
 
-stardust_result stardust_stream_write(stardust_stream stream, const void *data, size_t length) {
+STARDUST_EXPORT stardust_result stardust_stream_write(stardust_stream stream, const void *data, size_t length) {
 	return libstardust_stream_write(stream, (uintptr_t)data, length);
 }
 
-stardust_result stardust_stream_read(stardust_stream stream, void *buffer, size_t length, size_t *count) {
+STARDUST_EXPORT stardust_result stardust_stream_read(stardust_stream stream, void *buffer, size_t length, size_t *count) {
 	return libstardust_stream_read(stream, (uintptr_t)buffer, length, count);
 }
 
-stardust_result stardust_stream_read_at(stardust_stream stream, void *buffer, size_t length, int64_t offset, size_t *count) {
+STARDUST_EXPORT stardust_result stardust_stream_read_at(stardust_stream stream, void *buffer, size_t length, int64_t offset, size_t *count) {
 	return libstardust_stream_read_at(stream, (uintptr_t)buffer, length, offset, count);
 }
 
-stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags) {
+STARDUST_EXPORT stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags) {
 	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, 0);
 }
 
-stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
+STARDUST_EXPORT stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
 	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision);
 }
 
-stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
+STARDUST_EXPORT stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
 	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision);
 }
 
-stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version) {
+STARDUST_EXPORT stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version) {
 	return libstardust_db_read_file(db, path, (uintptr_t)buffer, length, version);
 }
 
-stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version) {
+STARDUST_EXPORT stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version) {
 	return libstardust_snapshot_read_file(snapshot, path, (uintptr_t)buffer, length, version);
 }

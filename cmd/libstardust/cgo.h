@@ -6,6 +6,13 @@
 
 #include <stdlib.h>
 
+/* A DLL exports only what is marked. Go marks its own functions. */
+#ifdef _WIN32
+#define STARDUST_EXPORT __declspec(dllexport)
+#else
+#define STARDUST_EXPORT
+#endif
+
 /* Go has no const: these names give its exports the types of the header, which
  * the C compiler compares when it builds the library. */
 typedef const char stardust_const_char;

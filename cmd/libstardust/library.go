@@ -3,6 +3,7 @@
 package main
 
 // #cgo linux LDFLAGS: -Wl,--wrap=pthread_getattr_np
+// #cgo windows LDFLAGS: -static-libgcc
 //
 // #include "cgo.h"
 import "C"

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -104,6 +105,9 @@ func localPlace(local, name string) (directory, file string, err error) {
 	directory, file = filepath.Split(local)
 	if info, err := os.Stat(local); local == "" || err == nil && info.IsDir() || strings.HasSuffix(local, string(filepath.Separator)) {
 		directory, file = local, name
+	}
+	if err := system.CheckName(file); err != nil {
+		return "", "", fmt.Errorf("%s: %w; give another as LOCAL", ui.Quote(file), err)
 	}
 	if !filepath.IsLocal(file) || strings.ContainsRune(file, filepath.Separator) {
 		return "", "", fmt.Errorf("%s cannot be the name of a local file; give another as LOCAL", ui.Quote(file))

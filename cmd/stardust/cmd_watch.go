@@ -130,7 +130,8 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	defer dismiss()
 	w.session = watchSession{e: e, file: w.file, dismissing: dismissing}
 	err = watch.Run(ctx, watch.Options{
-		Dir: w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
+		Rescan: watch.SystemRescan(),
+		Dir:    w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
 	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
 	dismiss()
 	err = cmp.Or(err, w.session.wait())

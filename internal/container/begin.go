@@ -23,7 +23,7 @@ func (c *Container) Begin() error {
 	case c.begun.Load():
 		return nil
 	}
-	if err := cmp.Or(c.Placed(), c.sameSuperblock()); err != nil {
+	if err := cmp.Or(c.Placed(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
 		return err
 	}
 	if err := c.setAside(); err != nil {
@@ -36,6 +36,9 @@ func (c *Container) Begin() error {
 		}
 	}
 	if err := c.beginNotes(); err != nil {
+		return err
+	}
+	if err := c.checkClaimedSince(); err != nil { // whoever claims it later sees the note
 		return err
 	}
 	if err := c.makeLog(); err != nil {
@@ -64,7 +67,7 @@ func (c *Container) Begin() error {
 func (c *Container) beginNotes() error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
-	c.log0.holder = thisProcess()
+	c.log0.holder, c.log0.claimed = thisProcess(), c.disk.claim.isHeld()
 	if c.keys != nil {
 		c.log0.holder.Host = "" // don't reveal the host to anyone without the key
 	}

@@ -126,7 +126,7 @@ func (c *Container) close(atRest func() error) error {
 		err = atRest()
 	}
 	c.pins.end()
-	return errors.Join(err, c.disk.file.Close(), c.locks.Close())
+	return errors.Join(err, c.disk.file.Close(), c.locks.Close(), c.disk.claim.release())
 }
 
 // settle brings the file to rest. c.mu is held.
@@ -159,7 +159,7 @@ func (c *Container) settle() error {
 	// note says about the log was made durable when the log ended.
 	c.notes.Lock()
 	defer c.notes.Unlock()
-	c.log0.holder = Holder{}
+	c.log0.holder, c.log0.claimed = Holder{}, false
 	err = c.writeNote(holderOff)
 	c.disk.holder.Store(0)
 	return err
@@ -167,7 +167,7 @@ func (c *Container) settle() error {
 
 // leave removes what SQLite left beside the file, if nobody else has it open.
 func (c *Container) leave() error {
-	if c.immutable || c.Placed() != nil {
+	if c.immutable || c.Placed() != nil || c.checkClaimedSince() != nil {
 		return nil
 	}
 	if err := c.locks.Set(presentByte, true); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // openTest opens a file in a test's own directory; the test closes it.
@@ -103,6 +104,9 @@ func TestAtRestTheFileIsAlone(t *testing.T) {
 	need.NoRace(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "a database?&%41#.stardust")
+	if system.Windows {
+		path = strings.ReplaceAll(path, "?", "")
+	}
 	for i := range 3 {
 		c := openTest(t, path, Options{Create: true})
 		conn := connect(t, c)

@@ -14,8 +14,9 @@ import (
 // disk is the open file: everything that is read from it and written to it,
 // except the locks, goes through here.
 type disk struct {
-	file *os.File
-	hook Hook
+	file  *os.File
+	hook  Hook
+	claim *claim
 
 	// forgiving reads bad sectors as zeros, for a Wreck.
 	forgiving bool

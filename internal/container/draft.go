@@ -68,6 +68,14 @@ func RemoveDraft(path string) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
+	claim, err := takeClaim(path, Options{})
+	if err != nil {
+		return &atOnceError{err}
+	}
+	return errors.Join(removeClaimedDraft(path), claim.release())
+}
+
+func removeClaimedDraft(path string) error {
 	f, _, err := openFile(path, false)
 	if err != nil {
 		return err

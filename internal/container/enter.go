@@ -70,6 +70,12 @@ func (c *Container) enterReader(o Options) error {
 		}
 		fate := c.side.fate
 		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
+		if c.disk.claim.standsBy() {
+			if fate == logOurs {
+				return &LockedError{Path: c.path, Claim: c.disk.claim.path()}
+			}
+			pinned = true
+		}
 		if err := c.waitForSide(0); err != nil {
 			if fate == logOurs {
 				return &atOnceError{err}

@@ -56,10 +56,20 @@ var ErrSyncLost = errors.New("writes may have been lost by an earlier failed syn
 type LockedError struct {
 	Path   string
 	Holder Holder // the zero value when unknown
+	// Claim is the file by which another machine has the database, or empty.
+	Claim string
 }
 
 // Error implements error.
 func (e *LockedError) Error() string {
+	if e.Claim != "" {
+		who := "another machine"
+		if e.Holder.Host != "" {
+			who = fmt.Sprintf("host %q (process %d)", e.Holder.Host, e.Holder.PID)
+		}
+		return fmt.Sprintf("%s: %v: %s has it open, and a share serves one machine or mount at a time; close it there or wait longer; "+
+			"if nothing there has it open any more, remove %s", e.Path, ErrLocked, who, e.Claim)
+	}
 	if e.Holder.PID == 0 {
 		return fmt.Sprintf("%s: %v: another process has it open; close it there or wait longer", e.Path, ErrLocked)
 	}

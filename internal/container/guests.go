@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"os"
 
 	"github.com/stardustdb/stardust/internal/system"
 )
@@ -55,7 +54,7 @@ func HasWriter(path string) bool {
 
 // peek asks about the locks of a file, without its key. The answer is false if it cannot be opened.
 func peek(path string, ask func(*locks) bool) bool {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+	if !isRegular(path) {
 		return false
 	}
 	l, err := openLocks(path)

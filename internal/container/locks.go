@@ -27,6 +27,10 @@ const (
 	pushesByte = lockBase + 4
 	// connectionByte stands for SQLite's own locks on Windows.
 	connectionByte = lockBase + 5
+	// claimedByte is shared by all that rely on their mount's claim.
+	claimedByte = lockBase + 6
+	// claimingByte is held by whoever joins, makes or removes that claim.
+	claimingByte = lockBase + 7
 
 	// The writer and the readers each have a range of nameBytes, in which they share the
 	// byte that stands for the name under which they opened the file.

@@ -75,6 +75,9 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 		if n < PageSize && !isEOF(err) {
 			return vfs.SystemError(fmt.Errorf("read page %d at offset %d of %s: %w", off/PageSize+1, at, f.c.path, err), sqlite3.IOERR_READ)
 		}
+		if err := f.c.disk.claim.overtaken(); err != nil {
+			return vfs.SystemError(err, sqlite3.IOERR_READ)
+		}
 		if n == PageSize && f.c.sums.check(p, off) {
 			return nil
 		}

@@ -112,13 +112,13 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := pin.set(pinByte, false); err != nil {
+	if err := pin.Set(pinByte, false); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(path, Options{LockTimeout: 20 * time.Millisecond}); !errors.Is(err, ErrLocked) {
 		t.Errorf("got %v", err)
 	}
-	if err := pin.close(); err != nil {
+	if err := pin.Close(); err != nil {
 		t.Fatal(err)
 	}
 	openTest(t, path, Options{})

@@ -18,6 +18,7 @@ type note struct {
 	spent    mark   // the log before it, whose pages are all in the file
 	names    logNames
 	draft    bool // somebody is still filling the file, or was
+	claimed  bool // the holder has a claim
 	moved    bool // the trailer has a new place; this one is out of date
 }
 
@@ -49,6 +50,7 @@ const (
 	noteNames    = 400
 	noteMoved    = 401
 	noteDraft    = 402
+	noteClaimed  = 403
 	noteLog      = 408
 	noteSpent    = 432
 	noteSum      = 456 // of an encrypted file
@@ -70,6 +72,9 @@ func (n *note) encode() []byte {
 	p[noteNames] = byte(n.names)
 	if n.moved {
 		p[noteMoved] = 1
+	}
+	if n.claimed {
+		p[noteClaimed] = 1
 	}
 	if n.draft {
 		p[noteDraft] = 1
@@ -136,7 +141,7 @@ func decodeNote(p []byte) (note, noteKind) {
 	}
 	n.sequence = binary.LittleEndian.Uint64(p[noteSequence:])
 	n.names, n.moved = logNames(p[noteNames]), p[noteMoved] != 0
-	n.draft = p[noteDraft] != 0
+	n.draft, n.claimed = p[noteDraft] != 0, p[noteClaimed] != 0
 	n.log, n.spent = decodeMark(p[noteLog:]), decodeMark(p[noteSpent:])
 	return n, noteWhole
 }

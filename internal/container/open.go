@@ -84,20 +84,24 @@ func resolve(path string) (string, error) {
 }
 
 func open(path string, o Options, made bool) (_ *Container, err error) {
-	f, mode, err := openFile(path, o.ReadOnly)
+	claim, err := takeClaim(path, o)
 	if err != nil {
 		return nil, err
 	}
+	f, mode, err := openFile(path, o.ReadOnly)
+	if err != nil {
+		return nil, errors.Join(err, claim.release())
+	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook}, hook: o.Hook, log: o.logger(), upgraded: o.upgraded, mode: mode,
+		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, log: o.logger(), upgraded: o.upgraded, mode: mode,
 	}
 	defer func() {
 		if err != nil {
 			if c.locks != nil {
 				err = errors.Join(err, c.locks.Close())
 			}
-			err = errors.Join(err, f.Close())
+			err = errors.Join(err, f.Close(), claim.release())
 		}
 	}()
 	// Look first, so that no lock is taken on a file that is not ours.

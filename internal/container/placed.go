@@ -69,7 +69,11 @@ func (c *Container) openLog(flag int) (*os.File, error) {
 
 // unchanged returns ErrMoved once another file was copied over a writer's: the first note
 // then names another process, or none. A note that is merely damaged proves nothing.
+// It does the same once the claim was lifted.
 func (d *disk) unchanged() error {
+	if err := d.claim.check(); err != nil {
+		return err
+	}
 	pid := d.holder.Load()
 	if pid == 0 {
 		return nil

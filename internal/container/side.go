@@ -30,7 +30,13 @@ func (c *Container) logPath() string    { return c.path + c.side.names.log() }
 func (c *Container) memoryPath() string { return c.path + c.side.names.memory() }
 
 // Beside returns the paths of the open file's side files.
-func (c *Container) Beside() []string { return []string{c.logPath(), c.memoryPath()} }
+func (c *Container) Beside() []string {
+	paths := []string{c.logPath(), c.memoryPath()}
+	if c.disk.claim.isHeld() {
+		paths = append(paths, c.disk.claim.path())
+	}
+	return paths
+}
 
 // openSide is system.OpenFile for a side file. One that it makes gets the database's owner and group.
 // One that is there keeps its own, since it may be a link to anything.
@@ -257,7 +263,7 @@ func (c *Container) recall() error {
 
 // restore undoes what SQLite did to the shared memory.
 func (c *Container) restore() error {
-	if !c.side.recalled || c.Placed() != nil || c.locks.Set(presentByte, true) != nil {
+	if !c.side.recalled || c.Placed() != nil || c.checkClaimedSince() != nil || c.locks.Set(presentByte, true) != nil {
 		return nil // somebody uses it
 	}
 	if c.side.memory == nil {

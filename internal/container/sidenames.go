@@ -25,10 +25,15 @@ const journal = "-journal"
 
 // AllSideSuffixes returns every suffix that a database's side files may have.
 func AllSideSuffixes() []string {
-	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal}
+	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal, claimSuffix}
 }
 
 func isThere(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }

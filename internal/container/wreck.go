@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/system"
@@ -28,11 +29,16 @@ func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// Whoever could replace the file needs the claim as a writer does.
+	claim, err := takeClaim(resolved, Options{ReadOnly: !writableDir(filepath.Dir(resolved))})
+	if err != nil {
+		return nil, &atOnceError{err}
+	}
 	f, _, err := openFile(resolved, true)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
+		return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, claim.release()))
 	}
-	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true}}}}
+	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, forgiving: true, claim: claim}}}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -190,7 +196,7 @@ func (w *Wreck) Close() error {
 	if w.c.locks != nil {
 		err = errors.Join(err, w.c.locks.Close())
 	}
-	return err
+	return errors.Join(err, w.c.disk.claim.release())
 }
 
 // Punch implements heap.File. It fails.

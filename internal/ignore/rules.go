@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust/internal/localname"
 )
@@ -23,9 +24,10 @@ type Rules struct {
 // rule is one pattern.
 type rule struct {
 	pattern   string
-	anywhere  bool // matches names in any directory
-	include   bool // negated: matching paths are included again
-	directory bool // matches directories only
+	composed  string // the pattern in Unicode's form NFC
+	anywhere  bool   // matches names in any directory
+	include   bool   // negated: matching paths are included again
+	directory bool   // matches directories only
 }
 
 // Add adds a line of a gitignore file: a pattern, a comment, or nothing.
@@ -53,6 +55,7 @@ func (r *Rules) Add(line string) error {
 	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
 	}
+	add.composed = norm.NFC.String(add.pattern)
 	r.rules = append(r.rules, add)
 	fmt.Fprintf(&r.text, "%q\n", text)
 	return nil
@@ -122,26 +125,33 @@ func translatePart(part string) string {
 }
 
 // Match reports whether a path is excluded, without considering its parent directories.
+// A letter with an accent matches whether it is one code point or, as macOS often writes it, two.
 func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
 	path = localname.Letters(path)
-	name := path[strings.LastIndexByte(path, '/')+1:]
+	composed := norm.NFC.String(path)
 	for i := range slices.Backward(r.rules) {
 		rule := &r.rules[i]
 		if rule.directory && !directory {
 			continue
 		}
-		what := path
-		if rule.anywhere {
-			what = name
-		}
-		if match, err := doublestar.Match(rule.pattern, what); err == nil && match {
+		otherForm := composed != path || rule.composed != rule.pattern
+		if rule.matches(rule.pattern, path) || otherForm && rule.matches(rule.composed, composed) {
 			return !rule.include
 		}
 	}
 	return false
+}
+
+// matches compares one form of the rule's pattern with a path.
+func (r *rule) matches(pattern, path string) bool {
+	if r.anywhere {
+		path = path[strings.LastIndexByte(path, '/')+1:]
+	}
+	match, err := doublestar.Match(pattern, path)
+	return err == nil && match
 }
 
 // MatchAny reports whether a path or any of its parent directories is excluded.

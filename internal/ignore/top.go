@@ -45,6 +45,9 @@ type Top struct {
 // cannot match, has two readings, or is not well formed. The patterns are valid all the same, and
 // are then what git makes of the line.
 func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error) {
+	if typed {
+		line = filepath.ToSlash(line) // on Windows, where no name has a backslash
+	}
 	if err := new(Rules).Add(line); err != nil {
 		return nil, err
 	}

@@ -31,7 +31,14 @@ func caseSensitive() (string, error) {
 }
 
 func symlinks() (string, error) {
-	return inTemp(func(dir string) error { return os.Symlink("target", filepath.Join(dir, "link")) })
+	return inTemp(func(dir string) error {
+		link := filepath.Join(dir, "link")
+		if err := os.Symlink("target", link); err != nil {
+			return err
+		}
+		_, err := os.Readlink(link) // Wine reports success and makes none
+		return err
+	})
 }
 
 func ordinary() (string, error) {

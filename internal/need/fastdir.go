@@ -2,6 +2,7 @@ package need
 
 import (
 	"os"
+	"runtime"
 	"testing"
 )
 
@@ -9,6 +10,9 @@ import (
 // write or sync often and prove nothing about the disk.
 func FastDir(t testing.TB) string {
 	t.Helper()
+	if runtime.GOOS != "linux" {
+		return t.TempDir()
+	}
 	dir, err := os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // it cannot choose the place
 	if err != nil {
 		return t.TempDir()

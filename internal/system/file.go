@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -35,6 +36,11 @@ func randomPath(dir, prefix string) string { return filepath.Join(dir, prefix+ra
 
 // Remove removes a file, but no directory. Its name is free at once, even if [OpenFile] has it open.
 func Remove(path string) error { return remove(path) }
+
+const removedPrefix = ".stardust-removed-"
+
+// IsRemoved reports whether a name is one under which Windows lists a removed file until it is closed.
+func IsRemoved(name string) bool { return Windows && strings.HasPrefix(name, removedPrefix) }
 
 // Rename is os.Rename. On Windows it is written through, and is [Patiently] repeated.
 func Rename(from, to string) error { return rename(from, to) }

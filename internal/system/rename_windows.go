@@ -55,7 +55,7 @@ func moveAside(path string) (aside string, err error) {
 	if info.IsDir() {
 		return "", &fs.PathError{Op: "remove", Path: path, Err: syscall.EISDIR}
 	}
-	aside = randomPath(filepath.Dir(path), ".stardust-removed-")
+	aside = randomPath(filepath.Dir(path), removedPrefix)
 	return aside, move(path, aside, 0)
 }
 

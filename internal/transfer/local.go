@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
@@ -28,7 +29,7 @@ func Describe(file *os.File, p Preserve) (attributes.File, error) {
 		f.Xattrs, err = localfs.ReadXattrs(file, p.WantsXattr)
 	}
 	LeaveOutACL(&f, localfs.ReadACL(file))
-	return f, err
+	return f, cmp.Or(err, p.CheckReadable())
 }
 
 // DescribeSymlink is [Describe] for a symbolic link.

@@ -1,11 +1,14 @@
 package transfer
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
+	"runtime"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
 // Preserve selects the file metadata that an import keeps and an export restores,
@@ -38,6 +41,14 @@ func (p Preserve) String() string {
 		}
 	}
 	return b.String()
+}
+
+// CheckReadable returns an error if this system cannot read all that is selected from local files.
+func (p Preserve) CheckReadable() error {
+	if localfs.KnowsInodes || !p.Owner && !p.Xattrs && !p.HardLinks {
+		return nil
+	}
+	return fmt.Errorf("owners, hard links and extended attributes are not recorded on %s", runtime.GOOS)
 }
 
 // Members are those that an import with the selection is responsible for.

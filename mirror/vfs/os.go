@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/system"
@@ -61,6 +62,10 @@ func (OS) List(dir string) iter.Seq2[DirEntry, error] {
 		for {
 			names, err := d.ReadDir(listBatch)
 			for _, e := range describe(names, stat, batch) {
+				if system.IsRemoved(e.Name) {
+					_ = os.Remove(filepath.Join(dir, e.Name)) // in case a kill left it
+					continue
+				}
 				if errors.Is(e.err, fs.ErrNotExist) {
 					continue // removed since
 				}

@@ -82,7 +82,7 @@ func (s *Simulated) Used() int64 {
 func (s *Simulated) ReadFile(name string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	node := s.now.names[filepath.Clean(name)]
+	node := s.now.names[cleanName(name)]
 	if node == nil {
 		return nil, fail("read", name, fs.ErrNotExist)
 	}
@@ -94,7 +94,7 @@ func (s *Simulated) ReadFile(name string) ([]byte, error) {
 func (s *Simulated) WriteFile(name string, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	name = filepath.Clean(name)
+	name = cleanName(name)
 	node := s.now.names[name]
 	if node == nil {
 		node = s.create(name)
@@ -108,7 +108,7 @@ func (s *Simulated) WriteFile(name string, data []byte) {
 func (s *Simulated) MkdirAll(dir string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for dir = filepath.Clean(dir); !s.now.dirs[dir]; dir = filepath.Dir(dir) {
+	for dir = cleanName(dir); !s.now.dirs[dir]; dir = filepath.Dir(dir) {
 		if s.now.names[dir] != nil {
 			return fail("mkdir", dir, syscall.ENOTDIR)
 		}
@@ -121,7 +121,7 @@ func (s *Simulated) MkdirAll(dir string) error {
 func (s *Simulated) Open(name string) (File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	node := s.now.names[filepath.Clean(name)]
+	node := s.now.names[cleanName(name)]
 	if node == nil {
 		return nil, fail("open", name, fs.ErrNotExist)
 	}
@@ -133,7 +133,7 @@ func (s *Simulated) Open(name string) (File, error) {
 func (s *Simulated) Create(name string) (Writer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clean := filepath.Clean(name)
+	clean := cleanName(name)
 	if !s.now.dirs[filepath.Dir(clean)] {
 		return nil, fail("create", name, fs.ErrNotExist)
 	}
@@ -181,7 +181,7 @@ func (s *Simulated) reclaim(node *inode) {
 func (s *Simulated) Rename(from, to string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	left, name := filepath.Clean(from), filepath.Clean(to)
+	left, name := cleanName(from), cleanName(to)
 	node := s.now.names[left]
 	if node == nil {
 		return fail("rename", from, fs.ErrNotExist)
@@ -200,7 +200,7 @@ func (s *Simulated) Rename(from, to string) error {
 func (s *Simulated) Remove(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clean := filepath.Clean(name)
+	clean := cleanName(name)
 	if s.now.names[clean] == nil {
 		return fail("remove", name, fs.ErrNotExist)
 	}
@@ -213,7 +213,7 @@ func (s *Simulated) Remove(name string) error {
 func (s *Simulated) List(dir string) iter.Seq2[DirEntry, error] {
 	return func(yield func(DirEntry, error) bool) {
 		s.mu.Lock()
-		clean := filepath.Clean(dir)
+		clean := cleanName(dir)
 		if !s.now.dirs[clean] {
 			s.mu.Unlock()
 			yield(DirEntry{}, fail("list", dir, fs.ErrNotExist))
@@ -243,7 +243,7 @@ func (s *Simulated) List(dir string) iter.Seq2[DirEntry, error] {
 func (s *Simulated) Lock(name string) (Lock, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clean := filepath.Clean(name)
+	clean := cleanName(name)
 	if !s.now.dirs[filepath.Dir(clean)] {
 		return nil, fail("lock", name, fs.ErrNotExist)
 	}
@@ -260,3 +260,6 @@ func (s *Simulated) Lock(name string) (Lock, error) {
 }
 
 func fail(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
+
+// cleanName returns the one spelling of a name. All drives of Windows are the same here.
+func cleanName(name string) string { return filepath.Clean(name[len(filepath.VolumeName(name)):]) }

@@ -143,8 +143,6 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 			return changed, nil
 		case attempt == maxInstalls:
 			return nil, err
-		case errors.Is(err, syscall.ENOTDIR): // first, since it is an ErrNotExist on Windows
-			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrNotExist):
 			// No directory yet, or a delete has just removed an empty one.
 			made, err := s.makeParents(path)
@@ -154,6 +152,8 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 			changed = append(changed, made...)
 		case create && (errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported)):
 			return nil, fmt.Errorf("%w: create-only writes need hard links: %w", objectstore.ErrUnsupported, err)
+		case errors.Is(err, syscall.ENOTDIR):
+			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrExist), errors.Is(err, syscall.EISDIR), errors.Is(err, syscall.ENOTEMPTY):
 			info, e := s.root.Lstat(fileName(path))
 			switch {
@@ -202,6 +202,8 @@ func (s *Store) makeParents(path objectstore.Path) (changed []string, err error)
 		switch err := s.root.Mkdir(dir[:end], 0o777); {
 		case err == nil:
 			changed = append(changed, parent(objectstore.Path(dir[:end])))
+		case system.Windows && s.replaced(objectstore.Path(dir[:end])) != nil: // where ENOTDIR only says that a path is missing
+			return nil, s.nestingError(path)
 		case errors.Is(err, fs.ErrExist):
 		case errors.Is(err, fs.ErrNotExist):
 			return changed, nil // removed meanwhile: the caller tries again

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import ctypes
+import glob
 import os
+import sys
 from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from typing import Any
 
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS = 1, 2, 4, 8, 16, 32
-_NAME = "libstardust.so.1"
+_NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
 
 class CError(ctypes.Structure):
@@ -122,7 +124,12 @@ def _prototypes() -> dict[str, list[Any]]:
 def _load() -> dict[str, Any]:
     """Loads the library that STARDUST_LIBRARY names, else the wheel's, else the system's."""
     bundled = os.path.join(os.path.dirname(os.path.abspath(__file__)), _NAME)
-    library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
+    try:
+        library = ctypes.CDLL(os.environ.get("STARDUST_LIBRARY") or (bundled if os.path.exists(bundled) else _NAME))
+    except OSError as error:
+        if glob.glob("/lib/ld-musl-*"):
+            raise OSError(f"{error}; musl, as on Alpine, cannot load a library written in Go: use an image with glibc") from error
+        raise
     version = library.stardust_abi_version()
     if not 1004 <= version < 2000:
         raise ImportError(f"libstardust has the interface {version}; this package needs 1004 to 1999")
@@ -144,7 +151,8 @@ class _Library:
         if name not in _prototypes():
             raise AttributeError(name)
         functions = _load()
-        os.register_at_fork(after_in_child=self._forget)
+        if sys.platform != "win32":
+            os.register_at_fork(after_in_child=self._forget)
         vars(self).update(functions)
         return functions[name]
 

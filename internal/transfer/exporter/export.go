@@ -285,7 +285,11 @@ func (ex *exporter) visit(ctx context.Context, path *chain, node *Node) error {
 		node.release()
 		return nil
 	}
-	return ex.queue(ctx, exportFile{*node, dir, group})
+	err = ex.queue(ctx, exportFile{*node, dir, group})
+	if err == nil && mayBeShort(node.Name) {
+		return ex.awaitWrites(ctx) // or a later file could get that short name first
+	}
+	return err
 }
 
 // queue hands a file to the workers.

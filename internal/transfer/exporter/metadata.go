@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -16,6 +17,9 @@ import (
 // otherMode reports whether a local file's permissions are not the stored ones. Special bits
 // that the export does not restore are not compared.
 func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
+	if system.Windows { // where a file is read-only or not, and that is all
+		return kept.HasMode && info.Mode().IsRegular() && (info.Mode()^kept.FileMode())&0o200 != 0
+	}
 	compared := fs.ModePerm
 	if info.IsDir() {
 		compared |= fs.ModeSticky
@@ -28,7 +32,7 @@ func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
 
 // otherMetadata reports whether a local file's permissions, owner or time are not the stored ones.
 func (ex *exporter) otherMetadata(info fs.FileInfo, kept *attributes.File) bool {
-	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Equal(info.ModTime())
+	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
 	return differs && !ex.spared.has(info) && !ex.from.Owns(info)
 }
 

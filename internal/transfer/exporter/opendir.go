@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -56,7 +57,7 @@ func (d *openDir) asFile() (*os.File, error) {
 // there returns the existing entry with that name in the directory, or nil. The
 // directory itself is nil when a dry run did not make it.
 func (d *openDir) there(name string) (fs.FileInfo, error) {
-	if d == nil {
+	if d == nil || system.CheckName(name) != nil { // such a name would find another file
 		return nil, nil
 	}
 	info, err := d.root.Lstat(name)

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -64,12 +66,17 @@ func (ex *exporter) siblingsOf(node *Node) *siblings {
 
 // claim accepts a node's name in its directory, unless the disk takes it for one that came before.
 func (ex *exporter) claim(ctx context.Context, in *openDir, node *Node) error {
+	if err := system.CheckName(node.Name); err != nil {
+		return fmt.Errorf("%w; get it under another name", err)
+	}
+	if err := ex.checkShortName(ctx, in, node); err != nil {
+		return err
+	}
 	s, key := ex.siblingsOf(node), fold(node.Name)
 	if len(s.byFold[key]) > 0 {
-		if err := ex.writing.Acquire(ctx, allWrites); err != nil { // until the others are on the disk
+		if err := ex.awaitWrites(ctx); err != nil {
 			return err
 		}
-		ex.writing.Release(allWrites)
 		if err := s.checkRivals(in, node.Name); err != nil {
 			return err
 		}
@@ -78,6 +85,41 @@ func (ex *exporter) claim(ctx context.Context, in *openDir, node *Node) error {
 		s.byFold[key] = append(s.byFold[key], node.Name)
 	}
 	return nil
+}
+
+// awaitWrites waits until the files that were accepted are on the disk.
+func (ex *exporter) awaitWrites(ctx context.Context) error {
+	if err := ex.writing.Acquire(ctx, allWrites); err != nil {
+		return err
+	}
+	ex.writing.Release(allWrites)
+	return nil
+}
+
+// mayBeShort reports whether a name has the form of those that Windows and FAT give to long ones, such as PROGRA~1.
+func mayBeShort(name string) bool {
+	stem, extension, _ := strings.Cut(name, ".")
+	return len(stem) <= 8 && len(extension) <= 3 && strings.Contains(strings.Trim(stem, "~"), "~")
+}
+
+// checkShortName returns an error if a name is the short one of another file.
+func (ex *exporter) checkShortName(ctx context.Context, in *openDir, node *Node) error {
+	if !mayBeShort(node.Name) {
+		return nil
+	}
+	if err := ex.awaitWrites(ctx); err != nil || !in.has(node.Name) {
+		return err
+	}
+	s := ex.siblingsOf(node)
+	if s.listed[node.Name] {
+		return nil
+	}
+	names, err := in.names()
+	s.listed = setOf(names)
+	if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, node.Name) }) {
+		return err
+	}
+	return errors.New("this disk takes its name for the short name of another file; export it to another place")
 }
 
 // checkRivals returns an error if the disk has one file for a name and for another that was accepted.

@@ -88,6 +88,9 @@ func newImporter(to Target, from fs.FS, into int64, options Options) *importer {
 
 // all runs the import with its index.
 func (im *importer) all(ctx context.Context) (*transfer.Report, error) {
+	if err := im.o.Preserve.CheckReadable(); err != nil && !im.o.OptionalXattrs {
+		im.Skip(".", err)
+	}
 	err := im.setParentMode(ctx, privateMode(im.from))
 	if err == nil {
 		err = im.openIndex()

@@ -2,6 +2,7 @@ package localfs
 
 import (
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,3 +36,5 @@ func KeepsChangeTimes(file *os.File) bool {
 	}
 	return false
 }
+
+func changeTime(st *syscall.Stat_t) int64 { return st.Ctim.Nano() }

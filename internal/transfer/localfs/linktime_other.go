@@ -1,11 +1,15 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package localfs
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"time"
 )
 
-// SetLinkTime leaves the time of a symbolic link alone.
-func SetLinkTime(*os.Root, string, time.Time) error { return nil }
+// SetLinkTime cannot set the time of a symbolic link here.
+func SetLinkTime(*os.Root, string, time.Time) error {
+	return fmt.Errorf("its time: %w", errors.ErrUnsupported)
+}

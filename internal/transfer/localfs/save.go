@@ -56,6 +56,9 @@ func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	}
 	if err == nil {
 		err = SetTime(root, temporary, kept.MTime)
+		if errors.Is(err, errors.ErrUnsupported) {
+			lost, err = errors.Join(lost, err), nil
+		}
 	}
 	if err == nil && old != nil {
 		err = file.Sync() // or a late write error or a power cut leaves neither version

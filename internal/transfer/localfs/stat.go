@@ -124,3 +124,7 @@ func StatSource(local string) (fs.FileInfo, error) {
 	}
 	return info, err
 }
+
+// ChangeTime returns when a file or its metadata last changed, in nanoseconds, which no
+// program can set; 0 when it is not known.
+func ChangeTime(info fs.FileInfo) int64 { return StatOf(info).CTime }

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package localfs
 
@@ -6,11 +6,20 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
+
+// KnowsInodes says that owners, hard links and extended attributes can be read here.
+const KnowsInodes = false
 
 // StatOf converts a FileInfo to a stat.
 func StatOf(info fs.FileInfo) Stat {
-	return Stat{Mode: info.Mode(), Size: info.Size(), MTime: info.ModTime()}
+	mode := info.Mode()
+	if system.Windows && info.Sys() != nil {
+		mode &^= 0o022 // Go reports 0666 for what is not read-only, which would let everybody write after an export elsewhere
+	}
+	return Stat{Mode: mode, Size: info.Size(), MTime: info.ModTime()}
 }
 
 // StatIn is not called where readNames returns no directory.

@@ -48,6 +48,9 @@ func (r *Restorer) MakeLink(root *os.Root, name, target string, kept *attributes
 		if !kept.MTime.IsZero() {
 			err = SetLinkTime(root, temporary, kept.MTime)
 		}
+		if errors.Is(err, errors.ErrUnsupported) {
+			lost, err = errors.Join(lost, err), nil
+		}
 		if err == nil {
 			err = root.Rename(temporary, name)
 		}

@@ -236,3 +236,21 @@ func TestTheEndCancelsOnlyTheFirstScan(t *testing.T) {
 		})
 	}
 }
+
+func TestARescanComesWithoutAnyEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+		defer cancel()
+		whole := 0
+		l := &loop{options: Options{Rescan: time.Minute, Now: time.Now}, tree: &paths{}}
+		l.handle = func(_ context.Context, b Batch) ([]string, error) {
+			if b.All {
+				whole++
+			}
+			return nil, nil
+		}
+		if err := l.run(ctx); err != nil || whole != 3 {
+			t.Errorf("%d batches of everything, %v", whole, err)
+		}
+	})
+}

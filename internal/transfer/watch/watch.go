@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"errors"
+	"runtime"
 	"time"
 )
 
@@ -18,8 +19,19 @@ type Options struct {
 	Quiet, Most time.Duration
 	// Retry is how long a batch waits that was refused with ErrLater.
 	Retry time.Duration
+	// Rescan, unless it is zero, is how often a batch has everything. See [SystemRescan].
+	Rescan time.Duration
 	// Now is the clock.
 	Now func() time.Time
+}
+
+// SystemRescan returns the Rescan that this system needs. On macOS, fsnotify reports no new name that
+// sorts after a dangling link or an unreadable file.
+func SystemRescan() time.Duration {
+	if runtime.GOOS == "darwin" {
+		return 5 * time.Minute
+	}
+	return 0
 }
 
 // ErrLater says that a batch was not handled and should be retried.
@@ -108,6 +120,7 @@ func (l *loop) run(ctx context.Context) error {
 	l.wait = l.options.Now() // at once
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	rescan := time.Tick(l.options.Rescan) // nil for zero
 	for {
 		var fire <-chan time.Time
 		if !l.busy && !l.next.empty() {
@@ -119,6 +132,9 @@ func (l *loop) run(ctx context.Context) error {
 			if err := l.note(c); err != nil {
 				return errors.Join(err, l.settle())
 			}
+		case <-rescan:
+			l.stale = true
+			l.next.addAll(l.options.Now())
 		case <-fire:
 			if err := l.begin(ctx); err != nil {
 				return err

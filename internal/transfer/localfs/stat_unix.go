@@ -1,3 +1,5 @@
+//go:build linux || darwin
+
 package localfs
 
 import (
@@ -11,11 +13,14 @@ import (
 	"github.com/stardustdb/stardust/internal/attributes"
 )
 
+// KnowsInodes says that owners, hard links and extended attributes can be read here.
+const KnowsInodes = true
+
 // StatOf converts a FileInfo to a stat.
 func StatOf(info fs.FileInfo) Stat {
 	s := Stat{Mode: info.Mode(), Size: info.Size(), MTime: info.ModTime()}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		s.Exact, s.CTime, s.Inode, s.Device = true, st.Ctim.Nano(), st.Ino, uint64(st.Dev) //nolint:unconvert // differs by system
+		s.Exact, s.CTime, s.Inode, s.Device = true, changeTime(st), st.Ino, uint64(st.Dev) //nolint:unconvert // differs by system
 		s.UID, s.GID = st.Uid, st.Gid
 		s.links, s.blocks = uint64(st.Nlink), int64(st.Blocks) //nolint:unconvert // as above
 	}
@@ -34,8 +39,9 @@ func StatIn(dir *os.File, name string) (s Stat, err error) {
 	if err != nil {
 		return s, &fs.PathError{Op: "lstat", Path: name, Err: err}
 	}
+	mode := uint32(st.Mode) //nolint:unconvert // differs by system
 	s = Stat{
-		Mode: attributes.FileMode(st.Mode), Size: st.Size, MTime: time.Unix(st.Mtim.Unix()),
+		Mode: attributes.FileMode(mode), Size: st.Size, MTime: time.Unix(st.Mtim.Unix()),
 		Exact: true, CTime: st.Ctim.Nano(), Inode: st.Ino, Device: uint64(st.Dev), //nolint:unconvert // differs by system
 		UID: st.Uid, GID: st.Gid,
 		links: uint64(st.Nlink), blocks: int64(st.Blocks), //nolint:unconvert // as above
@@ -51,7 +57,7 @@ func StatIn(dir *os.File, name string) (s Stat, err error) {
 		{unix.S_IFBLK, fs.ModeDevice},
 		{unix.S_IFCHR, fs.ModeDevice | fs.ModeCharDevice},
 	} {
-		if st.Mode&unix.S_IFMT == kind.bits {
+		if mode&unix.S_IFMT == kind.bits {
 			s.Mode |= kind.mode
 		}
 	}
