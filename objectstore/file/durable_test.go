@@ -114,7 +114,7 @@ func tree(t *testing.T, dir string) map[string]int64 {
 	t.Helper()
 	files := map[string]int64{}
 	err := filepath.Walk(dir, func(name string, info os.FileInfo, err error) error {
-		if err == nil && !info.IsDir() && !strings.Contains(name, "/.stardust/locks/") {
+		if err == nil && !info.IsDir() && !strings.Contains(filepath.ToSlash(name), "/.stardust/locks/") {
 			files[strings.TrimPrefix(name, dir)] = info.Size()
 		}
 		return err
