@@ -125,8 +125,12 @@ func (e *dirEntry) String() string    { return fs.FormatDirEntry(e) }
 
 func (e *dirEntry) Info() (fs.FileInfo, error) {
 	var info FileInfo
-	err := e.tree.read(func(view *catalog.View) (err error) {
-		info, err = describe(view, e.record)
+	err := e.tree.look(func(l *catalog.Lookup) error {
+		info = plainInfo(e.record)
+		n, found, err := l.Node(e.record.Entity)
+		if found && n.Revision == e.record.Revision { // or else it has changed since it was listed
+			info, err = describe(l, e.record)
+		}
 		return err
 	})
 	err = withOp(opLookup, err)

@@ -47,35 +47,36 @@ func plainInfo(r Record) FileInfo {
 	return FileInfo{Record: r, name: r.Name, mode: 0o444}
 }
 
-// describe adds the stored time and mode to plainInfo.
-func describe(view *catalog.View, r Record) (FileInfo, error) {
+// describe adds the stored time and mode to plainInfo, for a node that a lookup has found.
+func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
 	info := plainInfo(r)
 	if r.Entity == catalog.Root {
 		return info, nil
 	}
-	kept, err := keptFile(view, r.Entity)
+	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.Summary, error) {
+		kept, err := keptFile(view, r.Entity)
+		summary := catalog.Summary{Mode: info.mode, Modified: kept.MTime}
+		if kept.HasMode {
+			summary.Mode = info.mode.Type() | kept.FileMode()
+		}
+		if err != nil || !kept.MTime.IsZero() {
+			return summary, err
+		}
+		committed, found, err := view.Time(r.Revision)
+		if found {
+			summary.Modified = committed
+		}
+		return summary, err
+	})
 	if err != nil {
 		return FileInfo{}, err
 	}
-	if kept.HasMode {
-		info.mode = info.mode.Type() | kept.FileMode()
-	}
-	info.modified = kept.MTime
-	if !info.modified.IsZero() {
-		return info, nil
-	}
-	committed, found, err := view.Time(r.Revision)
-	if err != nil {
-		return FileInfo{}, err
-	}
-	if found {
-		info.modified = committed
-	}
+	info.mode, info.modified = summary.Mode, summary.Modified
 	return info, nil
 }
 
 // recordAt returns the record of the node at a path.
-func recordAt(view *catalog.View, path string) (Record, error) {
+func recordAt(view tree.Nodes, path string) (Record, error) {
 	names, err := tree.SplitPath(path)
 	if err != nil {
 		return Record{}, err
@@ -84,7 +85,7 @@ func recordAt(view *catalog.View, path string) (Record, error) {
 	return newRecord(&n), err
 }
 
-func infoAt(view *catalog.View, path string) (FileInfo, error) {
+func infoAt(view *catalog.Lookup, path string) (FileInfo, error) {
 	r, err := recordAt(view, path)
 	if err != nil {
 		return FileInfo{}, err
@@ -106,7 +107,7 @@ func checkFile(path string, r *Record) error {
 // It returns StatusNotFound when there is none, and StatusInvalidArgument when a part of the path
 // is not a name, or is a file (CodeNotDirectory).
 func (v Tree) Stat(path string) (info FileInfo, err error) {
-	err = v.read(func(view *catalog.View) (err error) {
+	err = v.look(func(view *catalog.Lookup) (err error) {
 		info, err = infoAt(view, path)
 		return err
 	})
@@ -161,7 +162,7 @@ func (v Tree) OpenFile(path string) (*File, error) {
 
 // openFile also describes the directory that it refuses.
 func (v Tree) openFile(path string) (_ *Reader, info FileInfo, _ error) {
-	stream, err := v.Waiting().openFound(func(view *catalog.View) (_ Digest, err error) {
+	stream, err := v.Waiting().openFound(func(view *catalog.Lookup) (_ Digest, err error) {
 		info, err = infoAt(view, path)
 		return info.Record.Digest, cmp.Or(err, checkFile(path, &info.Record))
 	})

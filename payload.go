@@ -1,6 +1,7 @@
 package stardust
 
 import (
+	"cmp"
 	"io"
 	"iter"
 
@@ -155,11 +156,11 @@ func (v Tree) Open(digest Digest) (*Reader, error) {
 }
 
 func (v Tree) open(digest Digest) (*PluginStream, error) {
-	return v.openFound(func(*catalog.View) (Digest, error) { return digest, nil })
+	return v.openFound(func(*catalog.Lookup) (Digest, error) { return digest, nil })
 }
 
 // openFound opens the payload that find names, in the same snapshot.
-func (v Tree) openFound(find func(*catalog.View) (Digest, error)) (*PluginStream, error) {
+func (v Tree) openFound(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
 	r, err := v.newReader(find)
 	if err != nil {
 		return nil, withOp(opOpen, err)
@@ -168,21 +169,29 @@ func (v Tree) openFound(find func(*catalog.View) (Digest, error)) (*PluginStream
 }
 
 // newReader is openFound without the stream.
-func (v Tree) newReader(find func(*catalog.View) (Digest, error)) (*payload.Reader, error) {
-	var r *payload.Reader
-	err := v.read(func(view *catalog.View) error {
-		digest, err := find(view)
+func (v Tree) newReader(find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
+	discard := func() {
+		if r != nil {
+			r.Close()
+			r = nil
+		}
+	}
+	err = v.look(func(l *catalog.Lookup) error {
+		discard() // that of a first run
+		digest, err := find(l)
 		if err != nil {
 			return err
 		}
-		p, err := tree.Payload(view, "digest", digest)
-		if err != nil {
-			return err
+		content, err := l.Content(digest)
+		if content == nil {
+			return cmp.Or(err, tree.NotPublished("digest", digest))
 		}
-		r, err = v.db.engine.Payloads.NewReader(view, p)
+		r, err = v.db.engine.Payloads.NewReader(l, content)
 		return err
 	})
-	if err == nil && v.waits {
+	if err != nil {
+		discard()
+	} else if v.waits {
 		r.SetWaiting()
 	}
 	return r, err

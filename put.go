@@ -49,7 +49,7 @@ type PutOptions struct {
 func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.read(file.Check) // fail early, before reading anything
+		err = v.look(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
 		return Record{}, withOp(opPut, err)
@@ -94,7 +94,7 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 func (v Tree) CheckPut(path string, options *PutOptions) error {
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.read(file.Check)
+		err = v.look(file.Check)
 	}
 	return withOp(opPut, err)
 }
@@ -194,7 +194,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err == nil {
-		err = v.read(file.Check)
+		err = v.look(file.Check)
 	}
 	payloads := make([]catalog.Payload, len(parts))
 	for i := 0; i < len(parts) && err == nil; i++ {

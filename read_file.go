@@ -58,16 +58,21 @@ func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
 
 // readWhole calls read with a reader of the file at a path. It needs no stream, since no caller keeps it.
 func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
-	reader, err := v.Waiting().newReader(func(view *catalog.View) (_ Digest, err error) {
+	reader, err := v.Waiting().newReader(func(view *catalog.Lookup) (_ Digest, err error) {
 		r, err = recordAt(view, path)
 		return r.Digest, cmp.Or(err, checkFile(path, &r))
 	})
 	if err != nil {
 		return Record{}, withOp(opOpen, err)
 	}
+	if err := v.db.enter(); err != nil {
+		reader.Close()
+		return r, withOp(opOpen, err)
+	}
+	defer v.db.calls.Done()
 	defer reader.Close()
-	return r, v.db.run(v.context(), opOpenRead, func(ctx context.Context) error {
-		defer reader.Close() // while the database is still open
-		return read(ctx, reader)
-	})
+	if reader.IsQuick() { // so Close can wait for it, and need not end it
+		return r, withOp(opOpenRead, read(v.context(), reader))
+	}
+	return r, v.db.run(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
 }

@@ -98,6 +98,18 @@ func (v Tree) read(fn func(*catalog.View) error) error {
 	return v.db.view(v.context(), v.at, true, fn)
 }
 
+// look reads single rows of one snapshot, from the cache where it can. It may run fn twice.
+func (v Tree) look(fn func(*catalog.Lookup) error) error {
+	if err := v.enabled(); err != nil {
+		return err
+	}
+	if err := v.db.enter(); err != nil {
+		return err
+	}
+	defer v.db.calls.Done()
+	return v.db.engine.Catalog.Look(v.context(), v.at, fn)
+}
+
 // commit queues a write and waits for it.
 func (v Tree) commit(plan func(*commit.Plan) error) (int64, error) {
 	return v.db.commit(v.context(), commit.Write{Plan: plan})

@@ -29,7 +29,7 @@ func (v Tree) node(entity int64) (catalog.Node, error) {
 		return catalog.Node{}, withOp(opGet, err)
 	}
 	var n catalog.Node
-	err := v.readOne(func(view *catalog.View) (err error) {
+	err := v.look(func(view *catalog.Lookup) (err error) {
 		n, err = tree.Node(view, entity)
 		return err
 	})
@@ -52,24 +52,14 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 		return Record{}, withOp(opLookup, err)
 	}
 	var n catalog.Node
-	found := false
-	err := v.readOne(func(view *catalog.View) (err error) {
-		n, found, err = view.Child(parent, name)
-		return err
-	})
-	if err == nil && !found {
-		// Find out why, in a snapshot in which the child may have appeared.
-		err = v.read(func(view *catalog.View) (err error) {
-			if err := tree.Directory(view, "parent", parent); err != nil {
-				return err
-			}
-			n, found, err = view.Child(parent, name)
-			if err == nil && !found {
-				err = notFound("directory %d has no child %s", parent, tree.Quote(name))
-			}
+	err := v.look(func(l *catalog.Lookup) (err error) {
+		var found bool
+		n, found, err = l.Child(parent, name)
+		if err != nil || found {
 			return err
-		})
-	}
+		}
+		return cmp.Or(tree.Directory(l, "parent", parent), notFound("directory %d has no child %s", parent, tree.Quote(name)))
+	})
 	if err != nil {
 		return Record{}, withOp(opLookup, err)
 	}
@@ -176,7 +166,7 @@ func (v Tree) Path(entity int64) ([]string, error) {
 		return nil, withOp(opPath, err)
 	}
 	var names []string
-	err := v.read(func(view *catalog.View) (err error) {
+	err := v.look(func(view *catalog.Lookup) (err error) {
 		names, err = tree.Path(view, entity)
 		return err
 	})
@@ -237,7 +227,7 @@ func (v Tree) Resolve(path string) (Record, error) {
 
 // find is Resolve for a node. The root is the zero node.
 func (v Tree) find(path string) (n catalog.Node, err error) {
-	err = v.read(func(view *catalog.View) error {
+	err = v.look(func(view *catalog.Lookup) error {
 		names, err := tree.SplitPath(path)
 		if err != nil {
 			return err

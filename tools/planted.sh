@@ -18,3 +18,4 @@ plant() { # package, test and bug
 plant ./apitest TestTheSeriesCatchPlantedBugs/a_series_of_puts_lasts_while_its_path_exists
 plant ./cmd/stardust TestTheDoorsCatchPlantedBugs/deleting_a_version_erases_it
 plant ./bucketdb TestSimulationsCatchPlantedBugs/a_lost_race_counts_as_won
+plant ./apitest/programs TestAMissedInvalidationIsCaught/a_changed_node

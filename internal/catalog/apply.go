@@ -6,6 +6,7 @@ import "github.com/ncruces/go-sqlite3"
 // It trusts that the facts obey the tree's rules, which the caller checked in
 // this Tx; what contradicts the tables is an error.
 func (t *Tx) Apply(tr *Transaction) error {
+	defer t.account(t.conn.sq.TotalChanges())
 	record, err := t.keepRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err
@@ -165,6 +166,7 @@ func (t *Tx) touch(id, entity int64) error {
 }
 
 func (t *Tx) keepVersion(n *Node, until int64, removed bool) error {
+	t.noteChange(n)
 	v := Version{*n, until, removed}
 	flag := int64(0)
 	if removed {

@@ -29,6 +29,8 @@ type Options struct {
 	// Placed, when not nil, returns an error while the file is not at its path. That
 	// explains a failed write or open better than SQLite does.
 	Placed func() error
+	// Stamp returns the present Stamp, and whether it is known. A catalog that is read-only needs it to Look.
+	Stamp func() (Stamp, bool)
 	// Begin, when not nil, is called before the tables of a new file are made.
 	Begin func() error
 	// Upgraded, when not nil, is told when a commit has raised the tables' version.
@@ -47,6 +49,7 @@ type Catalog struct {
 	writer  *pool
 	packer  *packer
 	digests digestFilter
+	cache   cache
 	oldest  bool // the tables were of version 1 when they were opened
 }
 
@@ -190,6 +193,11 @@ func (v *View) inSnapshot(fn func(*View) error) error {
 	if err == nil {
 		err = fn(v)
 	}
+	return v.endSnapshot(err)
+}
+
+// endSnapshot ends a read transaction, and adds its own error to that of the reads.
+func (v *View) endSnapshot(err error) error {
 	if v.conn.sq.GetAutocommit() {
 		return err // SQLite ended it, as it may after an error of the disk
 	}
@@ -237,7 +245,8 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 		err = t.commitTotals()
 	}
 	if err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes) {
-		if err = conn.exec(`COMMIT`); err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
+		err = c.commit(t, conn.sq.TotalChanges()-changes)
+		if err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
 			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
 		}
 		for _, fn := range t.committed {
@@ -250,6 +259,20 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 		if undo := conn.sq.Exec(`ROLLBACK`); undo != nil {
 			err = errors.Join(err, translate(undo))
 		}
+	}
+	return err
+}
+
+// commit commits a Tx that has changed so many rows, and keeps the cache true.
+func (c *Catalog) commit(t *Tx, changes int64) error {
+	t.changed.all = t.changed.all || changes != t.changed.accounted
+	if t.changed.any() {
+		c.cache.setCommitting(t.changed)
+		defer c.cache.setCommitting(changed{})
+	}
+	err := t.conn.exec(`COMMIT`)
+	if err == nil && t.keepsTotals && !t.changed.all {
+		t.conn.lastTotals = new(t.totals)
 	}
 	return err
 }

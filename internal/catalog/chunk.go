@@ -144,6 +144,7 @@ func (t *Tx) PutChunk(c *Chunk) (err error) {
 
 // putChunk adds a chunk's row under its ID, with what stands for its digest.
 func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
+	defer t.account(t.conn.sq.TotalChanges())
 	if err := t.allow(c); err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ type conn struct {
 	placed func() error
 	// uncommitted is what its open Tx has added to the totals.
 	uncommitted Totals
+	// lastTotals are those that its last Tx committed, or nil.
+	lastTotals *Totals
 }
 
 // translate is the function translate, but names the damaged page or the moved file

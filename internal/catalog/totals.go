@@ -118,6 +118,11 @@ func (v *View) addUp() (t Totals, err error) {
 // beginTotals is called before a Tx begins: a damaged page that was met within it would roll it back.
 // While the setting is damaged, commits leave it alone, and a check reports it.
 func (t *Tx) beginTotals() (err error) {
+	last := t.conn.lastTotals
+	if last != nil {
+		t.totals, t.keepsTotals, t.conn.lastTotals = *last, true, nil
+		return nil
+	}
 	t.totals, t.keepsTotals, err = t.keptTotals()
 	if errors.Is(err, ErrCorrupt) {
 		return nil
@@ -130,6 +135,7 @@ func (t *Tx) commitTotals() error {
 	if !t.keepsTotals || t.conn.uncommitted == (Totals{}) {
 		return nil
 	}
+	defer t.account(t.conn.sq.TotalChanges())
 	t.totals.add(t.conn.uncommitted)
 	return t.putSetting(settingTotals, t.totals.text())
 }

@@ -26,6 +26,7 @@ type Tx struct {
 	readAhead int64
 	expected  int // rows; see ExpectRows
 	committed []func()
+	changed   changed
 	digests   *digestFilter // nil in a Tx that only plans
 	// totals are those from before the Tx, if it keeps them.
 	totals      Totals
@@ -88,6 +89,7 @@ func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 
 // putPayload adds a payload's row and manifest under its ID.
 func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
+	defer t.account(t.conn.sq.TotalChanges())
 	p.Chunks, p.Chunk = 0, 0
 	segment := Segment{Entries: make([]ChunkRef, 0, 16)}
 	var only ChunkRef

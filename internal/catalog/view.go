@@ -27,7 +27,7 @@ func (v *View) Node(entity int64) (n Node, found bool, err error) {
 		found = true
 		return false, scanNode(s, &n)
 	}
-	err = v.conn.query(`SELECT `+nodeColumns+nodeJoin+`WHERE n.entity = ?`, scan, entity)
+	err = v.conn.query(selectNode, scan, entity)
 	if err != nil || v.at == Live || found && n.Revision <= v.at {
 		return n, found, err
 	}
@@ -46,7 +46,7 @@ func (v *View) Node(entity int64) (n Node, found bool, err error) {
 
 // Child returns a directory's child by name, and whether there is one.
 func (v *View) Child(parent int64, name string) (n Node, found bool, err error) {
-	err = v.conn.query(`SELECT `+nodeColumns+nodeJoin+`WHERE n.parent = ? AND n.name = ?`,
+	err = v.conn.query(selectChild,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found = true
 			return false, scanNode(s, &n)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"runtime"
+	"sync"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -20,9 +22,8 @@ func (q *Queue) commitGroup(group []*request) {
 	if len(pending) == 0 {
 		return
 	}
-	if pending = q.flush(pending); len(pending) == 0 {
-		return
-	}
+	wait := q.beginFlush(pending)
+	defer wait()
 	err := q.apply(pending)
 	if err == nil {
 		finish(pending)
@@ -74,28 +75,32 @@ func (q *Queue) admit(group []*request) []*request {
 	return pending
 }
 
-// flush makes the chunks that the group publishes durable.
-func (q *Queue) flush(group []*request) []*request {
-	needed := false
-	for _, r := range group {
-		needed = needed || r.Chunks
-	}
-	if !needed {
-		return group
-	}
-	err := q.syncChunks()
-	if err == nil {
-		return group
-	}
-	rest := group[:0]
+// beginFlush begins to make the chunks that a group publishes durable. The disk does that while the
+// rows are prepared, and their commit waits for it.
+func (q *Queue) beginFlush(group []*request) (wait func()) {
+	flushed, needed := sync.OnceValue(q.syncChunks), false
 	for _, r := range group {
 		if r.Chunks {
-			r.fail(err)
-		} else {
-			rest = append(rest, r)
+			r.flushed, needed = flushed, true
 		}
 	}
-	return rest
+	if !needed {
+		return func() {}
+	}
+	wait = func() { _ = flushed() } // awaitFlush has the error
+	go wait()
+	runtime.Gosched() // the disk takes longer, so it starts first
+	return wait
+}
+
+// awaitFlush returns nil once the chunks that a group publishes are durable.
+func awaitFlush(group []*request) error {
+	for _, r := range group {
+		if r.flushed != nil {
+			return r.flushed() // which they all share
+		}
+	}
+	return nil
 }
 
 // write runs a group in one SQLite transaction. Refused writes get their error here; an
@@ -143,6 +148,9 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				return err
 			}
 			r.revision, next = t.ID, p.next
+		}
+		if err := awaitFlush(group); err != nil {
+			return err
 		}
 		if q.upstream != nil {
 			appended, err = q.appendUpstream(tx, before, judged)

@@ -38,7 +38,7 @@ type File struct {
 }
 
 // Check refuses a file that could not be written now, whatever its content.
-func (f *File) Check(v *catalog.View) error {
+func (f *File) Check(v *catalog.Lookup) error {
 	_, err := f.place(v)
 	return err
 }
@@ -50,7 +50,7 @@ func (f *File) SetPublished(p *Plan, d digest.Digest) error {
 	return err
 }
 
-func (f *File) place(v tree.State) (tree.Place, error) {
+func (f *File) place(v tree.Nodes) (tree.Place, error) {
 	at, err := tree.Find(v, f.Path, f.Names)
 	if err != nil {
 		return at, err

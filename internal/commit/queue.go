@@ -55,7 +55,7 @@ type Write struct {
 	// fails and its writes are tried one by one; only the last run counts. It
 	// may write to the Plan's Tx once it can no longer refuse.
 	Plan func(*Plan) error
-	// Chunks says that Plan publishes chunks, which must be durable first.
+	// Chunks says that Plan publishes chunks, which must be durable before it is committed.
 	Chunks bool
 	// Local says that no write of others can conflict with what Plan does, such as
 	// moving bytes within the file. An upstream is not asked about it when it adds
@@ -77,6 +77,8 @@ type request struct {
 	// run is the one that the write is part of, or nil; finishes says that it is its last.
 	run      *Run
 	finishes bool
+	// flushed waits until its chunks are durable. It is nil if there is nothing to wait for.
+	flushed func() error
 
 	revision int64
 	err      error

@@ -25,6 +25,7 @@ type Container struct {
 	disk      *disk
 	locks     *locks
 	pins      pins
+	stamps    stamps
 	reserve   reserve
 	sums      pageSums
 	reserved  int // bytes of each page that are ours
@@ -117,6 +118,7 @@ func (c *Container) close(atRest func() error) error {
 	}
 	c.closed = true
 	vfs.Unregister(c.vfsName)
+	c.stamps.close()
 	if begun || c.readOnly {
 		err = errors.Join(err, c.leave())
 	} else {

@@ -16,7 +16,7 @@ import (
 // a page damaged later would be read as it is, and a checkpoint would give it a
 // good checksum in the main database. So each page is checked when it is read.
 type logFile struct {
-	vfs.File
+	*sideLog
 	c    *Container
 	hook Hook
 
@@ -33,21 +33,22 @@ type logFile struct {
 }
 
 func newLogFile(c *Container) *logFile {
-	return &logFile{File: &sideLog{c: c}, c: c, hook: c.hook, loose: math.MaxInt64, header: -1}
+	return &logFile{sideLog: &sideLog{c: c}, c: c, hook: c.hook, loose: math.MaxInt64, header: -1}
 }
 
 // ReadAt implements vfs.File.
 func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
 	n, ok := framePage(off)
 	if !ok || len(p) != PageSize || n >= f.loose {
-		return f.File.ReadAt(p, off)
+		return f.sideLog.ReadAt(p, off)
 	}
 	var before [8]byte
-	read, err := f.File.ReadAt(before[:], checksumBefore(n))
+	read, err := f.sideLog.ReadAt(before[:], checksumBefore(n))
 	if read < len(before) {
 		return 0, err
 	}
-	if read, err = f.File.ReadAt(f.frame[:], off-frameHeader); read < frameSize {
+	read, err = f.sideLog.ReadAt(f.frame[:], off-frameHeader)
+	if read < frameSize {
 		return max(0, read-frameHeader), err
 	}
 	if !checkFrame(f.frame[:], before) {
@@ -67,7 +68,11 @@ func (f *logFile) WriteAt(p []byte, off int64) (n int, err error) {
 			f.last = mark{}
 		}
 	}()
-	n, err = f.File.WriteAt(p, off)
+	n, err = f.sideLog.WriteAt(p, off)
+	// Others read the log's header and its commits, whether or not those are synced.
+	if err == nil && (off == 0 || f.last.frames > 0) {
+		err = f.flush()
+	}
 	return n, writeError(err)
 }
 
@@ -129,7 +134,7 @@ func (f *logFile) Truncate(size int64) error {
 			return writeError(err)
 		}
 	}
-	return writeError(f.File.Truncate(size))
+	return writeError(f.sideLog.Truncate(size))
 }
 
 // Sync implements vfs.File. The first one makes the log's name durable too.
@@ -138,7 +143,10 @@ func (f *logFile) Sync(flags vfs.SyncFlag) error {
 		return nil // nothing was written
 	}
 	f.placed = false
-	err := f.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return f.File.Sync(flags) })
+	if err := f.flush(); err != nil {
+		return writeError(err)
+	}
+	err := f.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return f.sideLog.Sync(flags) })
 	if err == nil && f.last.frames > 0 {
 		f.c.reachLog(f.last)
 	}

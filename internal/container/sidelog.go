@@ -17,7 +17,14 @@ type sideLog struct {
 	c     *Container
 	file  *os.File
 	named bool // its name is known to be durable
+
+	// SQLite writes each frame in two pieces. Adjacent ones wait here, to be written together.
+	pending   []byte
+	pendingAt int64
 }
+
+// mostPending bounds those, in bytes.
+const mostPending = 256 << 10
 
 // open returns the file, or nil when there is none to see.
 func (l *sideLog) open(create bool) (*os.File, error) {
@@ -44,6 +51,9 @@ func (l *sideLog) open(create bool) (*os.File, error) {
 
 // ReadAt implements vfs.File.
 func (l *sideLog) ReadAt(p []byte, off int64) (int, error) {
+	if err := l.flush(); err != nil {
+		return 0, writeError(err)
+	}
 	f, err := l.open(false)
 	if err != nil {
 		return 0, vfs.SystemError(err, sqlite3.IOERR_READ)
@@ -69,16 +79,35 @@ func (l *sideLog) WriteAt(p []byte, off int64) (int, error) {
 	if l.c.keys != nil {
 		return l.writeSealed(f, p, off)
 	}
-	return l.write(f, p, off)
+	return l.write(p, off)
 }
 
-// write writes bytes of the file. All that goes to the disk passes the hook here.
-func (l *sideLog) write(f *os.File, p []byte, off int64) (n int, err error) {
-	err = l.c.hook.run(Op{Kind: OpWrite, WAL: true, Offset: off, Data: [][]byte{p}}, func() (err error) {
-		n, err = f.WriteAt(p, off)
+// write writes bytes of the file, at the latest with the next flush.
+func (l *sideLog) write(p []byte, off int64) (int, error) {
+	if off != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= mostPending {
+		if err := l.flush(); err != nil {
+			return 0, err
+		}
+	}
+	if len(l.pending) == 0 {
+		l.pendingAt = off
+	}
+	l.pending = append(l.pending, p...)
+	return len(p), nil
+}
+
+// flush writes what is pending, or drops it if that fails: SQLite then gives up its transaction. All
+// that goes to the disk passes the hook here.
+func (l *sideLog) flush() error {
+	if len(l.pending) == 0 {
+		return nil
+	}
+	p := l.pending
+	l.pending = l.pending[:0]
+	return l.c.hook.run(Op{Kind: OpWrite, WAL: true, Offset: l.pendingAt, Data: [][]byte{p}}, func() error {
+		_, err := l.file.WriteAt(p, l.pendingAt)
 		return err
 	})
-	return n, err
 }
 
 // writeSealed writes to the log of an encrypted file. SQLite writes whole
@@ -90,6 +119,9 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 		plain := p[n:min(int64(len(p)), int64(n)+u.size-begin)]
 		m := len(plain)
 		if int64(m) < u.size {
+			if err := l.flush(); err != nil {
+				return n, err
+			}
 			whole := make([]byte, u.size)
 			if _, err := (&logReader{f, l.c.keys}).ReadAt(whole, u.off); err != nil && !isEOF(err) {
 				return n, err
@@ -101,7 +133,7 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 		if u.number == 0 {
 			sealed, at = append([]byte(logKind), sealed...), 0
 		}
-		if _, err := l.write(f, sealed, at); err != nil {
+		if _, err := l.write(sealed, at); err != nil {
 			return n, err
 		}
 		n += m
@@ -111,6 +143,7 @@ func (l *sideLog) writeSealed(f *os.File, p []byte, off int64) (n int, err error
 
 // Truncate implements vfs.File.
 func (l *sideLog) Truncate(size int64) error {
+	l.pending = l.pending[:0] // of a transaction that was rolled back, if anything
 	f, err := l.open(false)
 	if f == nil || err != nil {
 		return err

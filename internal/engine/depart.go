@@ -15,7 +15,8 @@ import (
 //
 // Steps:
 //
-//  1. A reader pins its payload within the read transaction that finds it (payload.NewReader).
+//  1. A reader pins its payload within the read transaction that finds it, or finds it in the
+//     cache and sees afterwards that nothing was removed (payload.NewReader, catalog.Look).
 //  2. A commit that removes payloads keeps departed copies of their rows, on which readers fall
 //     back. It keeps all of them, because an older transaction may yet pin any.
 //  3. A compaction waits for the older transactions, and so sees all pins. It frees the records

@@ -98,7 +98,7 @@ func (p *packer) buffer(n int) []byte {
 // promising reports whether a chunk may get smaller.
 func (p *packer) promising(data []byte) bool {
 	if len(data) <= sampledFrom {
-		return true
+		return !isNoise(data)
 	}
 	samples := 1
 	if len(data) > 2*BlockSize {
@@ -114,4 +114,27 @@ func (p *packer) promising(data []byte) bool {
 		}
 	}
 	return false
+}
+
+// isNoise reports whether the values of bytes are spread as those of random ones, by Pearson's
+// chi-squared test. Counting takes a fraction of the time of trying to compress. A spread that is too
+// even is that of a pattern.
+func isNoise(data []byte) bool {
+	const (
+		values   = 256
+		shortest = 2 * values // fewer bytes say too little
+		leeway   = 70         // three standard deviations
+	)
+	if len(data) < shortest {
+		return false
+	}
+	var seen [values]int64
+	var pairs int64 // of equal bytes
+	for _, b := range data {
+		pairs += seen[b]
+		seen[b]++
+	}
+	n := int64(len(data))
+	excess := 2*values*pairs/n - n // of the statistic over its mean
+	return -leeway < excess && excess < leeway
 }

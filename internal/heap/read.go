@@ -14,6 +14,17 @@ import (
 // Read fills data, which must be of the chunk's size, and compares it with the
 // digest. The error wraps ErrCorrupt when the record is not that chunk.
 func (h *Heap) Read(loc Location, digest digest.Digest, data []byte) error {
+	if h.isShort(loc.Size) && loc.check(data, loc.Size) == nil {
+		// A short record has no digest in it, so reading it hashes it.
+		head, err := h.readHeader(loc, nil)
+		if err != nil {
+			return err
+		}
+		if head.chunk != nil && head.digest == digest {
+			copy(data, head.chunk)
+			return nil
+		}
+	}
 	err := h.ReadUnhashed(loc, digest, data)
 	if err == nil && sha256.Sum256(data) != digest {
 		return at(loc, mismatch(digest))

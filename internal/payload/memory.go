@@ -117,6 +117,24 @@ func (m *memory) reserve(n int64) bool {
 	return m.fits(n)
 }
 
+// rowsShare is the part of the memory budget that the catalog's cache may take.
+const rowsShare = 4
+
+// Lend implements catalog.Budget.
+func (m *memory) Lend(has, more int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free := m.limit - (m.used - m.kept - m.idle.bytes) // or in caches
+	if m.waiting > 0 || has+more > min(m.limit/rowsShare, free) || !m.fits(more) {
+		return false
+	}
+	m.kept += more
+	return true
+}
+
+// Return implements catalog.Budget.
+func (m *memory) Return(bytes int64) { m.evicted(bytes) }
+
 // balanced checks that nobody gave back more than was taken. m.mu is held.
 func (m *memory) balanced() {
 	invariants.Check(m.kept >= 0 && m.used >= m.kept, "memory in use is %d bytes, of which the caches have %d", m.used, m.kept)

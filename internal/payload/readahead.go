@@ -106,7 +106,12 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 
 // launch starts the planned reads.
 func (a *readAhead) launch(ctx context.Context, s *Store) {
-	s.readAll(ctx, &a.work, a.planned)
+	if len(a.planned) == 1 && a.planned[0].at.hint != nil { // nothing follows that could be read meanwhile
+		only := a.planned[0]
+		only.done(s.readChunk(ctx, only.at, only.data))
+	} else {
+		s.readAll(ctx, &a.work, a.planned)
+	}
 	a.planned = nil
 }
 

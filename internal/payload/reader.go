@@ -17,6 +17,7 @@ import (
 type Reader struct {
 	store   *Store
 	payload catalog.Payload
+	only    *catalog.Chunk // the row of its one chunk when it was opened, or nil
 
 	waits     bool        // see waiting.go
 	downloads atomic.Bool // see downloadShare
@@ -32,29 +33,39 @@ type Reader struct {
 	prefetches sync.WaitGroup   // begun with mu held, and only while the reader is open
 }
 
-// NewReader opens a payload, as the view has it. The reader may outlive the view, and keeps the
-// content until it is closed, whichever process forgets it. For that the view must be the read
-// transaction that found the payload.
-func (s *Store) NewReader(v *catalog.View, p catalog.Payload) (*Reader, error) {
-	r := &Reader{store: s, payload: p}
-	if p.Size <= chunk.Min {
+// NewReader opens a payload within the lookup that found it. The reader may outlive that, and keeps the
+// content until it is closed, whichever process forgets it.
+func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
+	r := &Reader{store: s, payload: c.Payload}
+	if c.Size <= chunk.Min {
 		s.processors.smallReads.Add(1)
 	}
-	if p.Size > 0 {
-		var err error
-		if r.segment, err = v.Segment(&r.payload, 0); err != nil {
-			return r, err
+	if c.Only.ID != 0 {
+		r.only = &c.Only
+	} else if c.Size > 0 {
+		v, err := l.View()
+		if err == nil {
+			r.segment, err = v.Segment(&r.payload, 0)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
-	s.countPin(p.ID, 1)
+	s.countPin(c.ID, 1)
 	return r, nil
 }
+
+// IsQuick reports whether all of the payload is one read of the file.
+func (r *Reader) IsQuick() bool { return r.payload.Size == 0 || r.only != nil && r.only.Local() }
 
 // Size returns the payload's size in bytes.
 func (r *Reader) Size() int64 { return r.payload.Size }
 
 // locate returns the chunk that holds the byte at offset.
 func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
+	if r.only != nil {
+		return r.onlySpan(), nil
+	}
 	r.mu.Lock()
 	segment := r.segment
 	r.mu.Unlock()
@@ -73,12 +84,14 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 	start := segment.Start
 	for i, e := range segment.Entries {
 		if offset < start+e.Size {
-			return span{e.Chunk, start, e.Size, segment.Entries[i+1:]}, nil
+			return span{row: e.Chunk, start: start, size: e.Size, next: segment.Entries[i+1:]}, nil
 		}
 		start += e.Size
 	}
 	return span{}, fail(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
 }
+
+func (r *Reader) onlySpan() span { return span{row: r.only.ID, size: r.only.Size, hint: r.only} }
 
 // gone explains the apparent damage that a reader meets when its payload no
 // longer exists because a process of an older release forgot it.
@@ -115,6 +128,13 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	if r.position >= r.payload.Size {
 		r.ahead.close(r.store)
 		return 0, io.EOF
+	}
+	if r.only != nil && r.position == 0 && int64(len(p)) >= r.payload.Size {
+		if err := r.ReadAll(ctx, p[:r.payload.Size]); err != nil {
+			return 0, err
+		}
+		r.position = r.payload.Size
+		return int(r.position), nil
 	}
 	if r.waits {
 		return r.readWaiting(ctx, p)

@@ -56,7 +56,8 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 	s.pieces.New = func() any { return new([spoolPiece]byte) }
 	s.copies.New = func() any { return new([largeCopy]byte) }
 	s.streaming, s.draining = newSlots(memory)
-	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || s.aheads.reclaim(s) })
+	s.memory = newMemory(memory, func() bool { return s.uncache() || s.forgetVouched() || c.DropCache() || s.aheads.reclaim(s) })
+	c.SetBudget(s.memory)
 	return s
 }
 

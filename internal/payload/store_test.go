@@ -102,8 +102,8 @@ func (p *place) draft(t testing.TB, data []byte) *Draft {
 func (p *place) open(t testing.TB, published Published) *Reader {
 	t.Helper()
 	var r *Reader
-	err := p.catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
-		row, _, err := v.Payload(published.Digest)
+	err := p.catalog.Look(t.Context(), catalog.Live, func(v *catalog.Lookup) error {
+		row, err := v.Content(published.Digest)
 		if err != nil {
 			return err
 		}

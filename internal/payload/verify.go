@@ -16,6 +16,7 @@ type span struct {
 	start int64 // in the payload
 	size  int64
 	next  []catalog.ChunkRef // some of those that follow it in the payload
+	hint  *catalog.Chunk     // its row as it was some time ago, or nil
 }
 
 // Place returns the location of a chunk's record.
@@ -156,6 +157,10 @@ func (s *Store) readChunk(ctx context.Context, at span, data []byte) (catalog.Ch
 func (s *Store) withChunk(ctx context.Context, at span, read func(*catalog.Chunk) error) (c catalog.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
+	}
+	if at.hint != nil && at.hint.Local() && read(at.hint) == nil {
+		s.used(at.row)
+		return *at.hint, nil
 	}
 	for try := range 2 {
 		last := c.Offset

@@ -1,14 +1,6 @@
 package payload
 
-import (
-	"cmp"
-	"context"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
-
-	"github.com/stardustdb/stardust/internal/catalog"
-)
+import "context"
 
 // A waiting reader copies to a writer through a large buffer, which saves system calls. Beyond
 // mostLargeCopies at a time they get small ones, so that stalled clients take little memory.
@@ -75,42 +67,4 @@ func (r *Reader) makeWay(size int64) {
 	goal := max(s.memory.limit/downloadShare, s.cache.size()-classSize(size))
 	for s.cache.size() > goal && s.uncache() {
 	}
-}
-
-// ReadAll fills data, of the payload's size, with all of it. Chunks are verified in place, several at
-// a time, so it takes nothing of the memory budget. After an error, data is all zeros.
-func (r *Reader) ReadAll(ctx context.Context, data []byte) error {
-	group, inGroup := errgroup.WithContext(ctx)
-	group.SetLimit(readAheadChunks)
-	var err error
-	for offset := int64(0); offset < r.payload.Size && err == nil && inGroup.Err() == nil; {
-		var spans []span
-		for len(spans) < 2 && offset < r.payload.Size && err == nil {
-			var at span
-			at, err = r.locate(ctx, offset)
-			if err == nil {
-				r.store.expect(ctx, at)
-				spans, offset = append(spans, at), at.end()
-			}
-		}
-		group.Go(func() error { return r.store.readSpans(ctx, spans, data) })
-	}
-	if err := cmp.Or(group.Wait(), err, ctx.Err()); err != nil {
-		clear(data)
-		return r.store.gone(ctx, &r.payload, err)
-	}
-	return nil
-}
-
-// readSpans reads chunks into their places in a payload's bytes.
-func (s *Store) readSpans(ctx context.Context, spans []span, data []byte) error {
-	reads := make([]chunkRead, len(spans))
-	errs := make([]error, len(spans))
-	for i, at := range spans {
-		reads[i] = chunkRead{at, data[at.start:at.end()], func(_ catalog.Chunk, err error) { errs[i] = err }}
-	}
-	var work sync.WaitGroup
-	s.readAll(ctx, &work, reads)
-	work.Wait()
-	return cmp.Or(errs...)
 }

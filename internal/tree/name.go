@@ -19,7 +19,7 @@ func CheckName(name string) error {
 		return Refuse(Invalid, "name: %s is longer than %d bytes", Quote(name), MaxNameLength)
 	case name == "." || name == "..":
 		return Refuse(Invalid, "name: %q is reserved", name)
-	case strings.ContainsAny(name, "/\x00"):
+	case strings.Contains(name, "/") || strings.Contains(name, "\x00"):
 		return Refuse(Invalid, `name: %s contains "/" or NUL`, Quote(name))
 	case !utf8.ValidString(name):
 		return Refuse(Invalid, "name: %s is not valid UTF-8", Quote(name))

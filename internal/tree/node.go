@@ -7,11 +7,16 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 )
 
+// Nodes finds single nodes, as a [catalog.View] and a [catalog.Lookup] do.
+type Nodes interface {
+	Node(entity int64) (n catalog.Node, found bool, err error)
+	Child(parent int64, name string) (n catalog.Node, found bool, err error)
+}
+
 // State is a tree to read: a [catalog.View], or one with changes that are only planned. The methods
 // are those of a View, but children may come in any order.
 type State interface {
-	Node(entity int64) (n catalog.Node, found bool, err error)
-	Child(parent int64, name string) (n catalog.Node, found bool, err error)
+	Nodes
 	Children(parent int64, after string, fn func(*catalog.Node) bool) error
 	HasChildren(parent int64) (bool, error)
 	Attributes(entity int64, fn func(name string, value []byte) bool) error
@@ -19,7 +24,7 @@ type State interface {
 }
 
 // Node returns the node of an entity, or refuses with Missing.
-func Node(v State, entity int64) (catalog.Node, error) {
+func Node(v Nodes, entity int64) (catalog.Node, error) {
 	n, found, err := v.Node(entity)
 	if err == nil && !found {
 		err = Refuse(Missing, "entity %d: no file or directory has it", entity)
@@ -29,7 +34,7 @@ func Node(v State, entity int64) (catalog.Node, error) {
 
 // Directory checks that an entity is a directory, as the root is. The member is
 // the request's word for it, such as "parent".
-func Directory(v State, member string, entity int64) error {
+func Directory(v Nodes, member string, entity int64) error {
 	if entity == catalog.Root {
 		return nil
 	}
@@ -50,13 +55,18 @@ func Directory(v State, member string, entity int64) error {
 func Payload(v *catalog.View, member string, d digest.Digest) (catalog.Payload, error) {
 	p, found, err := v.Payload(d)
 	if err == nil && !found {
-		err = Refuse(Unpublished, "%s: no payload %v is published; upload it first", member, d)
+		err = NotPublished(member, d)
 	}
 	return p, err
 }
 
+// NotPublished is the refusal of Payload.
+func NotPublished(member string, d digest.Digest) error {
+	return Refuse(Unpublished, "%s: no payload %v is published; upload it first", member, d)
+}
+
 // Path returns the names from the root to a node. The root's path is empty.
-func Path(v *catalog.View, entity int64) ([]string, error) {
+func Path(v Nodes, entity int64) ([]string, error) {
 	if entity == catalog.Root {
 		return nil, nil
 	}
@@ -76,7 +86,7 @@ func Path(v *catalog.View, entity int64) ([]string, error) {
 // Climb calls fn with a directory and its ancestors, excluding the root, until fn
 // returns an error, which it returns. A cycle of stored parents is damage; a parent
 // that does not exist is Missing, as Path must report.
-func Climb(v State, directory int64, fn func(*catalog.Node) error) error {
+func Climb(v Nodes, directory int64, fn func(*catalog.Node) error) error {
 	// The node seen at the last power of two of steps (Brent): a cycle comes back to
 	// it.
 	var mark int64

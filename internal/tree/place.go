@@ -17,6 +17,9 @@ func SplitPath(path string) ([]string, error) {
 		if err := CheckName(name); err != nil {
 			return nil, Within("path "+Quote(path), err)
 		}
+		if names == nil {
+			names = make([]string, 0, 4) // enough for most
+		}
 		names = append(names, name)
 	}
 	return names, nil
@@ -32,7 +35,7 @@ type Place struct {
 
 // Find follows the names of a path, as SplitPath returns them, from the root as
 // far as they exist. It refuses a path that leads through a file.
-func Find(v State, path string, names []string) (Place, error) {
+func Find(v Nodes, path string, names []string) (Place, error) {
 	var at Place
 	for _, name := range names {
 		if at.Node.File {
@@ -49,7 +52,7 @@ func Find(v State, path string, names []string) (Place, error) {
 }
 
 // At returns the node that the names of a path lead to. It refuses with Missing or NotDirectory.
-func At(v State, path string, names []string) (catalog.Node, error) {
+func At(v Nodes, path string, names []string) (catalog.Node, error) {
 	at, err := Find(v, path, names)
 	switch {
 	case err == nil && at.Depth < len(names):

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// dataset is what a store holds while some cases are measured.
+type dataset struct {
+	name        string
+	count, size int
+	text        bool
+	cases       []benchmark
+}
+
+// benchmark returns the wall time of one operation, or zero if the store does not have it.
+type benchmark struct {
+	name    string
+	measure func(*subject) time.Duration
+	goal    float64 // ours, divided by the peer's; zero for none
+	peer    string
+}
+
+func datasets() []dataset {
+	const s = "SQLite"
+	return []dataset{
+		{"1 KB", 10_000, 1000, false, []benchmark{
+			{"read, the first time", firstRead, 2, s},
+			{"read", read, 0.8, s},
+			{"read by digest, the first time", digestRead, 2, s},
+			{"read in another process", readElsewhere, 0, s},
+			{"read beside a writer", readBesideWriter, 1, s},
+			{"stat", stat, 0.3, s},
+			{"put", put(400, 1, 1), 3, s},
+			{"put, 16 callers", put(960, 16, 1), 0.5, s},
+			{"put, 1,000 together", put(1000, 1, 1000), 2, s},
+		}},
+		{"1 KB of text", 10_000, 1000, true, []benchmark{{"read", read, 1.3, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"1 KB among 100,000", 100_000, 1000, false, []benchmark{{"read", read, 0, s}, {"put", put(200, 1, 1), 0, s}}},
+		{"100 KB", 500, 100_000, false, []benchmark{{"read", read, 1.2, "limit"}, {"put", put(100, 1, 1), 0, s}}},
+		{"64 MiB", 2, 64 << 20, false, []benchmark{{"read", read, 0, s}, {"put", put(1, 1, 1), 0, s}}},
+	}
+}
+
+// objects returns the same objects for the same series, 1,000 to a directory.
+func (d *dataset) objects(series, count int) []*object {
+	source := rand.NewChaCha8([32]byte{byte(series), byte(series >> 8)})
+	words := rand.NewZipf(rand.New(source), 1.2, 2, 5000)
+	all := make([]*object, count)
+	for i := range all {
+		data := make([]byte, d.size)
+		must(source.Read(data))
+		for n := 0; d.text && n < len(data); {
+			n += copy(data[n:], strconv.FormatUint(words.Uint64()*7919, 36)+" ")
+		}
+		all[i] = &object{fmt.Sprintf("/series%d/%03d/file%06d", series, i/1000, i), data, sha256.Sum256(data)}
+	}
+	return all
+}
+
+func shuffled(objects []*object) []*object {
+	order := slices.Clone(objects)
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	return order
+}
+
+// subject is a store that holds a dataset.
+type subject struct {
+	store
+	kind   kind
+	dir    string
+	data   *dataset
+	order  []*object // of reads
+	series int       // the last that was put
+}
+
+func newSubject(k kind, dir string, data *dataset, objects []*object) *subject {
+	s := &subject{store: k.open(dir, false), kind: k, dir: dir, data: data, order: shuffled(objects)}
+	plain, ok := s.store.(directory)
+	if ok { // which would sync each file
+		for _, o := range objects {
+			plain.write(o, "")
+		}
+		return s
+	}
+	for some := range slices.Chunk(objects, 10_000) {
+		s.put(some...)
+	}
+	return s
+}
+
+// reopen empties the store's own caches. The kernel's stays.
+func (s *subject) reopen() {
+	_, isLimit := s.store.(*limit)
+	if !isLimit {
+		check(s.Close())
+		s.store = s.kind.open(s.dir, false)
+	}
+}
+
+// pass calls a function that returns an object's size once for each object.
+func (s *subject) pass(size func(*object) int) time.Duration {
+	began := time.Now()
+	for _, o := range s.order {
+		if size(o) != len(o.data) {
+			panic(o.path + " has another size")
+		}
+	}
+	return time.Since(began) / time.Duration(len(s.order))
+}
+
+func (s *subject) readAll() time.Duration {
+	return s.pass(func(o *object) int { return len(s.read(o)) })
+}
+
+func firstRead(s *subject) time.Duration {
+	s.reopen()
+	return s.readAll()
+}
+
+func read(s *subject) time.Duration {
+	for _, o := range s.order {
+		verify(o, s.read(o))
+	}
+	return s.readAll()
+}
+
+func digestRead(s *subject) time.Duration {
+	s.reopen()
+	return s.pass(func(o *object) int { return len(readByDigest(s.store, o)) })
+}
+
+func stat(s *subject) time.Duration {
+	size := func(o *object) int { return int(s.size(o)) }
+	s.pass(size)
+	return s.pass(size)
+}
+
+func readElsewhere(s *subject) time.Duration {
+	if s.kind.alone {
+		return 0
+	}
+	out := must(exec.Command(must(os.Executable()), "-reader", "-stores", s.kind.name, "-dir", s.dir).Output())
+	return must(time.ParseDuration(string(out)))
+}
+
+// readBesideWriter reads while another goroutine keeps replacing the same files.
+func readBesideWriter(s *subject) time.Duration {
+	s.readAll()
+	s.series++
+	var done atomic.Bool
+	var writer sync.WaitGroup
+	others := s.data.objects(s.series, 2000)
+	writer.Go(func() {
+		for i := 0; !done.Load(); i++ {
+			original, other := s.order[i%len(s.order)], *others[i%len(others)]
+			_, isLimit := s.store.(*limit)
+			if !isLimit { // whose index has no digests
+				other.path = original.path
+			}
+			s.put(&other)
+			s.put(original)
+		}
+	})
+	defer writer.Wait()
+	defer done.Store(true)
+	return (s.readAll() + s.readAll()) / 2
+}
+
+// put returns the case of new objects, put by some callers, so many together.
+func put(count, callers, together int) func(*subject) time.Duration {
+	return func(s *subject) time.Duration {
+		s.series++
+		objects := s.data.objects(s.series, count)
+		db, ok := s.store.(bolt)
+		if ok {
+			db.MaxBatchSize = callers
+		}
+		var all sync.WaitGroup
+		began := time.Now()
+		for own := range slices.Chunk(objects, count/callers) {
+			all.Go(func() {
+				for some := range slices.Chunk(own, together) {
+					s.put(some...)
+				}
+			})
+		}
+		all.Wait()
+		return time.Since(began) / time.Duration(count)
+	}
+}
