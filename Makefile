@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-deps deps clean \
+.PHONY: test ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean \
         library shared program install install-program install-library uninstall release
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
@@ -55,6 +55,7 @@ build:
 lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.lint-cache
 lint: $(BIN)/golangci-lint
 	GOGC=400 GOMEMLIMIT=3GiB $(BIN)/golangci-lint run ./...
+	cd bench/embedded && $(BIN)/golangci-lint run ./...
 	GO=$(GO) tools/lint/scripts.sh
 
 fmt: $(BIN)/golangci-lint
@@ -140,6 +141,14 @@ ROUNDS ?= 3
 bench-backup:
 	tools/install-bench-peers.sh
 	$(GO) run ./bench -only backup -files 100000 -rounds $(ROUNDS) -page docs/benchmarks.md
+
+# The library beside SQLite, a directory, bbolt and Pebble. Then Python and Node beside a plain file.
+bench-embedded: export STARDUST_LIBRARY = $(abspath $(BUILD)/$(SONAME))
+bench-embedded: shared
+	$(GO) run -C bench/embedded . -rounds $(ROUNDS)
+	PYTHONPATH=bindings/python python3 bench/embedded/read.py
+	test -d bindings/node/node_modules || npm ci --prefix bindings/node
+	node bench/embedded/read.js
 
 # The C library, into build/. Without DWARF it is a third smaller; names stay.
 BUILD    := build

@@ -50,8 +50,23 @@ func look(db *stardust.DB, question string) string {
 		codeOf(errRead), codeOf(errStat), codeOf(errGet), codeOf(errOpen), codeOf(errThen))
 }
 
+// keepLooking fills a database's cache again and again, so also in the middle of each write.
+func keepLooking(t *testing.T, db *stardust.DB) {
+	var looker sync.WaitGroup
+	t.Cleanup(looker.Wait)
+	looker.Go(func() {
+		for t.Context().Err() == nil {
+			for _, path := range watched {
+				_, _ = db.Tree().Stat(path) // what it has cached is judged after the write
+			}
+			time.Sleep(time.Millisecond)
+		}
+	})
+}
+
 func TestChildLooks(t *testing.T) {
 	db, _ := openAt(t, childPath(t), &stardust.Options{ReadOnly: true})
+	keepLooking(t, db)
 	for questions := bufio.NewScanner(os.Stdin); questions.Scan(); {
 		fmt.Println(look(db, questions.Text()))
 	}
@@ -139,6 +154,7 @@ func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
 	replica, _ := openAt(t, replicaPath, nil)
 	readers := map[string]func(string) string{"another process": lookElsewhere(t, path)}
 	for name, db := range map[string]*stardust.DB{"the holder": holder, "the guest": guest, "the replica": replica} {
+		keepLooking(t, db)
 		readers[name] = func(question string) string { return look(db, question) }
 	}
 	writers := []*stardust.DB{guest, holder}

@@ -31,7 +31,7 @@ type Lookup struct {
 	ctx     context.Context //nolint:containedctx // of the one call that it serves
 	view    View            // has no connection until a row is missing
 	cached  bool            // it may use the cache
-	last    *cachedRow            // of the node that it found last
+	last    *cachedRow      // of the node that it found last
 	read    []keyedRow      // from the tables
 }
 
