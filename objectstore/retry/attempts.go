@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -15,10 +16,11 @@ type attempts struct {
 	options *Options
 	op      string
 	path    objectstore.Path
-	begin   time.Time // of the failures in a row
-	failed  int       // attempts that failed in a row
-	last    error     // what the one before failed with
-	pending bool      // an attempt may have taken effect, or may yet
+	begin   time.Time     // of the failures in a row
+	silent  time.Duration // how long the first of them waited for an answer
+	failed  int           // attempts that failed in a row
+	last    error         // what the one before failed with
+	pending bool          // an attempt may have taken effect, or may yet
 }
 
 func (s *store) attempts(op string, path objectstore.Path) *attempts {
@@ -37,6 +39,7 @@ func (a *attempts) again(ctx context.Context, err error) error {
 	}
 	if a.failed++; a.failed == 1 {
 		a.begin = a.options.Now()
+		a.silent = silence.Before(err)
 	}
 	wait := max(a.options.Backoff.Delay(a.failed-1, a.options.Random()), objectstore.RetryAfter(err))
 	if !a.options.MaxRetries.Allow(a.failed - 1) {
@@ -46,7 +49,7 @@ func (a *attempts) again(ctx context.Context, err error) error {
 		return a.giveUp(err)
 	}
 	if a.options.Failing != nil {
-		if final := a.options.Failing(a.options.Now().Sub(a.begin), err); final != nil {
+		if final := a.options.Failing(a.options.Now().Sub(a.begin)+a.silent, err); final != nil {
 			return a.giveUp(final)
 		}
 	}
@@ -118,6 +121,11 @@ func (a *attempts) markAmbiguous(err error) error {
 
 // do makes the call until it succeeds or is to be given up.
 func (a *attempts) do(ctx context.Context, call func() error) error {
+	if a.options.Admit != nil {
+		if err := a.options.Admit(); err != nil {
+			return err
+		}
+	}
 	for {
 		err := call()
 		if err == nil {

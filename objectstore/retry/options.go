@@ -38,8 +38,12 @@ type Options struct {
 	// succeeded if the bytes are its own.
 	UniqueBodies bool
 	// Failing, if not nil, is called before each wait, with the time since the call's first failure
-	// in a row. If it returns an error, the call ends with that. It may be called concurrently.
+	// in a row, which includes a server's silence. If it returns an error, the call ends with that.
+	// It may be called concurrently.
 	Failing func(since time.Duration, err error) error
+	// Admit, if not nil, is called before each call about one object. If it returns an error, the call
+	// ends with that and makes no attempt. It may be called concurrently.
+	Admit func() error
 	// Sleep waits; nil means a timer that ends with the context.
 	Sleep func(ctx context.Context, d time.Duration) error
 	// Now is the clock of Timeout; nil means time.Now.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -77,15 +76,6 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// silentError is a net.Error, and so transient.
-type silentError time.Duration
-
-func (e silentError) Error() string {
-	return fmt.Sprintf("the server was silent for %v", time.Duration(e))
-}
-func (silentError) Timeout() bool   { return true }
-func (silentError) Temporary() bool { return true }
-
 // exchange is one request and its answer. Its timer runs while it is the server's turn.
 type exchange struct {
 	outer context.Context //nolint:containedctx // the caller's
@@ -130,7 +120,7 @@ func (w *exchange) answered() {
 // explain replaces the error of a request that the timer ended.
 func (w *exchange) explain(err error) error {
 	if errors.Is(w.timer.Err(), context.DeadlineExceeded) && w.outer.Err() == nil {
-		return silentError(w.limit)
+		return silence.Error(w.limit)
 	}
 	return err
 }

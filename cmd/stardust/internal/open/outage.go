@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
@@ -17,6 +18,8 @@ const (
 	firstNotice, noticeEvery = time.Second, time.Minute
 	// longestWait is the longest time between two attempts, and so until Ctrl-C is noticed.
 	longestWait = 3 * time.Second
+	// A request waits for a silent server at least and at most so long.
+	shortestSilence, longestSilence = 5 * time.Second, time.Minute
 )
 
 // Outage lets the calls of one job wait for a bucket that does not answer. It is safe for concurrent use.
@@ -27,6 +30,7 @@ type Outage struct {
 
 	mu           sync.Mutex
 	told, gaveUp time.Time
+	hung         error // what it gave up with, if that was silence
 }
 
 // NewOutage returns the Outage of a job that ends with ctx.
@@ -43,6 +47,7 @@ func (w *Outage) retry(url string, retries objectstore.Retries) *retry.Options {
 	return &retry.Options{
 		MaxRetries: objectstore.RetryForever, Timeout: -1, Backoff: objectstore.Backoff{Max: longestWait},
 		Failing: func(since time.Duration, err error) error { return w.failing(url, since, err) },
+		Admit:   w.admit,
 	}
 }
 
@@ -58,6 +63,10 @@ func (w *Outage) failing(url string, since time.Duration, err error) error {
 	}
 	if since >= w.timeout || time.Since(w.gaveUp) < w.timeout {
 		w.gaveUp = time.Now()
+		w.hung = nil
+		if silence.Before(err) > 0 {
+			w.hung = objectstore.NonRetryable(err)
+		}
 		return objectstore.NonRetryable(err)
 	}
 	if since >= firstNotice && time.Since(w.told) >= noticeEvery {
@@ -65,6 +74,26 @@ func (w *Outage) failing(url string, since time.Duration, err error) error {
 		w.notice("waiting up to %v for the bucket (--outage-timeout): %v", (w.timeout - since).Round(time.Second), AboutStore(url, err))
 	}
 	return nil
+}
+
+// admit implements retry.Options.Admit. At a server that hangs, even one attempt for each file is too many.
+func (w *Outage) admit() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.gaveUp) < longestSilence {
+		return w.hung
+	}
+	return nil
+}
+
+// requestSilence returns how long one request waits for a silent server, such that the last attempt ends
+// with the timeout. Zero means the usual time. w may be nil.
+func (w *Outage) requestSilence() time.Duration {
+	if w == nil {
+		return 0
+	}
+	attempts := int64((w.timeout-1)/longestSilence) + 1
+	return max(w.timeout/time.Duration(attempts), shortestSilence)
 }
 
 // silence returns how long a read or a commit may go without progress; zero means the usual time. w may be nil.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 	"github.com/stardustdb/stardust/objectstore/retry"
@@ -47,6 +48,36 @@ func TestAJobWaitsForItsBucketOnce(t *testing.T) {
 			took := time.Since(began).Truncate(time.Minute)
 			if (err != nil) != c.fails || took != c.want || !strings.Contains(said.String(), "waiting up to") {
 				t.Errorf("%s: took %v, want %v; returned %v; said %q", name, took, c.want, err, &said)
+			}
+		})
+	}
+}
+
+// hangingStore fails as a driver does whose server never answers.
+type hangingStore struct {
+	objectstore.Store
+	limit time.Duration
+}
+
+func (s hangingStore) Delete(context.Context, objectstore.Path) error {
+	<-time.After(s.limit)
+	return silence.Error(s.limit)
+}
+
+func TestTheTimeoutAlsoBoundsAServerThatHangs(t *testing.T) {
+	for _, timeout := range []time.Duration{0, 20 * time.Second, 90 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			outage := NewOutage(t.Context(), &ui.Terminal{Err: new(strings.Builder)}, timeout)
+			store := retry.New(hangingStore{memory.New(nil), outage.requestSilence()}, outage.retry("s3://b", CommandRetries))
+			for range 100 {
+				if store.Delete(t.Context(), "a") == nil {
+					t.Fatal("a call succeeded")
+				}
+			}
+			took := time.Since(began)
+			if took < timeout || took > timeout+shortestSilence {
+				t.Errorf("took %v with a timeout of %v", took, timeout)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"time"
 
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
@@ -16,13 +17,15 @@ import (
 )
 
 // Registry returns the stores that commands take URLs of.
-func Registry(files file.Options) *storeurl.Registry { return registry(files, objectstore.Bandwidth{}) }
+func Registry(files file.Options) *storeurl.Registry {
+	return registry(files, objectstore.Bandwidth{}, 0)
+}
 
-func registry(files file.Options, bandwidth objectstore.Bandwidth) *storeurl.Registry {
+func registry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *storeurl.Registry {
 	r := &storeurl.Registry{}
-	r.Register("s3", s3.Opener(&s3.Options{Bandwidth: bandwidth}))
-	r.Register("gs", gcs.Opener(&gcs.Options{Bandwidth: bandwidth}))
-	r.Register("az", azure.Opener(&azure.Options{Bandwidth: bandwidth}))
+	r.Register("s3", s3.Opener(&s3.Options{Silence: silence, Bandwidth: bandwidth}))
+	r.Register("gs", gcs.Opener(&gcs.Options{Silence: silence, Bandwidth: bandwidth}))
+	r.Register("az", azure.Opener(&azure.Options{Silence: silence, Bandwidth: bandwidth}))
 	r.Register("file", throttled(file.Opener(&files), bandwidth))
 	r.Register("memory", memory.Opener(nil))
 	return r

@@ -39,7 +39,7 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 // openURL is openStore for a store that the caller closes. Failed calls are
 // repeated up to retries times.
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := registry(files, o.Bandwidth).Open(ctx, storeURL, &storeurl.Options{
+	store, closer, err := registry(files, o.Bandwidth, o.Outage.requestSilence()).Open(ctx, storeURL, &storeurl.Options{
 		Retry: o.Outage.retry(text, retries),
 	})
 	if err != nil {
