@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/engine"
@@ -134,7 +135,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 		if err != nil {
 			return nil, err
 		}
-		ctx, target, err := v.importTarget(o.run("import", place), into, &o)
+		ctx, target, err := v.importTarget(o.run("import", place), into, &o, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -183,12 +184,33 @@ func (o *ImportOptions) run(command, place string) RunOptions {
 }
 
 // importTarget returns the target of an import into a directory, and the context of its run.
-func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions) (context.Context, *engine.ImportTarget, error) {
+// ofFiles are the destinations that only get single files.
+func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, ofFiles []string) (context.Context, *engine.ImportTarget, error) {
 	if o.DryRun {
 		return v.context(), v.db.engine.NewImportTarget(into, nil, false), nil
 	}
 	ctx, run, isNew, err := v.db.joinRun(v.context(), options)
-	return ctx, v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun), err
+	if err != nil {
+		return ctx, nil, err
+	}
+	target := v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun)
+	if o.Only == nil {
+		run.AddsTo(func(path string) bool { return !o.Delete && !o.DeleteExcluded || slices.Contains(ofFiles, path) })
+		target.Announces = slices.ContainsFunc(options.Destinations, v.isFilled)
+	}
+	return ctx, target, nil
+}
+
+// isFilled reports whether a path is that of a directory with something in it.
+func (v Tree) isFilled(path string) bool {
+	directory, err := v.Resolve(path)
+	if err != nil {
+		return false
+	}
+	for _, err := range v.Children(directory.Entity) {
+		return err == nil
+	}
+	return false
 }
 
 // ImportTar copies the files, directories and symbolic links of a tar archive into a
@@ -213,7 +235,7 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 		if err != nil {
 			return nil, err
 		}
-		ctx, target, err := v.importTarget(o.run("untar", place), into, &o)
+		ctx, target, err := v.importTarget(o.run("untar", place), into, &o, nil)
 		if err != nil {
 			return nil, err
 		}

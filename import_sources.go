@@ -69,7 +69,7 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 			}
 		}
 		run.Sources, run.Destinations = from.Run()
-		ctx, target, err := v.importTarget(run, catalog.Root, &o)
+		ctx, target, err := v.importTarget(run, catalog.Root, &o, from.OfFiles())
 		if err != nil {
 			return nil, err
 		}

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/status"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // An import or export that deletes has guards, which look for signs of a mistake. These are the
@@ -23,7 +25,8 @@ const (
 	CodeEmptySource = status.CodeEmptySource
 	// CodeOtherHost: an import would remove a directory that another host imports into.
 	CodeOtherHost = status.CodeOtherHost
-	// CodeSharedDirectory: the last import into the same directory came from another host.
+	// CodeSharedDirectory: another host has imported into the same directory, or one above or
+	// beneath it, since this one last deleted there.
 	CodeSharedDirectory = status.CodeSharedDirectory
 	// CodeUnfinishedRun: an export reads a directory whose last import was cut short. If this
 	// guard refuses, the files are still written, but nothing is removed.
@@ -82,21 +85,55 @@ func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[
 	host, name := v.jobOf(o)
 	g := &importer.Guard{
 		Guards: guards, Options: inner, SpareOthers: o.Guards.SpareOtherHosts,
-		Host: host, Stored: v.directoryFS, Owns: v.db.Owns,
+		Host: host, Stored: v.directoryFS, Written: v.written, Owns: v.db.Owns,
 	}
-	all, err := v.db.Series(v.context(), nil)
+	g.Jobs, err = v.importJobs(host, name)
 	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory)) {
 		return nil, err // a mere warning is no reason to miss a backup
 	}
-	for _, series := range all {
-		if series.ID == name { // it is this job, on whatever machine
-			series.Host = host
+	return g, nil
+}
+
+// importJobs returns a guard's Jobs. The series with the given name is this host's, on whatever machine it ran.
+func (v Tree) importJobs(host, name string) (jobs []importer.Job, _ error) {
+	add := func(job importer.Job, series, path string) {
+		if name != "" && series == name {
+			job.Host = host
 		}
-		if !series.File {
-			g.Jobs = append(g.Jobs, importer.Job{Host: series.Host, Place: transfer.LocalForm(series.Destination), Newest: series.Newest})
+		job.Place = transfer.LocalForm(path)
+		jobs = append(jobs, job)
+	}
+	all, err := v.db.Series(v.context(), nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range all {
+		if !s.File {
+			add(importer.Job{Host: s.Host, Newest: s.Newest, Series: true}, s.Name, s.Destination)
 		}
 	}
-	return g, nil
+	err = v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) error {
+		imports, err := tree.LastImports(view)
+		for _, one := range imports {
+			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
+		}
+		return err
+	})
+	return jobs, err
+}
+
+// written is a guard's Written. Damage is the import's to find.
+func (v Tree) written(place string, after, upTo int64) bool {
+	top, err := v.Resolve(transfer.StoredForm(place))
+	if err != nil {
+		return false
+	}
+	for entry, err := range v.Walk(top.Entity) {
+		if err == nil && entry.Record.Kind == KindFile && after < entry.Record.Revision && entry.Record.Revision <= upTo {
+			return true
+		}
+	}
+	return false
 }
 
 // jobOf returns the host and the series that an import records.

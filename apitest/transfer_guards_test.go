@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // guarded is a new database, and a local directory with the file "own".
@@ -111,5 +112,100 @@ func TestAProgramImportsSeveralSourcesOfWhichOneIsMissing(t *testing.T) {
 	report, err := g.db.Tree().ImportSources(t.Context(), sources, nil)
 	if err != nil || report.Created != 1 || report.Failed != 1 || !slices.Equal(report.Destinations, []string{"/host" + g.local}) {
 		t.Errorf("%+v, %v; want one file beneath /host, and one failure", report, err)
+	}
+}
+
+// importFile imports a file system with one file.
+func (g guarded) importFile(into string, o stardust.ImportOptions, path string) *stardust.TransferReport {
+	directory, _, err := g.db.Tree().MakeDirectories(into)
+	g.check(err)
+	report, err := g.db.Tree().Import(g.Context(), fstest.MapFS{path: {Data: []byte(path)}}, directory.Entity, &o)
+	g.check(err)
+	return report
+}
+
+func TestASecondHostIsWarnedOnceWhereverTheFilesOfTheFirstAre(t *testing.T) {
+	nothing := func(guarded) {}
+	move := func(g guarded) {
+		_, err := g.db.Tree().Transact(func(b *stardust.Batch) error { return b.Rename("/a", "/moved", nil) })
+		g.check(err)
+	}
+	end := func(g guarded) {
+		_, err := g.db.EndSeries(g.Context(), []string{"/a"}, nil)
+		g.check(err)
+	}
+	add := func(g guarded) { g.importFile("/a", stardust.ImportOptions{Host: "B"}, "n") }
+	for name, c := range map[string]struct {
+		between    func(guarded)
+		into, file string
+		warnings   int
+	}{
+		"beneath":         {nothing, "/a/docs", "b", 1},
+		"above":           {nothing, "/", "a/b", 1},
+		"moved":           {move, "/moved", "b", 1},
+		"above the moved": {move, "/", "b", 1},
+		"ended":           {end, "/a", "b", 1},
+		"above the ended": {end, "/", "b", 1},
+		"after adding":    {add, "/a", "b", 1},
+		"beside":          {nothing, "/a/new", "b", 0},
+		"in its place":    {move, "/a", "b", 0},
+	} {
+		g := newGuarded(t)
+		g.importFile("/a", stardust.ImportOptions{Host: "A", Delete: true}, "docs/a")
+		c.between(g)
+		for _, want := range []int{c.warnings, 0} {
+			report := g.importFile(c.into, stardust.ImportOptions{Host: "B", Delete: true}, c.file)
+			if len(report.Warnings) != want {
+				t.Errorf("%s: warnings %v, want %d", name, report.Warnings, want)
+			}
+		}
+	}
+}
+
+func (g guarded) isUnfinished() bool {
+	now, err := g.db.Snapshot()
+	g.check(err)
+	runs, err := g.db.UnfinishedRuns(now.Revision())
+	g.check(err)
+	return len(runs) > 0
+}
+
+func TestOnlyARunWithItsFilesMakesUpForOneThatWasCutShort(t *testing.T) {
+	for _, last := range []stardust.ImportOptions{{Source: "/home"}, {Source: "/snapshot", Delete: true}} {
+		g := newGuarded(t)
+		_ = g.db.Run(t.Context(), &stardust.RunOptions{Sources: []string{"/home"}, Destinations: []string{"/k"}}, func(ctx context.Context) error {
+			_, err := g.db.Tree().WithContext(ctx).Put("k/first", strings.NewReader("y"), &stardust.PutOptions{Parents: true})
+			g.check(err)
+			return errors.New("cut short")
+		})
+		for _, note := range []string{"one", "two"} {
+			g.importFile("/k", stardust.ImportOptions{Source: "/notes"}, note)
+			_, err := g.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+			g.check(err)
+			if !g.isUnfinished() {
+				t.Errorf("the note %s made up for the run", note)
+			}
+		}
+		g.importFile("/k", last, "one")
+		if g.isUnfinished() {
+			t.Errorf("%s did not make up for the run", last.Source)
+		}
+	}
+}
+
+func TestALargeImportIsUnfinishedBeforeItsFirstFileArrives(t *testing.T) {
+	g := newGuarded(t)
+	g.importAs("this", "/k")
+	g.check(os.WriteFile(filepath.Join(g.local, "large"), noise.Bytes(1, 2<<20), 0o600))
+	g.importAs("this", "/k")
+	g.importAs("this", "/k") // which reads it again, and commits nothing
+	now, err := g.db.Snapshot()
+	g.check(err)
+	killed, err := g.db.KeptBefore(now.Revision())
+	g.check(err)
+	_, missing := killed.Tree().Resolve("/k/large")
+	runs, err := g.db.UnfinishedRuns(killed.Revision())
+	if err != nil || missing == nil || len(runs) != 1 || g.isUnfinished() {
+		t.Errorf("before the last commit: unfinished %v, %v; the file: %v", runs, err, missing)
 	}
 }

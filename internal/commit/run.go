@@ -23,6 +23,7 @@ type Run struct {
 	mu      sync.Mutex
 	mark    tree.RunMark                // with the counts of its commits so far
 	planned map[*request]tree.RunCounts // what the writes under way add
+	addsTo  func(string) bool           // see AddsTo; may be nil
 }
 
 type runKey struct{}
@@ -50,6 +51,22 @@ func (r *Run) Job() (host, series string) {
 	return r.mark.Host, r.mark.Series
 }
 
+// AddsTo says in which of its destinations the run leaves the files that its sources lack.
+func (r *Run) AddsTo(destinations func(path string) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.addsTo = destinations
+}
+
+// Announce makes a commit that only says that the run is under way.
+func (r *Run) Announce(ctx context.Context) error {
+	_, err := r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
+		p.marked = true
+		return nil
+	}})
+	return err
+}
+
 // Fail counts things that the run could not bring.
 func (r *Run) Fail(n int64) {
 	r.mu.Lock()
@@ -59,7 +76,7 @@ func (r *Run) Fail(n int64) {
 
 // Finish makes a commit that says that the run is complete, and returns its revision. It makes
 // none, and returns zero, if the run's last commit said so, or if the run changed nothing and
-// the one before it was complete. No other write of the run may be under way.
+// makes up for none that was cut short. No other write of the run may be under way.
 func (r *Run) Finish(ctx context.Context) (int64, error) {
 	r.mu.Lock()
 	mark := r.mark
@@ -70,7 +87,7 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 	if mark.Commits == 0 {
 		open := false
 		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-			open, err = followsUnfinished(v, &mark)
+			open, err = r.settles(v)
 			return err
 		})
 		if err != nil || !open {
@@ -84,24 +101,25 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 	}})
 }
 
-// followsUnfinished reports whether the last run into one of a run's destinations was cut short.
-func followsUnfinished(v *catalog.View, mark *tree.RunMark) (bool, error) {
-	if len(mark.Destinations) == 0 {
-		return false, nil
-	}
-	for _, name := range mark.Attributes() {
-		note, err := v.Note(name)
-		if err != nil {
-			return false, err
-		}
-		if note.Value == nil {
-			continue
-		}
-		if last, err := tree.ParseRunMark(note.Value); err != nil || !last.Finished {
-			return err == nil, err
+// settles reports whether the run, once it is finished, makes up for one that was cut short.
+func (r *Run) settles(v *catalog.View) (bool, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	mark := r.mark
+	mark.Finished = true
+	for i, name := range mark.Attributes() {
+		mark.Adds = r.adds(i)
+		settles, err := mark.Follow(v, name)
+		if err != nil || settles {
+			return settles, err
 		}
 	}
 	return false, nil
+}
+
+// adds returns the Adds of the run's i-th note. r.mu is held.
+func (r *Run) adds(i int) bool {
+	return r.addsTo != nil && i < len(r.mark.Destinations) && r.addsTo(r.mark.Destinations[i])
 }
 
 // FinishRun says that this write, if it changes anything, is the last of its run.
@@ -132,11 +150,18 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 		add(&mark.RunCounts, counts)
 	}
 	mark.Finished = w.finishes
-	text, err := json.Marshal(mark)
-	for _, name := range mark.Attributes() {
+	for i, name := range mark.Attributes() {
+		mark.Adds = r.adds(i)
+		if _, err := mark.Follow(&p.tx.View, name); err != nil {
+			return err
+		}
+		text, err := json.Marshal(mark)
+		if err != nil {
+			return err
+		}
 		p.Note(name, text)
 	}
-	return err
+	return nil
 }
 
 // noteFile adds a path that was put to, if there is one, to the mark of a stepwise run. r.mu is held.

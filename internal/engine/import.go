@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -20,6 +21,11 @@ import (
 
 // ImportTarget is the destination of an import.
 type ImportTarget struct {
+	// Announces says that what the tree has would pass for the import's result, if that were
+	// killed before its first commit. See announce.go.
+	Announces bool
+	announcement
+
 	engine *Engine
 	into   int64
 	dry    bool // change nothing
@@ -129,7 +135,7 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 			return err
 		}
 		all, err := v.TransactionsAfter(t.began)
-		s.Exact = all == t.made
+		s.Exact = all == t.made+t.announced.Load()
 		return err
 	})
 	return s, err
@@ -197,11 +203,12 @@ func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Cont
 	if err != nil {
 		return nil, err
 	}
-	_, source, err := u.ReadFrom(ctx, from)
+	meter := &newContentMeter{target: t, ctx: ctx, from: from, upload: u}
+	_, source, err := u.ReadFrom(ctx, meter)
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	} else if source != nil {
-		err = &transfer.SourceError{Err: source}
+		err = cmp.Or(meter.err, error(&transfer.SourceError{Err: source}))
 	}
 	if err != nil {
 		u.Close()
@@ -210,6 +217,10 @@ func (t *ImportTarget) Store(ctx context.Context, from io.Reader) (importer.Cont
 	d, err := u.Detach(ctx)
 	if err != nil {
 		u.Close()
+		return nil, err
+	}
+	if err := meter.count(d.NewBytes()); err != nil {
+		d.Abandon()
 		return nil, err
 	}
 	return &storedContent{Draft: d}, nil

@@ -35,6 +35,8 @@ type Draft struct {
 	ended     bool
 	number    uint64 // by which a holder knows it
 
+	newBytes atomic.Int64 // see NewBytes
+
 	held atomic.Int64          // bytes that count toward Spill.Held
 	pool atomic.Pointer[Draft] // that it last spilled into, or nil
 
@@ -54,6 +56,7 @@ type draftChunk struct {
 	location heap.Location // of the new record, unless the stored one is intact
 	size     int64
 	heals    bool // it is not one of the draft's own, but of an equal payload
+	isNew    bool // it had no row
 	spilled  bool // see Spill; it has no record and no row here
 }
 
@@ -69,6 +72,9 @@ func (d *Draft) Digest() digest.Digest { return d.published.Digest }
 
 // Size returns the payload's size in bytes.
 func (d *Draft) Size() int64 { return d.published.Size }
+
+// NewBytes returns the size of its chunks so far that the database did not know. It may be called at any time.
+func (d *Draft) NewBytes() int64 { return d.newBytes.Load() }
 
 // Deduplicated reports whether Publish has found an equal payload.
 func (d *Draft) Deduplicated() bool { return d.published.Deduplicated }
@@ -113,6 +119,9 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 	if err != nil {
 		return err
 	}
+	if c.isNew {
+		d.newBytes.Add(c.size)
+	}
 	c.first = seq
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,6 +153,7 @@ func (d *Draft) keep(ctx context.Context, name digest.Digest, data []byte) (draf
 func (d *Draft) keepOwn(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data))}
 	if c.stored, err = d.store.lookUp(ctx, name, data, d.rely); err == nil && c.fresh() {
+		c.isNew = c.stored.state == absent
 		c.location, err = d.store.heap.Append(name, data)
 	}
 	return c, err

@@ -36,6 +36,7 @@ func (s *Store) SetHolder(h Holder) { s.holder = h }
 func (d *Draft) keepAtHolder(ctx context.Context, name digest.Digest, data []byte) (c draftChunk, err error) {
 	c = draftChunk{digest: name, size: int64(len(data)), stored: stored{state: intact}}
 	c.location.Stored, err = d.store.holder.Keep(ctx, d.number, name, data)
+	c.isNew = c.location.Stored > 0
 	return c, err
 }
 

@@ -59,19 +59,20 @@ func (p *spiller) keep(ctx context.Context, d *Draft, name digest.Digest, data [
 	if d.pool.Swap(p.pool) == nil {
 		p.users.Add(1)
 	}
-	return draftChunk{digest: name, size: size, stored: stored{state: intact}, spilled: true}, p.pool.adopt(ctx, name, data)
+	isNew, err := p.pool.adopt(ctx, name, data)
+	return draftChunk{digest: name, size: size, stored: stored{state: intact}, isNew: isNew, spilled: true}, err
 }
 
 // adopt adds a chunk to a pool. Of two uploads that bring it at once each stores it, so
 // that neither depends on the other's success; the commit frees the second record.
-func (d *Draft) adopt(ctx context.Context, name digest.Digest, data []byte) error {
+func (d *Draft) adopt(ctx context.Context, name digest.Digest, data []byte) (isNew bool, _ error) {
 	c, err := d.keepOwn(ctx, name, data)
 	if err == nil && c.fresh() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.chunks = append(d.chunks, c)
 	}
-	return err
+	return c.isNew, err
 }
 
 // step commits the pool and makes room, unless another upload just has.

@@ -49,6 +49,14 @@ func (s *Store) NewUpload(ctx context.Context) (*Upload, error) {
 // Size returns how many bytes were written so far. It may be called at any time.
 func (u *Upload) Size() int64 { return u.size.Load() }
 
+// NewBytes is [Draft.NewBytes] while the upload is being written.
+func (u *Upload) NewBytes() int64 {
+	if u.pipeline == nil {
+		return 0
+	}
+	return u.pipeline.draft.NewBytes()
+}
+
 // Err returns what ended the upload, or nil.
 func (u *Upload) Err() error { return u.err }
 

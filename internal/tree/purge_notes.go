@@ -76,8 +76,14 @@ func (p *notePurge) scrub(mark *RunMark, names map[string]bool) bool {
 	mark.Destinations = slices.DeleteFunc(mark.Destinations, func(name string) bool { return p.takes(name, true) })
 	mark.Files = slices.DeleteFunc(mark.Files, func(name string) bool { return p.takes(name, false) })
 	lostDestination := len(mark.Destinations) < destinations
-	mark.Sources = slices.DeleteFunc(mark.Sources, func(source string) bool { return lostDestination || names[filepath.Base(source)] })
-	return lostDestination || len(mark.Files)+len(mark.Sources) < others
+	goes := func(source string) bool { return lostDestination || names[filepath.Base(source)] }
+	mark.Sources = slices.DeleteFunc(mark.Sources, goes)
+	changed := lostDestination || len(mark.Files)+len(mark.Sources) < others
+	for i, cut := range mark.Owed {
+		changed = changed || slices.ContainsFunc(cut.Sources, goes)
+		mark.Owed[i].Sources = slices.DeleteFunc(cut.Sources, goes)
+	}
+	return changed
 }
 
 // scrubRules removes the policies of purged paths from one value of the retention rules.

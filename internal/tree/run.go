@@ -31,6 +31,10 @@ type RunMark struct {
 	Files []string `json:"files,omitempty"`
 	// Series names the job, in place of its host and paths.
 	Series string `json:"series,omitempty"`
+	// The next two are about the one destination whose note has the mark. Adds says that the run
+	// leaves there what its sources lack. Owed are the earlier runs that none has made up for.
+	Adds bool     `json:"adds,omitempty"`
+	Owed []CutRun `json:"owed,omitempty"`
 	// A forget adds these; see retain.Decision.
 	Ended     []retain.Key `json:"ended,omitempty"`
 	PutBefore []retain.Key `json:"putBefore,omitempty"`

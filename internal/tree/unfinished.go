@@ -16,6 +16,68 @@ type UnfinishedRun struct {
 	LastFinished int64
 }
 
+// CutRun is what later marks remember of a run that was cut short.
+type CutRun struct {
+	Revision int64    `json:"revision"` // of its last commit
+	Host     string   `json:"host,omitempty"`
+	Series   string   `json:"series,omitempty"`
+	Sources  []string `json:"sources,omitempty"`
+}
+
+// maxOwed bounds a mark's Owed, which each later commit into the destination repeats.
+const maxOwed = 8
+
+// Follow sets the Owed of a mark that is to replace a note. It reports whether the mark makes up for a
+// run that was cut short. It does if it reads the same, or has left nothing but its own files.
+func (m *RunMark) Follow(v *catalog.View, name string) (settles bool, err error) {
+	m.Owed = nil
+	if name == runPrefix {
+		return false, nil
+	}
+	last, found, err := currentRun(v, name)
+	if !found {
+		return false, err
+	}
+	for _, cut := range last.cutRuns() {
+		// While it is unfinished, the mark itself stands for a run that it repeats.
+		if m.repeats(&cut) || m.Finished && !m.Adds {
+			settles = true
+		} else {
+			m.Owed = append(m.Owed, cut)
+		}
+	}
+	m.Owed = m.Owed[max(0, len(m.Owed)-maxOwed):]
+	return settles, nil
+}
+
+// cutRuns returns the unfinished runs that a row tells of, the oldest first.
+func (r *RunRow) cutRuns() []CutRun {
+	if r.Finished {
+		return r.Owed
+	}
+	return append(slices.Clip(r.Owed), CutRun{r.Revision, r.Host, r.Series, r.Sources})
+}
+
+// lacking returns the directory that lacks the files of one of a row's cut runs at a revision, or nothing.
+func (r *RunRow) lacking(v *catalog.View, rows []RunRow, cut *CutRun, revision int64) (string, error) {
+	destination, named := r.destination()
+	if cut.Revision == revision {
+		return destination, nil
+	}
+	if !named {
+		return "", nil
+	}
+	find := movedPath
+	if cut.Revision == r.Revision {
+		find = presentPath
+	}
+	path, err := find(v, destination, cut.Revision, revision)
+	if err != nil || covered(rows, path, cut) {
+		return "", err
+	}
+	return path, nil
+}
+
 // UnfinishedRuns returns the directories whose last run had not finished at a revision, which is the
 // view's. A directory counts wherever it was moved, until it is gone or a later run has covered it. A run
 // without a destination counts as one into the root, but only at its own revisions.
@@ -25,26 +87,20 @@ func UnfinishedRuns(v *catalog.View, revision int64) (runs []UnfinishedRun, err 
 		return nil, err
 	}
 	for _, row := range rows {
-		if row.Finished {
-			continue
-		}
-		destination, named := row.destination()
-		counts := row.Revision == revision
-		if !counts && named {
-			destination, err = presentPath(v, destination, row.Revision, revision)
+		for _, cut := range row.cutRuns() {
+			destination, err := row.lacking(v, rows, &cut, revision)
 			if err != nil {
 				return nil, err
 			}
-			counts = destination != "" && !covered(rows, destination, &row)
+			if destination == "" || slices.ContainsFunc(runs, func(run UnfinishedRun) bool { return run.Destination == destination }) {
+				continue
+			}
+			last, err := lastFinished(v, catalog.NoteID{Name: row.Name, Revision: cut.Revision})
+			if err != nil {
+				return nil, err
+			}
+			runs = append(runs, UnfinishedRun{destination, last})
 		}
-		if !counts {
-			continue
-		}
-		last, err := lastFinished(v, row.NoteID)
-		if err != nil {
-			return nil, err
-		}
-		runs = append(runs, UnfinishedRun{destination, last})
 	}
 	slices.SortFunc(runs, func(a, b UnfinishedRun) int { return strings.Compare(a.Destination, b.Destination) })
 	return runs, nil
@@ -57,20 +113,26 @@ func currentRuns(v *catalog.View) (rows []RunRow, err error) {
 		return nil, err
 	}
 	for _, name := range names {
-		note, err := v.Note(name)
+		row, found, err := currentRun(v, name)
 		if err != nil {
 			return nil, err
 		}
-		if note.Value == nil {
-			continue
+		if found {
+			rows = append(rows, row)
 		}
-		mark, err := ParseRunMark(note.Value)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, RunRow{catalog.NoteID{Name: name, Revision: note.Revision}, mark})
 	}
 	return rows, nil
+}
+
+// currentRun returns the mark that a view shows in a note.
+func currentRun(v *catalog.View, name string) (row RunRow, found bool, err error) {
+	note, err := v.Note(name)
+	if err != nil || note.Value == nil {
+		return row, false, err
+	}
+	row.NoteID = catalog.NoteID{Name: name, Revision: note.Revision}
+	row.RunMark, err = ParseRunMark(note.Value)
+	return row, err == nil, err
 }
 
 // destination returns the one of a mark's destinations that a row stands for, or else the root.
@@ -82,17 +144,22 @@ func (r *RunRow) destination() (path string, named bool) {
 }
 
 // covered reports whether a later run has brought what one that was cut short owes to a path.
-func covered(rows []RunRow, path string, cut *RunRow) bool {
+func covered(rows []RunRow, path string, cut *CutRun) bool {
 	return slices.ContainsFunc(rows, func(row RunRow) bool {
 		if !row.Finished || row.Revision <= cut.Revision {
 			return false
 		}
-		return slices.Contains(row.Destinations, path) || isWithinAny(path, row.Destinations) && row.repeats(&cut.RunMark)
+		destination, named := row.destination()
+		if named && destination == path {
+			return !row.Adds || row.repeats(cut)
+		}
+		sameJob := row.Host == cut.Host || row.Series != "" && row.Series == cut.Series
+		return sameJob && isWithinAny(path, row.Destinations) && row.repeats(cut)
 	})
 }
 
 // repeats reports whether a run has read all that an earlier one was to read.
-func (m *RunMark) repeats(earlier *RunMark) bool {
+func (m *RunMark) repeats(earlier *CutRun) bool {
 	if m.Series != "" && m.Series == earlier.Series {
 		return true
 	}
@@ -100,7 +167,7 @@ func (m *RunMark) repeats(earlier *RunMark) bool {
 		return false
 	}
 	leftOut := func(source string) bool { return !isWithinAny(source, m.Sources) }
-	return m.Host == earlier.Host && !slices.ContainsFunc(earlier.Sources, leftOut)
+	return !slices.ContainsFunc(earlier.Sources, leftOut)
 }
 
 func isWithinAny(path string, tops []string) bool {
@@ -109,24 +176,29 @@ func isWithinAny(path string, tops []string) bool {
 	})
 }
 
-// presentPath returns where the directory that had a path at one revision is at the view's. If it is
-// gone, another at that path stands for it. The result is empty if there is none.
+// movedPath returns where the directory that had a path at one revision is at the view's, or nothing.
+func movedPath(v *catalog.View, path string, then, now int64) (string, error) {
+	kept, err := v.KeptFrom(then)
+	if err != nil {
+		return "", err
+	}
+	entity, found, err := directoryAt(v.At(kept), path)
+	if !found || entity > then {
+		return "", err
+	}
+	if entity == catalog.Root {
+		return path, nil
+	}
+	return NewPastPaths(v).of(entity, now)
+}
+
+// presentPath is movedPath, but if the directory is gone, another at that path stands for it.
 func presentPath(v *catalog.View, path string, then, now int64) (string, error) {
-	then, err := v.KeptFrom(then)
-	if err != nil {
-		return "", err
+	moved, err := movedPath(v, path, then, now)
+	if err != nil || moved != "" {
+		return moved, err
 	}
-	entity, found, err := directoryAt(v.At(then), path)
-	if err != nil {
-		return "", err
-	}
-	if found && entity != catalog.Root {
-		moved, err := NewPastPaths(v).of(entity, now)
-		if err != nil || moved != "" {
-			return moved, err
-		}
-	}
-	_, found, err = directoryAt(v, path)
+	_, found, err := directoryAt(v, path)
 	if !found {
 		return "", err
 	}

@@ -16,11 +16,14 @@ type Guard struct {
 	// Options are those of the import. With SpareOthers, the guard adds the directories of other hosts to their Spared.
 	Options     *Options
 	SpareOthers bool
-	// Host is this machine, and Jobs are the imports of all machines so far.
+	// Host is this machine, and Jobs are the imports of all machines so far: first the series,
+	// then all imports by where their directories are now.
 	Host string
 	Jobs []Job
 	// Stored returns the tree's directory at a place, or nil.
 	Stored func(place string) fs.FS
+	// Written reports whether a file beneath a place is from a revision after one, and up to another.
+	Written func(place string, after, upTo int64) bool
 	// Owns reports whether a file is the database itself.
 	Owns func(fs.FileInfo) bool
 }
@@ -30,6 +33,10 @@ type Job struct {
 	Host   string
 	Place  string // from the root
 	Newest int64  // the revision of its last run
+	// Deletes says that it left nothing there but its own files.
+	Deletes bool
+	// Series says that it is a series into that very path. Only such a job can be refused or spared as CodeOtherHost.
+	Series bool
 }
 
 // Check guards the import of a file system to a place. It returns the objection that refuses it.
@@ -72,24 +79,56 @@ func (g *Guard) checkFilled(from fs.FS, name, place string, rules *ignore.Rules)
 // checkHosts objects to removing what another machine has imported, as when the host name in a
 // path came out empty. top is the place from which the import's own paths begin.
 func (g *Guard) checkHosts(from fs.FS, place, top string, rules *ignore.Rules) error {
-	last := Job{Host: g.Host} // into the place itself
+	told := make(map[string]bool)
+	var last Job // of the others whose files are at stake
 	for _, job := range g.Jobs {
-		rest, inside := transfer.Beneath(place, job.Place)
-		if job.Place == place && job.Newest > last.Newest {
-			last = job
-		}
-		if !inside || job.Host == g.Host || !g.removes(from, rest, rules) || g.Stored(job.Place) == nil {
+		if job.Host == g.Host || told[job.Place] {
 			continue
 		}
-		if err := g.objectToRemoval(job, top); err != nil {
-			return err
+		rest, inside := transfer.Beneath(place, job.Place)
+		removed := inside && g.removes(from, rest, rules) && g.Stored(job.Place) != nil
+		switch {
+		case removed && job.Series:
+			told[job.Place] = true
+			if err := g.objectToRemoval(job, top); err != nil {
+				return err
+			}
+		case job.Series || job.Host == "" || job.Newest < last.Newest:
+		case removed || g.shares(job, place, rules):
+			last = job
 		}
 	}
-	if last.Host == g.Host || last.Host == "" || g.Stored(place) == nil {
+	if last.Host == "" {
 		return nil
 	}
 	return g.Object(status.CodeSharedDirectory, "the host %s also imports into %s, and each removes the other's files from the latest revision",
-		last.Host, transfer.StoredForm(place))
+		last.Host, transfer.StoredForm(last.Place))
+}
+
+// shares reports whether another host's job has written at or beneath a place since this host last deleted there.
+func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
+	rest, inside := transfer.Beneath(place, job.Place)
+	if inside {
+		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
+		return !excluded && job.Newest > g.lastDeleted(job.Place)
+	}
+	_, around := transfer.Beneath(job.Place, place)
+	if !around {
+		return false
+	}
+	since := g.lastDeleted(place)
+	return job.Newest > since && g.Written(place, since, job.Newest)
+}
+
+// lastDeleted returns the revision of this host's last import that deleted at or above a place, or zero.
+func (g *Guard) lastDeleted(place string) (revision int64) {
+	for _, job := range g.Jobs {
+		_, covers := transfer.Beneath(job.Place, place)
+		if covers && job.Host == g.Host && job.Deletes {
+			revision = max(revision, job.Newest)
+		}
+	}
+	return revision
 }
 
 // removes reports whether the import removes a directory because its source lacks it.

@@ -140,6 +140,17 @@ func (s *Sources) Run() (locals, destinations []string) {
 	return locals, destinations
 }
 
+// OfFiles returns those of the run's destinations that only get single files.
+func (s *Sources) OfFiles() (destinations []string) {
+	for _, source := range s.given {
+		directory := transfer.ParentOf(source.Place)
+		if source.isFile && s.outside(directory) {
+			destinations = append(destinations, transfer.StoredForm(directory))
+		}
+	}
+	return destinations
+}
+
 // IndexName tells the index of this job from others. It stays the same while sources after the
 // first directory come and go.
 func (s *Sources) IndexName() string {
