@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -18,15 +19,20 @@ import (
 )
 
 // TestALittleContentTakesOneRequest checks that small content costs the writer one request
-// and a follower one.
+// and a follower one, besides the writer's HEAD of the batch before.
 func TestALittleContentTakesOneRequest(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	put(t, one.DB, "first", []byte("1"))
 	mustSync(t, two)
 	var calls []string
+	var heads atomic.Int64
 	watched := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		calls = append(calls, op+" "+string(path))
+		if op == objectstore.OpHead {
+			heads.Add(1)
+		} else {
+			calls = append(calls, op+" "+string(path))
+		}
 		return storetest.Fault{}
 	}})
 	setStore(one.live.bucket, watched)
@@ -38,7 +44,7 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	}
 	calls = nil
 	put(t, one.DB, "more", noise.Bytes(2, 2*mostInBatch))
-	if len(calls) != 2 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
+	if len(calls) != 2 || heads.Load() != 2 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
 		t.Errorf("more content took %q", calls)
 	}
 	mustSync(t, two)

@@ -63,6 +63,8 @@ type pusher struct {
 	log     *bucket.Writer
 	// wrote, if not nil, is called with each batch that was written.
 	wrote func(*batchlog.Batch)
+	// witness is nil unless the database is live.
+	witness *witness
 
 	abandoned bool // it has given up another's unfinished push
 

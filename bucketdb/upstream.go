@@ -31,6 +31,7 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 	p := newPusher(l.file.within(tx), l.push)
 	writer := *l.writer // which stays as it is unless all batches are written
 	p.log = &writer
+	p.witness = &l.witness
 	var err error
 	if p.goal, err = p.db.Position(ctx); err != nil {
 		return err
@@ -96,6 +97,11 @@ func outcome(err error) error {
 		return nil
 	case errors.Is(err, bucket.ErrTaken):
 		return commit.ErrUpstreamAhead
+	case errors.Is(err, ErrUnknown) && errors.Is(err, ErrDamaged):
+		return &stardust.Error{
+			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",
+			Message: "the bucket's log is damaged, so the write may or may not last; check after a repair", Err: err,
+		}
 	case errors.Is(err, ErrUnknown):
 		return &stardust.Error{
 			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",

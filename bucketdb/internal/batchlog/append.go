@@ -26,8 +26,9 @@ type RetryFunc func(ctx context.Context, attempt int) bool
 func (l *Log) Append(ctx context.Context, n int64, data []byte, again RetryFunc) (bool, error) {
 	late := false // one that was sent may still arrive
 	for attempt := 0; ; attempt++ {
-		_, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
+		result, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 		if err == nil {
+			l.written.Store(&writtenBatch{batch.Sum(data), result.ETag})
 			return true, nil
 		}
 		late = late || objectstore.MayTakeEffect(err) || errors.Is(err, retry.ErrAmbiguous)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
@@ -20,6 +21,13 @@ type Log struct {
 	store    objectstore.Store
 	identity batch.Identity
 	problem  func(error)
+	written  atomic.Pointer[writtenBatch] // the last that Append wrote, or nil
+}
+
+// writtenBatch lets a HEAD tell whether the log still has a batch.
+type writtenBatch struct {
+	sum  digest.Digest
+	etag string
 }
 
 // New returns the log of the database with an identity. It makes no request. problem is
@@ -60,6 +68,22 @@ func (l *Log) get(ctx context.Context, n int64, near <-chan struct{}) (*Batch, e
 		return nil, err
 	}
 	return l.decode(n, data)
+}
+
+// Confirm returns damage.Err unless batch n is the one with a sum, or its tombstone.
+func (l *Log) Confirm(ctx context.Context, n int64, sum digest.Digest) error {
+	own := l.written.Load()
+	if own != nil && own.sum == sum && own.etag != "" {
+		meta, err := objectstore.Head(ctx, l.store, Path(n))
+		if err == nil && meta.ETag == own.etag {
+			return nil
+		}
+	}
+	there, err := l.MustGet(ctx, n)
+	if err == nil && there.Sum != sum {
+		return damage.Errorf("%q is not the batch that this file has", Path(n))
+	}
+	return err
 }
 
 // MustGet is Get for a batch that must exist. A missing one is damage.Err.
