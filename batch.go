@@ -20,6 +20,9 @@ const MaxEdits = 100_000
 type BatchOptions struct {
 	// MaxEdits replaces the limit of that name, unless it is zero.
 	MaxEdits int
+	// Separable lets a replay on a replica that has diverged merge the edits one by one. Otherwise
+	// it repeats all of them or none.
+	Separable bool
 }
 
 // Batch is a transaction: edits by path that become one revision, or nothing.
@@ -36,8 +39,9 @@ type BatchOptions struct {
 //
 // Its methods may be called concurrently. An edit takes its place in the order when its call returns.
 type Batch struct {
-	tree  Tree
-	limit int
+	tree      Tree
+	limit     int
+	separable bool
 
 	mu     sync.Mutex
 	edits  []commit.Edit
@@ -92,7 +96,7 @@ type BatchResult struct {
 // NewBatch begins a batch. The tree's context bounds all its calls. The caller commits or closes it.
 // If the tree cannot be written, [Batch.Err] says so.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
-	b := &Batch{tree: v, limit: cmp.Or(orZero(options).MaxEdits, MaxEdits)}
+	b := &Batch{tree: v, limit: cmp.Or(orZero(options).MaxEdits, MaxEdits), separable: orZero(options).Separable}
 	err := v.writable()
 	if err == nil {
 		err = v.db.track(b)
@@ -186,7 +190,7 @@ func (b *Batch) Commit() (BatchResult, error) {
 	}
 	defer b.abandon(errBatchEnded())
 	onlyDeletes := !slices.ContainsFunc(b.labels, func(l editLabel) bool { return l.verb != verbDelete })
-	nodes, revision, err := db.engine.Batch(b.tree.context(), b.edits, b.drafts, onlyDeletes)
+	nodes, revision, err := db.engine.Batch(b.tree.context(), b.edits, b.drafts, onlyDeletes, b.separable)
 	if refused, ok := errors.AsType[*commit.EditError](err); ok {
 		return BatchResult{}, b.labels[refused.Index].fail(refused.Index, refused.Err)
 	}

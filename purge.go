@@ -52,6 +52,11 @@ type Remnant struct {
 // for a malformed pattern, when everything matches, or when a file that would go is still
 // there under a path that does not match. Its other errors are those of Forget.
 func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptions) (*PurgeReport, error) {
+	return db.PurgeExcept(ctx, patterns, nil, options)
+}
+
+// PurgeExcept is [DB.Purge] that leaves the nodes with the spared entities, and the directories that they were ever in.
+func (db *DB) PurgeExcept(ctx context.Context, patterns []string, spared []int64, options *ForgetOptions) (*PurgeReport, error) {
 	const op = "purge"
 	rules := new(ignore.Rules)
 	for _, pattern := range patterns {
@@ -60,7 +65,7 @@ func (db *DB) Purge(ctx context.Context, patterns []string, options *ForgetOptio
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
-	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches})
+	report, err := db.forget(ctx, op, orZero(options), engine.ForgetOptions{Purge: matches, Spared: spared})
 	if err != nil {
 		return nil, err
 	}

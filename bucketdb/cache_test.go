@@ -155,14 +155,12 @@ func TestALostPurgeErasesNoNewerFileUnannounced(t *testing.T) {
 		must(t, b.store.Delete(t.Context(), b.lastBatch()))
 	}
 	r = b.open(false)
-	old, err := r.Tree().Resolve("secret")
-	must(t, err, r.Tree().Remove(old.Entity, 0), r.Close())
-	b.write("secret")
+	must(t, errOf(r.Tree().Put("secret", strings.NewReader("edited"), nil)), r.Close())
 	report, err := b.cache.Resend(t.Context(), b.store)
 	if err == nil || len(report.Conflicts) != 1 {
 		t.Errorf("%+v, %v; want an error and one conflict", report, err)
 	}
-	b.mustHave(mustClone(t, b.store), "secret")
+	must(t, errOf(mustClone(t, b.store).Tree().Resolve("secret")))
 	must(t, errOf(b.cache.Resend(t.Context(), b.store)))
 	b.mustFind(0)
 }

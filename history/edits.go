@@ -83,7 +83,7 @@ func (e *editor) commit(tree stardust.Tree) error {
 	if len(e.edits) == 0 {
 		return nil
 	}
-	batch := tree.NewBatch(&stardust.BatchOptions{MaxEdits: len(e.edits)})
+	batch := tree.NewBatch(&stardust.BatchOptions{MaxEdits: len(e.edits), Separable: true})
 	for _, add := range e.edits {
 		if err := add(batch); err != nil {
 			return withoutEdit(err)

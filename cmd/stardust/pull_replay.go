@@ -90,7 +90,7 @@ func printReplayed(e *env, from open.Place, r *bucketdb.ReplayReport, asJSON boo
 
 // isLeftOut reports whether the file's side of a conflict is in the old file only.
 func isLeftOut(c replay.Conflict) bool {
-	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonExpired
+	return c.KeptAs == "" && c.Reason != replay.ReasonErased && c.Reason != replay.ReasonSpared && c.Reason != replay.ReasonExpired
 }
 
 func printConflicts(e *env, conflicts []replay.Conflict) {
@@ -103,7 +103,13 @@ func printConflicts(e *env, conflicts []replay.Conflict) {
 		case c.Reason == replay.ReasonPurged:
 			e.Printf("conflict: %s: left out, since the other side has purged it, or removed it for good\n", name)
 		case c.Reason == replay.ReasonErased:
-			e.Printf("conflict: %s: the other side put it where this file has purged, so a push erases it there too; export it from there first to keep it\n", name)
+			e.Printf("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; export it from there first to keep it\n", name)
+		case c.Reason == replay.ReasonSpared:
+			e.Printf("conflict: %s: the other side put it where this file has purged; it stays, so purge it too if it must go\n", name)
+		case c.Reason == replay.ReasonTransaction && c.KeptAs == "":
+			e.Printf("conflict: %s: its transaction was left out as a whole\n", name)
+		case c.Reason == replay.ReasonTransaction:
+			e.Printf("conflict: %s: its transaction was left out as a whole; this file's version is %s\n", name, e.Name(c.KeptAs))
 		case c.Reason == replay.ReasonExpired:
 			e.Printf("conflict: %s: left out, since its content is not in this file and has expired in the bucket\n", name)
 		case c.Reason == replay.ReasonPolicy:

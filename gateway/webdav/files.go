@@ -186,12 +186,16 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 		old, err := f.resolve(name)
 		removes = err == nil && old.Kind != stardust.KindFile
 	}
-	result, err := f.tree.Transact(func(b *stardust.Batch) error {
-		if removes {
-			_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
-		}
-		return edit(b, path)
-	})
+	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
+	defer func() { _ = b.Close() }() // always nil
+	if removes {
+		_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
+	}
+	var result stardust.BatchResult
+	err := edit(b, path)
+	if err == nil {
+		result, err = b.Commit()
+	}
 	if failed, ok := errors.AsType[*stardust.EditError](err); ok {
 		err = failed.Err
 	}

@@ -62,13 +62,14 @@ func (r *replayer) targetChange(entity int64) (c theirChange, err error) {
 	if c.now, err = orNil(r.theirs.Get(entity)); c.now == nil {
 		return c, err
 	}
+	entity = r.originOf(entity)
 	if entity <= r.common {
 		if c.was, err = orNil(r.base.Get(entity)); err != nil {
 			return c, err
 		}
 	}
 	c.made = c.was == nil
-	c.moved = !c.made && (c.was.Parent != c.now.Parent || c.was.Name != c.now.Name)
+	c.moved = !c.made && (c.was.Parent != r.originOf(c.now.Parent) || c.was.Name != c.now.Name)
 	c.rewritten = !c.made && c.was.Digest != c.now.Digest
 	return c, nil
 }

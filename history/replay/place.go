@@ -140,6 +140,11 @@ func (s *step) make(c *change, aside bool) error {
 	if c.conflict {
 		to.name = asideName(to.name, stardust.MaxNameLength)
 	}
+	return s.makeAt(c, to, gone)
+}
+
+// makeAt creates a node under a name that is free. gone is that of destination.
+func (s *step) makeAt(c *change, to slot, gone bool) error {
 	attributes, err := s.attributesOfNew(c, gone)
 	if err != nil {
 		return err

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 )
@@ -117,7 +114,7 @@ func (r *replayer) findPurgedVersions(ctx context.Context) error {
 	if r.purgedVersions != nil {
 		return nil
 	}
-	entities, err := r.commonEntities(ctx, r.from)
+	entities, err := entitiesOf(ctx, r.from, r.common)
 	if err != nil {
 		return err
 	}
@@ -159,123 +156,18 @@ func (r *replayer) dropPurgedNames(run *stardust.RunOptions) error {
 	return nil
 }
 
-// repeatPurges purges in the target what the source has purged since the base.
-func (r *replayer) repeatPurges(ctx context.Context) error {
-	if !r.sourcePurged {
-		return nil
-	}
-	entities, err := r.commonEntities(ctx, r.to)
-	if err != nil {
-		return err
-	}
-	paths := make(map[string]bool)
-	for entity := range entities {
-		if err := cmp.Or(ctx.Err(), r.addPurgedPaths(entity, paths)); err != nil {
-			return err
-		}
-	}
-	var patterns []string
-	for _, name := range slices.Sorted(maps.Keys(paths)) {
-		if !paths[path.Dir(name)] { // or else the pattern of its directory matches it
-			r.report.Purged = append(r.report.Purged, name)
-			patterns = append(patterns, literal(name))
-			if err := r.tellErased(name); err != nil {
-				return err
-			}
-		}
-	}
-	if len(patterns) == 0 {
-		return nil
-	}
-	if _, err := r.to.Purge(ctx, patterns, nil); err != nil {
-		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
-	}
-	return nil
-}
-
-// commonEntities returns the nodes that one side has had since before the two diverged.
-func (r *replayer) commonEntities(ctx context.Context, db *stardust.DB) (map[int64]bool, error) {
+// entitiesOf returns the nodes that a database has had, as far as they were made up to a revision.
+func entitiesOf(ctx context.Context, db *stardust.DB, upTo int64) (map[int64]bool, error) {
 	entities := make(map[int64]bool)
 	for t, err := range db.Transactions(0) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
 		for _, f := range t.Facts {
-			if 0 < f.Entity && f.Entity <= r.common {
+			if 0 < f.Entity && f.Entity <= upTo {
 				entities[f.Entity] = true
 			}
 		}
 	}
 	return entities, nil
-}
-
-// tellErased reports what the purge of a path will take that the source has not purged.
-func (r *replayer) tellErased(name string) error {
-	node, err := r.theirs.Resolve(name)
-	if err != nil {
-		return nil //nolint:nilerr // the target has nothing there now
-	}
-	return r.tellErasedFrom(name, &node)
-}
-
-func (r *replayer) tellErasedFrom(name string, node *stardust.Record) (err error) {
-	purged := false
-	if node.Entity <= r.common {
-		if purged, err = isUnknown(r.from, node.Entity); err != nil {
-			return err
-		}
-	}
-	if !purged {
-		r.addConflict(Conflict{Name: name, Reason: ReasonErased})
-		return nil
-	}
-	if node.Kind == stardust.KindFile {
-		return nil
-	}
-	for child, err := range r.theirs.Children(node.Entity) {
-		if err == nil {
-			err = r.tellErasedFrom(path.Join(name, child.Name), &child)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// addPurgedPaths adds the paths that a node has had in the target, if the source has purged it.
-func (r *replayer) addPurgedPaths(entity int64, paths map[string]bool) error {
-	if unknown, err := isUnknown(r.from, entity); err != nil || !unknown {
-		return err
-	}
-	versions, err := r.to.Tree().History(entity)
-	if err != nil {
-		return err
-	}
-	// It has only expired in the source unless a revision that the source can read should show it.
-	first := versions[0].Revision
-	kept, err := r.from.KeptFrom(min(first, r.common))
-	if end := versions[len(versions)-1].Until; err != nil || end != 0 && kept.Revision() >= end {
-		return err
-	}
-	for _, v := range versions {
-		then, err := r.to.KeptFrom(v.Revision)
-		if v.Until == 0 {
-			then, err = r.to.Snapshot() // a directory above it may have moved
-		}
-		if err != nil {
-			return err
-		}
-		name, err := pathOf(then.Tree(), entity)
-		if err != nil {
-			return err
-		}
-		paths[name] = true
-	}
-	return nil
-}
-
-// literal returns the pattern that matches just one path.
-func literal(name string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, ` `, `\ `).Replace(name)
 }

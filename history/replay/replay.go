@@ -39,9 +39,15 @@ const (
 	// ReasonPurged: the target has purged it, its path or its directory. A purge does not say what
 	// it took, so after one, this is also the reason for what the target removed and let expire.
 	ReasonPurged = "purged"
-	// ReasonErased: the target made or moved a node at a path that the source has purged, or beneath
-	// it. The repeated purge erased that node, although the source never saw it there. The name is the target's.
+	// ReasonErased: the target gave new content to a file that the source has purged. The repeated purge
+	// erased that too, since it may still have what was to be erased. The name is the target's.
 	ReasonErased = "erased"
+	// ReasonSpared: the target made or moved another file at a path that the source has purged, or
+	// beneath it. The repeated purge left that file. The name is the target's.
+	ReasonSpared = "spared"
+	// ReasonTransaction: it is part of a [stardust.Batch] of which nothing was applied, since some of it
+	// met a conflict. KeptAs has the content that it wrote, if any.
+	ReasonTransaction = "transaction"
 	// ReasonExpired: the source is a partial file that lacks its content, and the bucket has forgotten that.
 	ReasonExpired = "expired"
 	// ReasonPolicy: both changed the retention policy of one path. The name is that path, or the root for the general policy.
@@ -58,6 +64,8 @@ const (
 // an attribute, or the source removed what the target changed, the source's change is left out. Only a
 // time of modification is always the source's. Each of these is a [Conflict].
 //
+// A [stardust.Batch] is repeated whole or not at all; see [ReasonTransaction].
+//
 // The common revision is the base from which changes are told. One of the two must be able to read
 // it, and it must be from if that has purged since. Otherwise Commits changes nothing, and returns
 // StatusNotFound with stardust.CodeForgotten.
@@ -69,8 +77,9 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
 		told: make(map[Conflict]bool), restored: make(map[int64]bool),
+		differs: make(map[int64]bool), copies: make(map[int64]bool), origins: make(map[int64]int64),
 	}
-	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.policy, r.all} {
+	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
 		if err := step(ctx); err != nil {
 			return r.report, err
 		}
@@ -97,6 +106,12 @@ type replayer struct {
 	theirTags map[string]string
 	// told has the conflicts of nodes that are in the report.
 	told map[Conflict]bool
+	// differs has the source's nodes that have met a conflict, and copies those of them that were made aside.
+	differs, copies map[int64]bool
+	// origins has the first entity of each node that a swap in the target has made anew.
+	origins map[int64]int64
+	// batchNote is that of the last batch whose step is yet to come, or nil.
+	batchNote *stardust.Document
 
 	// purgedVersions has the source's versions of what the target has purged. It is nil until it is needed.
 	purgedVersions map[version][]int64
@@ -175,6 +190,7 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 
 // one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
 func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
+	r.batchNote = cmp.Or(noteOf(t, attributeBatch), r.batchNote)
 	var err error
 	if !t.Forgotten {
 		err = r.tree(ctx, t)
@@ -200,6 +216,9 @@ func (r *replayer) reached(revision int64) error {
 
 // notes replays what a commit did beside the tree.
 func (r *replayer) notes(ctx context.Context, t *stardust.Transaction) error {
+	if err := r.rootMetadata(ctx, t); err != nil {
+		return err
+	}
 	if err := r.tags(ctx, t); err != nil || t.Message() == "" || t.Forgotten {
 		return err
 	}

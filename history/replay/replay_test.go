@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -42,6 +43,8 @@ func do(db *stardust.DB, step string) error {
 	switch {
 	case words[0] == "put":
 		_, err = tree.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
+	case words[0] == "batch":
+		err = transact(tree, strings.TrimPrefix(step, "batch "))
 	case words[0] == "tag":
 		err = db.SetTag(context.Background(), words[1], latest(db))
 	case words[0] == "untag":
@@ -61,6 +64,26 @@ func do(db *stardust.DB, step string) error {
 	case words[0] == "patch":
 		_, err = db.Patch(node.Entity, must(stardust.Parse([]byte(words[2]), stardust.DUST)), 0)
 	}
+	return err
+}
+
+// transact commits steps such as "put a 1, read b" as one batch.
+func transact(tree stardust.Tree, steps string) error {
+	b := tree.NewBatch(nil)
+	for step := range strings.SplitSeq(steps, ", ") {
+		words := strings.Fields(step)
+		switch words[0] { // the commit returns their errors
+		case "put":
+			_ = b.Put(words[1], strings.NewReader(words[2]), &stardust.PutOptions{Parents: true})
+		case "mv":
+			_ = b.Rename(words[1], words[2], nil)
+		case "rm":
+			_ = b.Delete(words[1], nil)
+		case "read":
+			_ = b.Require(words[1], must(tree.Resolve(words[1])).Revision)
+		}
+	}
+	_, err := b.Commit()
 	return err
 }
 
@@ -136,7 +159,20 @@ func TestBothSidesAreKept(t *testing.T) {
 		"the same, then moved":     {"put e/a 1; mv e h", "put e/b 2", "d/ d/g=0 e/ e/a=1 e/b=2 f=0", 1},
 		"purged and restored":      {"mv f h; rm h; put h 0; put h 1", "purge f", "d/ d/g=0", 1},
 		"restored with its folder": {"mv d e; rm e; put e/g 0; put g 0", "purge d", "e/ f=0 g=0", 2},
-		"purged here and filled":   {"purge d", "put d/e/n 1; mv f d/f; put m 2", "m=2", 2},
+		"purged here and filled":   {"purge d", "put d/e/n 1; mv f d/f; put m 2", "d/ d/e/ d/e/n=1 d/f=0 m=2", 2},
+		"purged here and replaced": {"purge f", "rm f; put f 1", "d/ d/g=0 f=1", 1},
+		"purged here and restored": {"purge f", "rm f; put f 0", "d/ d/g=0", 0},
+		"purged here and edited":   {"purge f", "put f 1", "d/ d/g=0", 1},
+		"a batch apart":            {"batch put f 1, put e/n 2, rm d/g", "put e/m 3", "d/ e/ e/m=3 e/n=2 f=1", 0},
+		"half of a batch":          {"batch put f 1, put e/n 2, rm d/g", "put f 3", "d/ d/g=0 e~/ e~/n=2 f~=1 f=3", 4},
+		"the same withdrawal":      {"batch put f 1, put n 2", "batch put f 1, put m 2", "d/ d/g=0 f~=1 f=1 m=2 n~=2", 2},
+		"the same claim":           {"batch put n 1, put f 2", "put n 1", "d/ d/g=0 f~=2 f=0 n~=1 n=1", 2},
+		"the same removal":         {"batch rm f, put n 2", "rm f", "d/ d/g=0 n~=2", 2},
+		"a batch that read":        {"batch read f, put n 2", "put f 3", "d/ d/g=0 f=3 n~=2", 1},
+		"a batch upon a batch":     {"batch put f 1, put n 2; batch put n 3, put d/g 4", "put f 5", "d/ d/g~=4 d/g=0 f~=1 f=5 n~=3", 3},
+		"a forgotten batch":        {"batch put f 1, put n 2; put m 4; forget", "put f 3", "d/ d/g=0 f~=1 f=3 m~=4 n~=2", 3},
+		"swapped here":             {"batch mv f t, mv d/g f, mv t d/g", "put f 1; put d/g 2", "d/ d/g=1 f=2", 0},
+		"swapped there":            {"put f 1; put d/g 2", "batch mv f t, mv d/g f, mv t d/g", "d/ d/g=1 f=2", 0},
 		"purged there":             {"put n 1", "purge f", "d/ d/g=0 n=1", 0},
 		"purged and changed":       {"put f 1; mv f h; put n 2", "purge f", "d/ d/g=0 n=2", 2},
 		"purged and made again":    {"rm f; put f 1", "purge f; put m 2; forget", "d/ d/g=0 m=2", 1},
@@ -278,6 +314,26 @@ func TestAPolicyThatBothChangedIsTheTargets(t *testing.T) {
 		report := must(replay.Commits(t.Context(), ours, theirs, common))
 		if got := must(theirs.Retentions()); !slices.Equal(got, want) || (len(report.Conflicts) == 1) != contested {
 			t.Errorf("contested %v: %+v, %+v", contested, got, report)
+		}
+	}
+}
+
+func TestTheRootKeepsItsMetadata(t *testing.T) {
+	importWith := func(db *stardust.DB, mode os.FileMode) {
+		dir := t.TempDir()
+		must(0, os.Chmod(dir, mode))
+		must(db.Tree().ImportSources(t.Context(), []stardust.ImportSource{{Local: dir, Path: "/"}}, nil))
+	}
+	for conflicts, want := range []os.FileMode{0o750, 0o700} {
+		ours, theirs, common := diverged(t, "put f 0")
+		importWith(ours, 0o750)
+		if conflicts > 0 {
+			importWith(theirs, want)
+		}
+		report := must(replay.Commits(t.Context(), ours, theirs, common))
+		got := must(theirs.Tree().FileAttributes(0)).Mode.Perm()
+		if got != want || len(report.Conflicts) != conflicts {
+			t.Errorf("mode %v, want %v; conflicts %v", got, want, report.Conflicts)
 		}
 	}
 }

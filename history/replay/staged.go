@@ -21,6 +21,8 @@ type staged struct {
 	stardust.Tree
 	batch *stardust.Batch
 	edits int // in the batch
+	// together says that the edits must stay together in a later replay, too.
+	together bool
 
 	nodes map[int64]*stardust.Record // those that were made, moved or removed; nil for the last
 	names map[slot]*stardust.Record  // the same, by where they are
@@ -45,7 +47,7 @@ func newStaged(tree stardust.Tree) *staged {
 // edit returns the batch, for one more edit.
 func (t *staged) edit() *stardust.Batch {
 	if t.batch == nil {
-		t.batch = t.NewBatch(&stardust.BatchOptions{MaxEdits: math.MaxInt})
+		t.batch = t.NewBatch(&stardust.BatchOptions{MaxEdits: math.MaxInt, Separable: !t.together})
 	}
 	t.edits++
 	return t.batch

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -28,6 +29,8 @@ type change struct {
 	dropped bool
 }
 
+func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut != "" }
+
 // step replays what one commit did to the tree, by comparing each node's three states.
 type step struct {
 	*replayer
@@ -35,37 +38,71 @@ type step struct {
 	target        *staged
 	// merged says that it stands for forgotten commits too, and so may be too large for one.
 	merged bool
+	// reason is that of its conflicts which have none of their own.
+	reason string
 
 	changes  []*change
 	bySource map[int64]*change
 	byTarget map[int64]*change
 }
 
+// phase is one part of a step.
+type phase func(context.Context) error
+
 func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
-	before, err := r.from.KeptBefore(t.ID)
+	s, err := r.newStep(ctx, t)
 	if err != nil {
 		return err
 	}
-	after, err := r.from.AsOf(t.ID)
+	together, clashes, err := s.tryBatch(ctx, t)
 	if err != nil {
 		return err
+	}
+	r.applied = t.ID
+	s.target.together = together && !clashes
+	edits := s.merge()
+	if clashes {
+		edits = []phase{s.skipPurged, s.upload, s.setAside}
+	}
+	return s.perform(ctx, append(edits, s.tell, s.commit))
+}
+
+// newStep returns the step of a commit, with its changes.
+func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step, error) {
+	before, err := r.from.KeptBefore(t.ID)
+	if err != nil {
+		return nil, err
+	}
+	after, err := r.from.AsOf(t.ID)
+	if err != nil {
+		return nil, err
 	}
 	s := &step{
 		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(ctx)),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
 	}
-	defer s.target.close()
 	since := before.Revision()
 	if since <= r.common {
 		s.before = r.base
 	}
 	if err := s.gather(t, since); err != nil {
-		return err
+		return nil, err
 	}
-	r.applied = t.ID
-	// What moves is parked first: it may leave a directory that is removed, and then take its name.
-	for _, phase := range []func(context.Context) error{s.skipPurged, s.upload, s.park, s.remove, s.move, s.create, s.update, s.tell, s.commit} {
-		if err := phase(ctx); err != nil {
+	s.joinSwapped()
+	return s, nil
+}
+
+// merge returns the phases that merge node by node. What moves is parked first: it may leave a
+// directory that is removed, and then take its name.
+func (s *step) merge() []phase {
+	return []phase{s.skipPurged, s.upload, s.park, s.remove, s.move, s.create, s.update}
+}
+
+// perform runs phases, and abandons the edits that they do not commit.
+func (s *step) perform(ctx context.Context, phases []phase) error {
+	defer s.target.close()
+	for _, next := range phases {
+		if err := next(ctx); err != nil {
 			return err
 		}
 	}
@@ -265,10 +302,14 @@ func (s *step) commitPart() error {
 // tell reports the conflicts.
 func (s *step) tell(context.Context) error {
 	for _, c := range s.changes {
-		if !c.conflict && !c.dropped && c.leftOut == "" {
+		if c.made && (c.conflict || s.copies[c.after.Parent]) {
+			s.copies[c.entity] = true
+		}
+		if !c.conflicts() {
 			continue
 		}
-		conflict := Conflict{Reason: c.leftOut}
+		s.differs[c.entity] = true
+		conflict := Conflict{Reason: cmp.Or(c.leftOut, s.reason)}
 		var err error
 		if c.after == nil {
 			conflict.Name, err = pathOf(s.before, c.entity)

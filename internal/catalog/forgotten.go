@@ -175,7 +175,9 @@ func (v *View) Revisions() (list []Revision, err error) {
 		// transactions before it hold the changes that only this revision shows.
 		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {
 			r.Same = !t.ofNodes()
-			r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool { return f.Entity != Root || f.Attribute != AttributeAuthor })
+			r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
+				return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != AttributeBatch
+			})
 			return r.Same && t.ID < r.ID
 		})
 	}

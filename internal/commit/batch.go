@@ -2,6 +2,7 @@ package commit
 
 import (
 	"cmp"
+	"encoding/json"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/tree"
@@ -57,6 +58,24 @@ func (p *Plan) Batch(edits []Edit) ([]catalog.Node, error) {
 		nodes[i] = o.final(nodes[i])
 	}
 	return nodes, p.checkBatchSize()
+}
+
+// maxRelied bounds the entities in the note of a batch.
+const maxRelied = 4096
+
+// NoteBatch says that the planned changes belong together. The nodes are those that Batch returned.
+func (p *Plan) NoteBatch(nodes []catalog.Node) {
+	if len(p.facts) == 0 || len(nodes) < 2 {
+		return
+	}
+	relied := []int64{}
+	for i := range nodes {
+		if nodes[i].File && nodes[i].Revision != 0 && len(relied) < maxRelied {
+			relied = append(relied, nodes[i].Entity)
+		}
+	}
+	text, _ := json.Marshal(relied) // never fails for numbers
+	p.Note(catalog.AttributeBatch, text)
 }
 
 // final returns what has become of a node.

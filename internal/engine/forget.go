@@ -34,6 +34,8 @@ type ForgetOptions struct {
 	Revisions []int64
 	// Purge, if not nil, selects the paths that go from every revision.
 	Purge func(path string, directory bool) bool
+	// Spared are nodes that Purge leaves.
+	Spared []int64
 	// Versions go from every revision.
 	Versions map[catalog.VersionID]bool
 	// Grace keeps the revisions that were the latest within this time.
@@ -159,7 +161,7 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	f.origin = r.detaching.takesOrigin()
 	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
 	if f.options.Purge != nil {
-		if r.Purge, err = tree.FindPurge(v, f.options.Purge); err != nil {
+		if r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared); err != nil {
 			return err
 		}
 		f.also.Entities, f.also.Notes = r.Purge.Entities, r.Purge.Notes

@@ -66,8 +66,8 @@ func settle(d *payload.Draft, err error) {
 
 // Batch commits edits, and publishes the drafts that files have in the end. drafts has the content
 // that each edit brings, or nil. It ends them either way. The nodes are those of [commit.Plan.Batch],
-// with their revisions.
-func (e *Engine) Batch(ctx context.Context, edits []commit.Edit, drafts []*payload.Draft, frees bool) (nodes []catalog.Node, revision int64, err error) {
+// with their revisions. Unless it is separable, the commit says that its changes belong together.
+func (e *Engine) Batch(ctx context.Context, edits []commit.Edit, drafts []*payload.Draft, frees, separable bool) (nodes []catalog.Node, revision int64, err error) {
 	write := commit.Write{Frees: frees}
 	for _, d := range drafts {
 		if d != nil && err == nil {
@@ -83,6 +83,9 @@ func (e *Engine) Batch(ctx context.Context, edits []commit.Edit, drafts []*paylo
 			return err
 		}
 		nodes = planned
+		if !separable {
+			p.NoteBatch(nodes)
+		}
 		for i := 0; i < len(drafts) && err == nil; i++ {
 			if named(i) {
 				err = drafts[i].Publish(p.Tx())

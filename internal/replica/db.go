@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -258,6 +259,17 @@ func (d *DB) Buffer(ctx context.Context, size int64) (*payload.Buffer, error) {
 // problem for each problem.
 func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 	return d.read(ctx, func(v *catalog.View) error { return v.CheckHistory(ctx, problem) })
+}
+
+// DescribeRoot commits the root's file metadata, in the form in which another replica stores it.
+func (d *DB) DescribeRoot(ctx context.Context, value []byte) error {
+	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error {
+		_, err := q.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+			p.Note(attributes.NameRoot, value)
+			return nil
+		}})
+		return err
+	})
 }
 
 func (d *DB) read(ctx context.Context, fn func(*catalog.View) error) error {

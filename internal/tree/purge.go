@@ -30,8 +30,8 @@ type occupant struct {
 
 // FindPurge finds the nodes whose path ever matched. Paths have no slash in front, and what is
 // beneath a match matches too. It refuses to take nothing or everything, and a node that
-// lives on under a path that does not match.
-func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*Purge, error) {
+// lives on under a path that does not match. The spared nodes stay, with all directories that they were in.
+func FindPurge(v *catalog.View, match func(path string, directory bool) bool, spared []int64) (*Purge, error) {
 	swaps := newSwaps()
 	all, err := occupants(v, match, swaps)
 	if err != nil {
@@ -49,10 +49,11 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 			}
 		}
 	}
+	stays := withDirectories(spared, all)
 	paths := make(map[string]bool) // whether each matches
 	for ; len(waiting) > 0; waiting = waiting[1:] {
 		entity := waiting[0]
-		if p.Entities[entity] {
+		if p.Entities[entity] || stays[entity] {
 			continue
 		}
 		p.Entities[entity], waiting = true, append(waiting, children[entity]...)
@@ -80,6 +81,21 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool) (*
 	p.findNamesakes(all)
 	p.Policies = notes.policies
 	return p, nil
+}
+
+// withDirectories returns some nodes, and all that were ever above them.
+func withDirectories(entities []int64, all map[int64][]occupant) map[int64]bool {
+	found := make(map[int64]bool)
+	for waiting := slices.Clone(entities); len(waiting) > 0; waiting = waiting[1:] {
+		if found[waiting[0]] {
+			continue
+		}
+		found[waiting[0]] = true
+		for _, o := range all[waiting[0]] {
+			waiting = append(waiting, o.parent)
+		}
+	}
+	return found
 }
 
 // sharedPaths returns those of the purged nodes' paths that a node which stays has had too.

@@ -1,0 +1,140 @@
+package replay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// A batch is repeated whole or not at all: half of a transfer between two files is worse than none.
+//
+//  1. It clashes if the target has changed a file that it relied on, or has made one of its changes too.
+//     Two withdrawals from one balance leave the same content, and are still two.
+//  2. It clashes if it builds on a change that has met a conflict.
+//  3. Otherwise it is merged on trial, and clashes if that meets any conflict.
+//
+// A batch that clashes changes no node of the target. What it wrote is kept in conflict copies.
+
+// attributeBatch is the root's attribute that a batch writes, with the files that it only relied on.
+const attributeBatch = "stardust/batch"
+
+// noteOf returns the value that a commit gave an attribute of the root, or nil.
+func noteOf(t *stardust.Transaction, attribute string) *stardust.Document {
+	for _, f := range t.Facts {
+		value, ok := f.Value.(*stardust.Document)
+		if ok && f.Entity == 0 && f.Attribute == attribute {
+			return value
+		}
+	}
+	return nil
+}
+
+// tryBatch reports whether a step has a batch, also among its forgotten commits, and whether it clashes.
+func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
+	if s.batchNote == nil {
+		return false, false, nil
+	}
+	var relied []int64
+	err = s.batchNote.Decode(&relied)
+	s.batchNote = nil
+	for i := 0; i < len(relied) && err == nil && !clashes; i++ {
+		clashes, err = s.isStale(relied[i])
+	}
+	if err != nil || clashes || slices.ContainsFunc(s.changes, s.isOvertaken) {
+		return true, true, err
+	}
+	clashes, err = s.trial(ctx, t)
+	return true, clashes, err
+}
+
+// isStale reports whether a file is not in the target what it was for the source.
+func (s *step) isStale(entity int64) (bool, error) {
+	ours, err := orNil(s.before.Get(entity))
+	if ours == nil {
+		return false, err
+	}
+	now, err := s.counterpart(entity)
+	if now == nil || now.Digest != ours.Digest || s.differs[entity] {
+		return true, err
+	}
+	return s.targetTouched(now.Entity)
+}
+
+// isOvertaken reports whether a change builds on a state that the target does not have.
+func (s *step) isOvertaken(c *change) bool {
+	switch {
+	case s.differs[c.entity], s.copies[c.entity], c.after != nil && s.copies[c.after.Parent]:
+		return true
+	case c.before == nil:
+		return false
+	case c.now == nil:
+		return true
+	}
+	return c.rewritten() && (c.theirs.rewritten || c.theirs.made) || c.after != nil && c.moved() && c.theirs.moved
+}
+
+// trial merges a commit without committing, and reports whether that meets a conflict.
+func (r *replayer) trial(ctx context.Context, t *stardust.Transaction) (bool, error) {
+	s, err := r.newStep(ctx, t)
+	if err != nil {
+		return false, err
+	}
+	s.merged = false // so that it commits no part
+	known := make(map[int64]int64)
+	for _, c := range s.changes {
+		known[c.entity] = r.nodes[c.entity]
+	}
+	err = s.perform(ctx, s.merge())
+	for entity, counterpart := range known {
+		r.nodes[entity] = counterpart
+		if counterpart == 0 {
+			delete(r.nodes, entity)
+		}
+	}
+	return slices.ContainsFunc(s.changes, func(c *change) bool {
+		madeByBoth := c.before == nil && c.rewritten() && !c.made
+		return c.conflicts() || madeByBoth
+	}), err
+}
+
+// setAside keeps what a batch made or wrote in conflict copies, and leaves out its other changes.
+func (s *step) setAside(context.Context) error {
+	s.reason = ReasonTransaction
+	for _, c := range s.changes {
+		if err := s.copyAside(c); err != nil {
+			return err
+		}
+		if err := s.commitPart(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *step) copyAside(c *change) error {
+	if c == nil || c.placed || c.leftOut != "" {
+		return nil
+	}
+	c.placed = true
+	if c.before != nil && !c.rewritten() {
+		c.dropped = true
+		return nil
+	}
+	c.conflict = true
+	if c.now != nil && s.copies[c.entity] {
+		return s.updateNode(c)
+	}
+	if err := s.copyAside(s.bySource[c.after.Parent]); err != nil {
+		return err
+	}
+	to, gone, occupant, err := s.destination(c)
+	if err != nil {
+		return err
+	}
+	if !s.copies[c.after.Parent] || gone || occupant != nil {
+		to.name = asideName(to.name, stardust.MaxNameLength)
+	}
+	s.copies[c.entity] = true
+	return s.makeAt(c, to, gone)
+}

@@ -1,0 +1,111 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Where nodes take each other's names in a ring, a commit removes one of them and makes it anew
+// (docs/decisions/0097-batches.md). A replay follows that node as one that has moved.
+
+// swapped returns, for each node that some changes make anew, the removal of its former self.
+func swapped(changes []*change) map[*change]*change {
+	left := make(map[slot]*change)
+	handedOver := make(map[[2]int64]bool) // from one directory to another
+	for _, c := range changes {
+		if c.before != nil {
+			left[slotOf(c.before)] = c
+		}
+		if c.before != nil && c.after != nil {
+			handedOver[[2]int64{c.before.Parent, c.after.Parent}] = true
+		}
+	}
+	former := make(map[*change]*change)
+	for _, c := range changes {
+		if c.before != nil {
+			continue
+		}
+		first := left[slotOf(c.after)]
+		last := first
+		for last != nil && last.after != nil {
+			last = left[slotOf(last.after)]
+		}
+		if last == nil || last == first || last.before.Digest != c.after.Digest {
+			continue
+		}
+		if c.after.Kind == stardust.KindFile || handedOver[[2]int64{last.entity, c.entity}] {
+			former[c] = last
+		}
+	}
+	return former
+}
+
+// joinSwapped makes one move of the removal and the making of such a node in the source.
+func (s *step) joinSwapped() {
+	if s.merged {
+		return
+	}
+	for c, former := range swapped(s.changes) {
+		if former.now == nil || s.differs[former.entity] {
+			continue
+		}
+		c.before, c.now, c.theirs = former.before, former.now, former.theirs
+		s.nodes[c.entity] = c.now.Entity
+		s.byTarget[c.now.Entity] = c
+		delete(s.bySource, former.entity)
+	}
+	s.changes = slices.DeleteFunc(s.changes, func(c *change) bool { return s.bySource[c.entity] == nil })
+}
+
+// findTheirSwaps notes the common nodes that the target's batches have made anew.
+func (r *replayer) findTheirSwaps(ctx context.Context) error {
+	for t, err := range r.to.Transactions(r.common + 1) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if t.Forgotten || noteOf(&t, attributeBatch) == nil {
+			continue
+		}
+		changes, err := changesOf(r.to, &t)
+		if err != nil {
+			return err
+		}
+		for c, former := range swapped(changes) {
+			origin := r.originOf(former.entity)
+			if origin <= r.common {
+				r.origins[c.entity] = origin
+				r.nodes[origin] = c.entity
+			}
+		}
+	}
+	return nil
+}
+
+// originOf returns the entity that a node of the target had before any swap.
+func (r *replayer) originOf(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }
+
+// changesOf returns a commit's nodes as they were before and after it.
+func changesOf(db *stardust.DB, t *stardust.Transaction) (changes []*change, _ error) {
+	before, errBefore := db.KeptBefore(t.ID)
+	after, errAfter := db.AsOf(t.ID)
+	if err := cmp.Or(errBefore, errAfter); err != nil {
+		return nil, err
+	}
+	for i, f := range t.Facts {
+		if f.Entity == 0 || i > 0 && f.Entity == t.Facts[i-1].Entity {
+			continue
+		}
+		was, errBefore := orNil(before.Tree().Get(f.Entity))
+		is, errAfter := orNil(after.Tree().Get(f.Entity))
+		if err := cmp.Or(errBefore, errAfter); err != nil {
+			return nil, err
+		}
+		if was != nil || is != nil {
+			changes = append(changes, &change{entity: f.Entity, before: was, after: is})
+		}
+	}
+	return changes, nil
+}
