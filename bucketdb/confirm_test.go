@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
@@ -125,10 +126,10 @@ func TestFollowEndsWhenItsFileIsMovedAway(t *testing.T) {
 func TestABatchThatIsLostBetweenTwoPollsIsNoticed(t *testing.T) {
 	store := memory.New(nil)
 	db := openLive(t, store, nil)
-	restore := backUp(t, store)
 	put(t, db.DB, "lost", nil)
-	restore()
+	lost := batchlog.Path(db.live.number())
 	put(t, db.DB, "after the gap", nil)
+	must(t, store.Delete(t.Context(), lost))
 	if _, err := db.live.look(t.Context()); !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}

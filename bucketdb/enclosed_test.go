@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -19,32 +18,27 @@ import (
 )
 
 // TestALittleContentTakesOneRequest checks that small content costs the writer one request
-// and a follower one, besides the writer's HEAD of the batch before.
+// and a follower one, besides the writer's check of the batch before.
 func TestALittleContentTakesOneRequest(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	put(t, one.DB, "first", []byte("1"))
 	mustSync(t, two)
 	var calls []string
-	var heads atomic.Int64
 	watched := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		if op == objectstore.OpHead {
-			heads.Add(1)
-		} else {
-			calls = append(calls, op+" "+string(path))
-		}
+		calls = append(calls, op+" "+string(path))
 		return storetest.Fault{}
 	}})
 	setStore(one.live.bucket, watched)
 	setStore(two.live.bucket, watched)
 	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
 	mustSync(t, two)
-	if want := []string{"put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}; !slices.Equal(calls, want) {
+	if want := []string{"get " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}; !slices.Equal(calls, want) {
 		t.Errorf("it took %q, want %q", calls, want)
 	}
 	calls = nil
 	put(t, one.DB, "more", noise.Bytes(2, 2*mostInBatch))
-	if len(calls) != 2 || heads.Load() != 2 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
+	if len(calls) != 3 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
 		t.Errorf("more content took %q", calls)
 	}
 	mustSync(t, two)

@@ -277,7 +277,7 @@ func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 		put(t, db.DB, "first", []byte("1"))
 		setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 			switch {
-			case !strings.HasPrefix(path.String(), batchlog.Prefix):
+			case !strings.HasPrefix(path.String(), batchlog.Prefix), path == batchlog.Path(1):
 				return storetest.Fault{}
 			case op == objectstore.OpPut && arrived:
 				return storetest.Fault{After: objectstore.Transient(errCut, 0)}

@@ -106,13 +106,13 @@ func (k *packer) close() error {
 }
 
 // append writes the next batch of the log.
-func (p *pusher) append(ctx context.Context, b *batch.Batch) (err error) {
+func (p *pusher) append(ctx context.Context, b *batch.Batch) error {
 	if p.witness != nil {
-		err = p.witness.append(ctx, p.log, b, p.options.Now())
-	} else {
-		err = p.log.Append(ctx, b)
+		if err := p.witness.confirm(ctx, p.log.Bucket, p.log.Last); err != nil {
+			return err
+		}
 	}
-	if err != nil {
+	if err := p.log.Append(ctx, b); err != nil {
 		return err
 	}
 	p.abandoned = p.abandoned || b.Abandons

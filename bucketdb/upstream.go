@@ -83,7 +83,7 @@ func (l *live) confirmLatest(ctx context.Context) error {
 		case err == nil:
 			return bucket.ErrTaken
 		case errors.Is(err, objectstore.ErrNotFound):
-			return nil
+			return l.witness.confirm(ctx, l.bucket, l.writer.Last)
 		case !objectstore.IsTransient(err) || !l.bucket.Again(ctx, attempt):
 			return err
 		}
@@ -97,11 +97,6 @@ func outcome(err error) error {
 		return nil
 	case errors.Is(err, bucket.ErrTaken):
 		return commit.ErrUpstreamAhead
-	case errors.Is(err, ErrUnknown) && errors.Is(err, ErrDamaged):
-		return &stardust.Error{
-			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",
-			Message: "the bucket's log is damaged, so the write may or may not last; check after a repair", Err: err,
-		}
 	case errors.Is(err, ErrUnknown):
 		return &stardust.Error{
 			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit",
