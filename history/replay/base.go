@@ -23,9 +23,11 @@ func (r *replayer) findBase(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	base, err := r.from.AsOf(r.common)
+	hasBase := r.from
+	base, err := hasBase.AsOf(r.common)
 	if isForgotten(err) && !r.sourcePurged {
-		base, err = r.to.AsOf(r.common)
+		hasBase = r.to
+		base, err = hasBase.AsOf(r.common)
 	}
 	if isForgotten(err) {
 		return &stardust.Error{
@@ -38,7 +40,8 @@ func (r *replayer) findBase(ctx context.Context) (err error) {
 	}
 	r.basePolicies = base.Retentions
 	r.base, r.theirs = base.Tree().WithContext(ctx), theirs.Tree().WithContext(ctx)
-	return nil
+	r.root, err = hasBase.Replica().RootMetadata(ctx, r.common)
+	return err
 }
 
 func isForgotten(err error) bool {

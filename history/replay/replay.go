@@ -97,6 +97,8 @@ type replayer struct {
 	// base is the tree of the common revision, and theirs the target's before the replay.
 	base, theirs stardust.Tree
 	basePolicies func() ([]stardust.ForgetOptions, error)
+	// root is the metadata of the source's root, as far as it was replayed.
+	root []byte
 	// These say which side has purged since the common revision.
 	sourcePurged, targetPurged bool
 

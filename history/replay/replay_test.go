@@ -331,7 +331,9 @@ func TestTheRootKeepsItsMetadata(t *testing.T) {
 			importWith(theirs, want)
 		}
 		report := must(replay.Commits(t.Context(), ours, theirs, common))
-		got := must(theirs.Tree().FileAttributes(0)).Mode.Perm()
+		out := filepath.Join(t.TempDir(), "out")
+		must(theirs.Tree().Export(t.Context(), 0, out, nil))
+		got := must(os.Stat(out)).Mode().Perm()
 		if got != want || len(report.Conflicts) != conflicts {
 			t.Errorf("mode %v, want %v; conflicts %v", got, want, report.Conflicts)
 		}

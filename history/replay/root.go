@@ -3,7 +3,9 @@ package replay
 import (
 	"cmp"
 	"context"
-	"reflect"
+	"encoding/json"
+	"maps"
+	"math"
 
 	"github.com/stardustdb/stardust"
 )
@@ -11,26 +13,27 @@ import (
 // attributeRoot is attributeFile for the root.
 const attributeRoot = "stardust/root"
 
-// rootMetadata repeats a commit's change of the root's owner, permissions and time, unless the target
-// has changed more of them than the time.
+// rootMetadata merges a commit's change of the root's owner, permissions and time into the target's.
 func (r *replayer) rootMetadata(ctx context.Context, t *stardust.Transaction) error {
 	note := noteOf(t, attributeRoot)
 	if note == nil {
 		return nil
 	}
-	base, errBase := r.base.FileAttributes(0)
-	theirs, errTheirs := r.theirs.FileAttributes(0)
-	ours, errOurs := r.from.Tree().FileAttributes(0)
-	text, errNote := note.JSON()
-	if err := cmp.Or(errBase, errTheirs, errOurs, errNote); err != nil {
+	after, errOurs := note.JSON()
+	now, errTheirs := r.to.Replica().RootMetadata(ctx, math.MaxInt64)
+	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}
-	base.ModTime, theirs.ModTime = ours.ModTime, ours.ModTime
-	if reflect.DeepEqual(base, theirs) {
-		return r.to.Replica().DescribeRoot(ctx, text)
-	}
-	if !reflect.DeepEqual(ours, theirs) && !reflect.DeepEqual(ours, base) {
+	before := members{} // not nil, so that the time is no conflict
+	maps.Copy(before, membersOf(r.root))
+	r.root = after
+	want, clash := merged(before, membersOf(after), membersOf(now))
+	if clash {
 		r.addConflict(Conflict{Name: "/"})
 	}
-	return nil
+	text, err := json.Marshal(want)
+	if err != nil || maps.EqualFunc(want, membersOf(now), sameValue) {
+		return err
+	}
+	return r.to.Replica().SetRootMetadata(ctx, text)
 }

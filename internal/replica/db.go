@@ -261,8 +261,18 @@ func (d *DB) CheckTables(ctx context.Context, problem func(error)) error {
 	return d.read(ctx, func(v *catalog.View) error { return v.CheckHistory(ctx, problem) })
 }
 
-// DescribeRoot commits the root's file metadata, in the form in which another replica stores it.
-func (d *DB) DescribeRoot(ctx context.Context, value []byte) error {
+// RootMetadata returns the root's encoded file metadata at a revision, or nil.
+func (d *DB) RootMetadata(ctx context.Context, revision int64) (value []byte, err error) {
+	err = d.read(ctx, func(v *catalog.View) error {
+		note, err := v.At(revision).Note(attributes.NameRoot)
+		value = note.Value
+		return err
+	})
+	return value, err
+}
+
+// SetRootMetadata commits such a value.
+func (d *DB) SetRootMetadata(ctx context.Context, value []byte) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error {
 		_, err := q.Commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
 			p.Note(attributes.NameRoot, value)
