@@ -242,7 +242,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 		return nil, end, err
 	}
 	for i, name := range names {
-		file, db := files[i], open[i]
+		db := open[i]
 		site := &server.Options{
 			Name: name, BasePath: f.basePath, Accounts: people, ReadOnly: f.readOnly, MaxUpload: int64(f.maxUpload), Secure: f.certFile != "",
 			WithoutAPI: !f.api, WithoutPage: !f.page, WithoutWebDAV: !f.webdav,
@@ -252,7 +252,6 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 			site.Uploads, site.Locks = db.File+uploadsSuffix, db.File+locksSuffix
 			if db.Encrypted() {
 				site.Locks = "" // the file would tell names
-				e.Notice("%s is encrypted, but unfinished uploads in %s are not", file, site.Uploads)
 			}
 		}
 		if endpoint != nil {

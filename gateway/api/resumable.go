@@ -40,7 +40,7 @@ func (h *Handler) addUploads() {
 	if h.options.Uploads == "" {
 		return
 	}
-	area, err := staging.Open(h.options.Uploads, &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger})
+	area, err := staging.Open(h.options.Uploads, &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger, Cipher: h.db.Sealing().Files()})
 	if err == nil {
 		err = h.addResumable(area)
 	}

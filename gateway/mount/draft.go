@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // draft is a file's content while it is written: an unchanging base, and what
@@ -14,7 +16,7 @@ import (
 type draft struct {
 	base     io.ReaderAt // nil when baseSize is 0
 	baseSize int64       // how much of the base still counts
-	disk     *os.File
+	disk     *seal.File
 	spans    []span // the ranges that disk has, in order, not touching
 	size     int64
 }
@@ -22,7 +24,8 @@ type draft struct {
 // span is a range of bytes.
 type span struct{ from, to int64 }
 
-func newDraft(dir string, base io.ReaderAt, size int64) (*draft, error) {
+// newDraft returns a draft whose file is in a directory. The cipher is nil unless the database is encrypted.
+func newDraft(dir string, cipher *seal.Cipher, base io.ReaderAt, size int64) (*draft, error) {
 	disk, err := os.CreateTemp(dir, ".stardust-draft-")
 	if err != nil {
 		return nil, err
@@ -31,7 +34,7 @@ func newDraft(dir string, base io.ReaderAt, size int64) (*draft, error) {
 		_ = disk.Close()
 		return nil, err
 	}
-	return &draft{base: base, baseSize: size, disk: disk, size: size}, nil
+	return &draft{base: base, baseSize: size, disk: seal.NewFile(disk, cipher, disk.Name()), size: size}, nil
 }
 
 func (d *draft) close() { _ = d.disk.Close() } // its content is not wanted

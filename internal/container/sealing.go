@@ -16,6 +16,14 @@ type Sealing struct {
 	Slots []seal.Slot
 }
 
+// Files returns the cipher for content that waits beside the database. It is nil if s is.
+func (s *Sealing) Files() *seal.Cipher {
+	if s == nil {
+		return nil
+	}
+	return s.Key.Files()
+}
+
 // check reports whether a file can be made with it.
 func (s *Sealing) check() error {
 	if n := len(s.Slots); n == 0 || n > seal.MaxSlots {

@@ -133,22 +133,28 @@ func (s *Seal) Open(dst, sealed []byte, number uint32, context []byte) ([]byte, 
 // Decrypt fills dst with a message without authenticating it. It is only for callers
 // that verify the whole message against a digest before anybody else sees it. That
 // saves half of the work. dst has the message's size.
-func (s *Seal) Decrypt(dst, sealed []byte, number uint32) {
+func (s *Seal) Decrypt(dst, sealed []byte, number uint32) { s.DecryptFrom(dst, sealed, number, 0) }
+
+// DecryptFrom is Decrypt for the part of a message that begins at an offset.
+func (s *Seal) DecryptFrom(dst, sealed []byte, number uint32, offset int) {
 	n := s.nonce(number)
 	const first = 2 // GCM's counter for the first block of a message
 	var counter [aes.BlockSize]byte
-	binary.BigEndian.PutUint32(counter[copy(counter[:], n[saltInKey:]):], first)
-	cipher.NewCTR(s.block, counter[:]).XORKeyStream(dst, sealed[:len(dst)])
+	binary.BigEndian.PutUint32(counter[copy(counter[:], n[saltInKey:]):], first+uint32(offset/aes.BlockSize))
+	stream := cipher.NewCTR(s.block, counter[:])
+	skipped := make([]byte, offset%aes.BlockSize)
+	stream.XORKeyStream(skipped, skipped)
+	stream.XORKeyStream(dst, sealed[:len(dst)])
 }
 
-// alone seals one message under a salt of its own, which comes first.
-func (c *Cipher) alone(message, context []byte) []byte {
+// Alone seals one message under a salt of its own, which comes first.
+func (c *Cipher) Alone(message, context []byte) []byte {
 	s := c.New()
 	return s.Seal(append(make([]byte, 0, len(message)+Overhead), s.Salt()...), message, 0, context)
 }
 
-// openAlone opens what alone sealed.
-func (c *Cipher) openAlone(sealed, context []byte) ([]byte, error) {
+// OpenAlone opens what Alone sealed, or returns ErrOpen.
+func (c *Cipher) OpenAlone(sealed, context []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
 		return nil, ErrOpen
 	}

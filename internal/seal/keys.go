@@ -73,6 +73,9 @@ func (k Key) Objects(identity [16]byte) *Cipher {
 	return newCipher(k.derive(identity[:], "objects"), nil)
 }
 
+// Files returns the cipher for each [File] beside a database.
+func (k Key) Files() *Cipher { return newCipher(k.derive(nil, "files"), nil) }
+
 // SumSize is the size of what Sum returns.
 const SumSize = sha256.Size
 

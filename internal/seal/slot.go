@@ -197,10 +197,10 @@ func ageKey(secret []byte) []byte {
 // fill encrypts the file's key with that of the slot, and the label with the file's.
 // The number is not bound to them: it is given when the slot gets its place.
 func (s *Slot) fill(key Key, wrap []byte, label string) {
-	copy(s.key[:], newCipher(wrap, nil).alone(key[:], s.context()))
+	copy(s.key[:], newCipher(wrap, nil).Alone(key[:], s.context()))
 	text := make([]byte, fieldSize)
 	copy(text, strings.ToValidUTF8(label[:min(len(label), fieldSize)], ""))
-	copy(s.label[:], newCipher(key.derive(nil, "labels"), nil).alone(text, s.context()))
+	copy(s.label[:], newCipher(key.derive(nil, "labels"), nil).Alone(text, s.context()))
 }
 
 // context is what the encrypted fields are bound to.
@@ -208,7 +208,7 @@ func (s *Slot) context() []byte { return s.head()[slotSalt:] }
 
 // Label returns the label, or nothing when key is not the file's.
 func (s *Slot) Label(key Key) string {
-	text, err := newCipher(key.derive(nil, "labels"), nil).openAlone(s.label[:], s.context())
+	text, err := newCipher(key.derive(nil, "labels"), nil).OpenAlone(s.label[:], s.context())
 	if err != nil {
 		return ""
 	}
@@ -217,7 +217,7 @@ func (s *Slot) Label(key Key) string {
 
 // open returns the file's key, given that of the slot.
 func (s *Slot) open(wrap []byte) (k Key, ok bool) {
-	p, err := newCipher(wrap, nil).openAlone(s.key[:], s.context())
+	p, err := newCipher(wrap, nil).OpenAlone(s.key[:], s.context())
 	if err != nil {
 		return k, false
 	}

@@ -3,6 +3,7 @@ package staging
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // Errors returned by an Area.
@@ -36,6 +39,8 @@ type Options struct {
 	Most    int           // how many may be unfinished; 1000
 	PerUser int           // of one owner; 200
 	Logger  *slog.Logger  // gets failures that no caller sees; nil means none
+	// Cipher, if not nil, encrypts the files of new uploads.
+	Cipher *seal.Cipher
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -116,16 +121,30 @@ func (a *Area) loadOne(id string) error {
 	if err != nil {
 		return err
 	}
+	var cipher *seal.Cipher
+	if a.options.Cipher != nil && !json.Valid(text) { // earlier releases wrote plain ones
+		cipher = a.options.Cipher
+		text, err = cipher.OpenAlone(text, []byte(id+described))
+		if err != nil {
+			return err
+		}
+	}
 	u, err := parse(text, id)
 	if err != nil {
 		return err
 	}
+	u.cipher = cipher
 	if !u.Done && u.Offset > 0 {
-		info, err := os.Stat(a.file(id, content))
+		file, err := a.openContent(u, os.O_RDONLY)
 		if err != nil {
 			return err
 		}
-		u.Offset = min(u.Offset, info.Size()) // the client sends the rest again
+		defer func() { _ = file.Close() }() // it was read
+		extent, err := file.Extent()
+		if err != nil {
+			return err
+		}
+		u.Offset = min(u.Offset, extent) // the client sends the rest again
 	}
 	a.uploads[id] = u
 	return nil
@@ -152,6 +171,7 @@ func (a *Area) Create(u Upload) (Upload, error) {
 	var random [idSize]byte
 	_, _ = rand.Read(random[:]) // never fails
 	u.ID, u.Offset, u.Done, u.Active = hex.EncodeToString(random[:]), 0, false, false
+	u.cipher = a.options.Cipher
 	u.Metadata, u.Touched = maps.Clone(u.Metadata), a.options.Now().UTC()
 	if err := a.save(&u); err != nil {
 		return u, err

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/seal"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -24,6 +25,14 @@ const (
 const syncEach = 64 << 20
 
 func (a *Area) file(id, ending string) string { return filepath.Join(a.dir, id+ending) }
+
+func (a *Area) openContent(u *Upload, flag int) (*seal.File, error) {
+	disk, err := os.OpenFile(a.file(u.ID, content), flag, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return seal.NewFile(disk, u.cipher, u.ID+content), nil
+}
 
 // take marks an upload as active, so that no other call changes it.
 func (a *Area) take(id string) (Upload, error) {
@@ -63,7 +72,7 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 		return 0, errors.New("the upload is at a different offset")
 	}
 	before := u.Offset
-	file, err := os.OpenFile(a.file(id, content), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := a.openContent(&u, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return 0, err
 	}
@@ -80,13 +89,10 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 	if err := file.Truncate(offset); err != nil {
 		return 0, err
 	}
-	if _, err := file.Seek(offset, io.SeekStart); err != nil {
-		return 0, err
-	}
 	from = io.LimitReader(from, u.Size-offset)
 	for err == nil {
 		var some int64
-		some, err = io.CopyN(file, from, syncEach)
+		some, err = io.CopyN(io.NewOffsetWriter(file, u.Offset), from, syncEach)
 		if saved := a.advance(&u, file, some); saved != nil {
 			return u.Offset - offset, saved
 		}
@@ -98,17 +104,17 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 }
 
 // checkLength sets an upload back, and fails, if somebody has removed or truncated its file.
-func checkLength(u *Upload, file *os.File) error {
-	info, err := file.Stat()
-	if err != nil || info.Size() >= u.Offset {
+func checkLength(u *Upload, file *seal.File) error {
+	extent, err := file.Extent()
+	if err != nil || extent >= u.Offset {
 		return err
 	}
-	u.Offset = info.Size()
+	u.Offset = extent
 	return fmt.Errorf("received bytes have vanished; resume the upload at offset %d", u.Offset)
 }
 
 // advance syncs bytes and then counts them.
-func (a *Area) advance(u *Upload, file *os.File, n int64) error {
+func (a *Area) advance(u *Upload, file *seal.File, n int64) error {
 	if n == 0 {
 		return nil
 	}
@@ -139,7 +145,7 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	if u.Offset != u.Size {
 		return errors.New("bytes are missing")
 	}
-	file, err := os.OpenFile(a.file(id, content), os.O_RDONLY|os.O_CREATE, 0o600) // an empty one got no bytes
+	file, err := a.openContent(&u, os.O_RDONLY|os.O_CREATE) // an empty one got no bytes
 	if err != nil {
 		return err
 	}
@@ -167,6 +173,9 @@ func (a *Area) save(u *Upload) error {
 	text, err := json.Marshal(u)
 	if err != nil {
 		return err
+	}
+	if u.cipher != nil {
+		text = u.cipher.Alone(text, []byte(u.ID+described))
 	}
 	if err := makeDirectory(a.dir); err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/seal"
 )
 
 // Upload describes an upload. It is a copy: nothing that a caller does to it has an
@@ -36,6 +38,8 @@ type Upload struct {
 	Done bool `json:"done,omitempty"`
 	// Active says that bytes are arriving now.
 	Active bool `json:"-"`
+
+	cipher *seal.Cipher // of its two files; nil if they are plain
 }
 
 // idSize is the length of an id in bytes, before it is text.
