@@ -275,8 +275,10 @@ func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
 	db := openDB(t)
 	makeBucket(t, db, "data")
 	var days atomic.Int32 // by which the clock of an expiry is ahead
+	var revoked atomic.Bool
 	handler, err := dbstore.NewHandler(db, s3.Options{
 		Credentials: map[string]string{"access": "secret"}, Now: func() time.Time { return time.Now().AddDate(0, 0, int(days.Load())) },
+		Authorize: func(_ context.Context, a s3.Access) bool { return !a.Write || !revoked.Load() },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -328,6 +330,23 @@ func TestLifecycleRulesExpireVersionsAndObjects(t *testing.T) {
 		if got := strings.Join(left, ","); err != nil || got != want {
 			t.Errorf("after %d days: %s, %v", after, got, err)
 		}
+	}
+	revoked.Store(true)
+	expire(10, "file version,file version,file version,file version,log version")
+	got, err = c.GetBucketLifecycleConfiguration(t.Context(), &awss3.GetBucketLifecycleConfigurationInput{Bucket: bucket})
+	if err != nil || got.Rules[0].Status != "Disabled" {
+		t.Errorf("the rules of a revoked key: %+v, %v", got, err)
+	}
+	revoked.Store(false)
+	later, err := dbstore.NewHandler(db, s3.Options{
+		Credentials: map[string]string{"access": "another"}, Now: func() time.Time { return time.Now().AddDate(1, 0, 0) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer later.Close(context.Background())
+	if err := later.Expire(t.Context()); err != nil { // which must expire nothing
+		t.Fatal(err)
 	}
 	expire(1, "file version,file version,file version,file version,log version")
 	expire(3, "file version,file version,log version")

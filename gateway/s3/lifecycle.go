@@ -3,6 +3,7 @@ package s3
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -39,12 +40,41 @@ func (h *Handler) lifecycleOf(ctx context.Context, bucket string) (*lifecycle.Co
 	return &c, c.Check()
 }
 
+// inForce reports whether the key that set a bucket's rules could still set them.
+func (h *Handler) inForce(ctx context.Context, bucket string, c *lifecycle.Configuration) bool {
+	if c.SetBy == "" {
+		return true
+	}
+	for access := range h.options.Credentials {
+		if h.keyMark(access) == c.SetBy {
+			ask := h.options.Authorize
+			return ask == nil || ask(ctx, Access{AccessKey: access, Bucket: bucket, Write: true})
+		}
+	}
+	return false
+}
+
+// keyMark tells an access key from a later one of the same name. It has too few bits to confirm a
+// guess of the secret. That of an anonymous client is empty.
+func (h *Handler) keyMark(access string) string {
+	if access == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s/%.2x", access, sha256.Sum256([]byte(h.options.Credentials[access])))
+}
+
 // getLifecycle serves GetBucketLifecycleConfiguration.
 func (x settings) getLifecycle() error {
 	c, err := x.h.lifecycleOf(x.r.Context(), x.bucketName)
 	if err != nil || c == nil {
 		return cmp.Or(err, error(s3err.NoSuchLifecycle.New()))
 	}
+	if !x.h.inForce(x.r.Context(), x.bucketName, c) {
+		for i := range c.Rules {
+			c.Rules[i].Status = "Disabled"
+		}
+	}
+	c.SetBy = ""
 	c.XMLName = document.Name("LifecycleConfiguration")
 	x.tellTransitionMinimum()
 	return x.writeDocument(http.StatusOK, c)
@@ -55,7 +85,7 @@ func (x settings) putLifecycle() error {
 	if x.options.SaveLifecycle == nil {
 		return s3err.LifecycleUnsupported.New("a lifecycle configuration")
 	}
-	c := lifecycle.Configuration{XMLName: xml.Name{Local: "LifecycleConfiguration"}}
+	c := lifecycle.Configuration{XMLName: xml.Name{Local: "LifecycleConfiguration"}, SetBy: x.h.keyMark(x.identity.AccessKey)}
 	err := x.readDocument("LifecycleConfiguration", false, func(child xmlChild) error {
 		if child.name() != "Rule" {
 			return child.skip()
@@ -135,6 +165,10 @@ func (h *Handler) expire(ctx context.Context, name string) (first error) {
 	c, err := h.lifecycleOf(ctx, name)
 	if err != nil || c == nil {
 		return err
+	}
+	if !h.inForce(ctx, name, c) {
+		h.options.Logger.Warn("s3 lifecycle rules are disabled, since the key that set them has lost its access; set them again, or delete them", "bucket", name)
+		return nil
 	}
 	b, err := h.bucket(ctx, name)
 	if err != nil {

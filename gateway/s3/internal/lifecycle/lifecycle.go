@@ -25,6 +25,8 @@ const (
 type Configuration struct {
 	XMLName xml.Name
 	Rules   []Rule `xml:"Rule"`
+	// SetBy stands for the access key that set the rules, if that is known. It is stored, and not sent to clients.
+	SetBy string `xml:",attr,omitempty"`
 }
 
 // Rule says what happens to the objects that it selects.
