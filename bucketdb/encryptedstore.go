@@ -92,11 +92,3 @@ func isEncrypted(store objectstore.Store) bool {
 	_, encrypted := store.(*EncryptedStore)
 	return encrypted
 }
-
-// blockSizeOf returns the bucket.Bucket.BlockSize of a store.
-func blockSizeOf(store objectstore.Store) int64 {
-	if isEncrypted(store) {
-		return crypt.BlockSize
-	}
-	return 0
-}

@@ -66,7 +66,6 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 		}
 		b, err := bucket.Open(ctx, store)
 		if err == nil {
-			b.BlockSize = blockSizeOf(store)
 			err = b.CheckOrigin(ctx, db.Replica())
 		}
 		return b, err

@@ -278,7 +278,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		} else if err != nil {
 			return err
 		}
-		l.bundled, l.bucket.BlockSize = l.number(), blockSizeOf(store)
+		l.bundled = l.number()
 		l.bucket.Again, l.witness.watched = bucket.Again, l.witness.latest.Load()
 		if err := l.fetch(ctx); err != nil {
 			return err

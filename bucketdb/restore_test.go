@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 func TestALazyCloneReadsAFileThatRepeatsItsChunks(t *testing.T) {
@@ -138,6 +139,43 @@ func TestATreeIsReadByPacks(t *testing.T) {
 	delete(files, "d0/f0")
 	mustRestore(t, stale, need.FastDir(t), nil, files)
 	costs("an export after the chunks have moved", 2, size*count)
+}
+
+func TestAScatteredPartOfAnEncryptedBucketCostsLittleAndIsVerified(t *testing.T) {
+	const count, size = 1000, 2001
+	ctx, options := t.Context(), withObjects(false)
+	options.Encryption = &stardust.Encryption{Passphrase: "correct horse"}
+	origin, err := stardust.Open(filepath.Join(need.FastDir(t), "db"), options)
+	must(t, err)
+	defer origin.Close()
+	store, files := &packBytes{packReads: packReads{Store: memory.New(nil)}}, smallFiles(count, size)
+	must(t, errOf(origin.Tree().Import(ctx, files, 0, &stardust.ImportOptions{Workers: 1})), errOf(Push(ctx, origin, store, nil)))
+	path := filepath.Join(need.FastDir(t), "clone")
+	must(t, errOf(Clone(ctx, store, path, &PullOptions{Keep: KeepRead, Encryption: options.Encryption})))
+	options.ReadOnly = true
+	db, err := stardust.Open(path, options)
+	must(t, err)
+	defer db.Close()
+	defer mustFetch(t, db, store).Close()
+	// The files of one directory cross the borders of blocks.
+	for pattern, wanted := range map[string]int64{"!f7": count / 100, "!d3/*": 100} {
+		store.bytes.Store(0)
+		mustRestore(t, db.Tree(), need.FastDir(t), &stardust.ExportOptions{Exclude: []string{"f*", pattern}}, fstest.MapFS{"d3/f7": files["d3/f7"]})
+		if store.bytes.Load() > 2*size*wanted {
+			t.Errorf("%d files of %d bytes took %d", wanted, size, store.bytes.Load())
+		}
+	}
+	bad := &badBucket{t: t, plain: store}
+	pack := pathsUnder(t, store, bucket.PackPrefix)[0]
+	data := bad.read(pack)
+	for i := 100; i < len(data); i += 100 {
+		data[i]++
+	}
+	bad.write(pack, data)
+	report, _ := db.Tree().Export(ctx, 0, need.FastDir(t), &stardust.ExportOptions{Exclude: []string{"f*", "!f8"}})
+	if report.Created > 0 || report.Failed == 0 {
+		t.Errorf("of changed files, %d were written and %d failed", report.Created, report.Failed)
+	}
 }
 
 func TestFilesThatFailGiveUpTheirRoomInThePlan(t *testing.T) {

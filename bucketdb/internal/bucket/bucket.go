@@ -35,8 +35,6 @@ type Bucket struct {
 	Store    objectstore.Store
 	Identity batch.Identity
 	Log      *batchlog.Log
-	// BlockSize, if not zero, says that the store reads whole blocks of so many bytes.
-	BlockSize int64
 	// Again decides whether a request that failed is repeated; nil means never.
 	Again batchlog.RetryFunc
 

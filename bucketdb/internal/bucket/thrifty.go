@@ -12,7 +12,7 @@ const longestRequest = 16 << 20
 
 // ThriftyRequests is [RequestsFor] for a reader that may need only a little of each pack. It saves
 // requests by reading across the narrowest gaps, until those add up to as much as the chunks.
-func (b *Bucket) ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
+func ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int64) (all Requests) {
 	sortByPlace(chunks)
 	gaps := make([]int64, len(chunks)) // before each chunk
 	var narrow []int
@@ -23,7 +23,7 @@ func (b *Bucket) ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int6
 			continue
 		}
 		end := chunks[i-1].Offset + chunks[i-1].Stored
-		gaps[i] = b.between(end, chunks[i].Offset)
+		gaps[i] = chunks[i].Offset - end
 		if end <= chunks[i].Offset && gaps[i] <= Nearby {
 			narrow = append(narrow, i)
 		}
@@ -45,10 +45,10 @@ func (b *Bucket) ThriftyRequests(chunks []batch.Chunk, sizes map[batch.Name]int6
 	return all
 }
 
-// between returns how many more bytes one request reads than two that end and begin at these offsets.
-func (b *Bucket) between(end, begin int64) int64 {
-	block := max(b.BlockSize, 1)
-	return max(0, begin/block-(end+block-1)/block) * block
+// IsPartial reports whether a request reads less than two thirds of its pack.
+func (r *Request) IsPartial() bool {
+	last := &r.Chunks[len(r.Chunks)-1]
+	return 3*(last.Offset+last.Stored-r.Chunks[0].Offset) < 2*r.Pack.Size
 }
 
 func sortByPlace(chunks []batch.Chunk) {

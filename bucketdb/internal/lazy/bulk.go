@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -66,6 +67,7 @@ func (r *bulkRead) all(ctx context.Context) error {
 	if !errors.Is(err, damage.Err) {
 		return err
 	}
+	r.metDamage.Store(true)
 	if _, err := r.locate(ctx); err != nil {
 		return err
 	}
@@ -81,7 +83,12 @@ func (r *bulkRead) round(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(getsTogether)
 	take := func(c *batch.Chunk, _, data []byte) error { return r.take(ctx, c, data) }
+	exactly := new(crypt.Exact).Context(ctx)
 	for i := range requests {
+		ctx := ctx
+		if requests[i].IsPartial() && !r.metDamage.Load() {
+			ctx = exactly
+		}
 		group.Go(func() error { return r.run(ctx, &requests[i], take) })
 	}
 	return group.Wait()
@@ -106,11 +113,10 @@ func (r *bulkRead) requests(ctx context.Context) (bucket.Requests, error) {
 			sizes[w.Places.Pack] = w.Places.Size
 		}
 	}
-	b, err := r.open(ctx)
-	if err != nil {
+	if _, err := r.open(ctx); err != nil { // once, and not for each request
 		return nil, err
 	}
-	return b.ThriftyRequests(chunks, sizes), nil
+	return bucket.ThriftyRequests(chunks, sizes), nil
 }
 
 // take verifies a chunk, and hands it to the plan and to a file that keeps what it reads.

@@ -50,6 +50,9 @@ type Fetcher struct {
 	compressor *batch.Compressor // nil until it is needed
 	closed     bool
 	flights    map[int64]*flight // by the chunk's row
+
+	// metDamage ends the use of crypt.Exact, so that a store cannot go on trying what changed bytes do.
+	metDamage atomic.Bool
 }
 
 // Options are the options of Start.
