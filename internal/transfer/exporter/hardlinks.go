@@ -18,9 +18,9 @@ import (
 // attributes never are.
 type linkGroup struct{ attributes, content digest.Digest }
 
-// linkGroupOf returns the group of a regular file, and whether it claims to have other names.
+// linkGroupOf returns the group of a file or symbolic link, and whether it claims to have other names.
 func linkGroupOf(node *Node) (linkGroup, bool) {
-	if node.Attributes.Link == "" || node.Attributes.Type == attributes.Symlink {
+	if node.Attributes.Link == "" {
 		return linkGroup{}, false
 	}
 	own := node.Attributes
@@ -124,6 +124,7 @@ func (ex *exporter) makeOther(ctx context.Context, top *os.Root, f *exportFile) 
 	case outcome == transfer.Failed:
 	case group.outcome == transfer.Failed:
 		group.first, group.outcome = *node, outcome
+	case node.Attributes.Type == attributes.Symlink: // not every system links those
 	case outcome != transfer.Unchanged:
 		ex.Failed(node.Path, fmt.Errorf("exists as a separate file, not as a link to %s: %w", group.first.Path, refused))
 	}
@@ -150,6 +151,8 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 		outcome = transfer.Created
 	case first != nil && os.SameFile(first, info):
 		return transfer.Unchanged, nil
+	case node.Attributes.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink:
+		err = ex.mayReplace(info)
 	case !info.Mode().IsRegular():
 		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
 			err = &blockedError{err}
@@ -182,6 +185,9 @@ func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs
 	info, err := top.Lstat(group.first.Path)
 	if err != nil {
 		return nil, 0, err
+	}
+	if kept.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink {
+		return info, info.Mode().Perm(), nil
 	}
 	perm, regular := info.Mode().Perm(), info.Mode().IsRegular()
 	unwritten := ex.Options.DryRun && group.outcome == transfer.Updated

@@ -80,7 +80,7 @@ func (s *Stat) SameDirectory(e *fileindex.Entry) bool {
 }
 
 // Linked reports whether a file has several names.
-func (s *Stat) Linked() bool { return s.Exact && s.Mode.IsRegular() && s.links > 1 }
+func (s *Stat) Linked() bool { return s.Exact && !s.Mode.IsDir() && s.links > 1 }
 
 // HasOtherNames reports whether a regular file is known to have hard links.
 func HasOtherNames(info fs.FileInfo) bool {
