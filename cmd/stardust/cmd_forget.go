@@ -116,6 +116,8 @@ with its next push. --dry-run lists what would be kept and forgotten.`,
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
 	flags.BoolVar(&f.Detach, "detach", false, "forget PLACE, or else the file's origin and all places that it was pushed to")
+	flags.String("series", "", "refused, with a list of the series")
+	flags.Lookup("series").Hidden = true
 	flags.StringArrayVar(&f.endSeries, "end-series", nil, "end this `series`, so that its runs count only among all runs; may be repeated")
 	flags.StringArrayVar(&f.paths, "path", nil, "remove what matches this pattern, as in .gitignore, from all history; may be repeated")
 	flags.Var(&f.revision, "revision", "forget this revision, and the other commits of its run")

@@ -2,14 +2,17 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/localname"
 	"github.com/stardustdb/stardust/internal/retain"
@@ -18,36 +21,45 @@ import (
 // jobFlags say which series a command's run belongs to.
 type jobFlags struct {
 	host   string
-	series seriesName
+	series string
 }
 
 func (j *jobFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&j.host, "host", "", "record this `name` as the machine's, by which forget tells jobs apart (default: its host name)")
-	cmd.Flags().Var(&j.series, "series", "give the job this `name`, by which forget knows it in place of its host and destination")
+	cmd.Flags().StringVar(&j.series, "series", "", "give the job this `name`, by which forget knows it in place of its host and destination")
 }
 
 // runOptions returns those of a command's run.
 func (j *jobFlags) runOptions(command string, destinations ...string) *stardust.RunOptions {
-	return &stardust.RunOptions{Command: command, Host: j.host, Series: string(j.series), Destinations: destinations}
+	return &stardust.RunOptions{Command: command, Host: j.host, Series: j.series, Destinations: destinations}
 }
 
-// seriesName is the value of --series.
-type seriesName string
-
-// Set implements pflag.Value.
-func (n *seriesName) Set(text string) error {
-	if err := retain.CheckName(text); err != nil {
-		return fmt.Errorf("%w; stardust info lists the series", err)
+// checkSeries refuses a --series that no job may have, with a list of those that the database has.
+func checkSeries(e *env, cmd *cobra.Command, args []string) error {
+	flag := cmd.Flags().Lookup("series")
+	if flag == nil || !flag.Changed {
+		return nil
 	}
-	*n = seriesName(text)
-	return nil
+	bad := retain.CheckName(flag.Value.String())
+	if cmd.Name() == "forget" {
+		bad = errors.New("forget applies its rules to every series; --in limits them to a path, and --end-series ends one")
+	}
+	if bad == nil {
+		return nil
+	}
+	var ids []string
+	_ = e.Read(cmd.Context(), args[0], nil, func(s *open.Session) error { // the list is only a help
+		all, err := s.DB.Series(cmd.Context(), nil)
+		for i := range all {
+			ids = append(ids, strconv.Quote(all[i].ID))
+		}
+		return err
+	})
+	if ids == nil {
+		return ui.Usagef("--series: %v", bad)
+	}
+	return ui.Usagef("--series: %v; the series are %s", bad, strings.Join(ids, ", "))
 }
-
-// String implements pflag.Value.
-func (n *seriesName) String() string { return string(*n) }
-
-// Type implements pflag.Value.
-func (*seriesName) Type() string { return "string" }
 
 // noRule is the Rule of a series that no policy holds for.
 var noRule = retain.Policy{}.String()

@@ -89,7 +89,7 @@ func (im *importing) options(e *env) *stardust.ImportOptions {
 	return &stardust.ImportOptions{
 		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
 		ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.indexes,
-		Host: im.job.host, Series: string(im.job.series), Time: im.time, Guards: im.guards(e, im.file),
+		Host: im.job.host, Series: im.job.series, Time: im.time, Guards: im.guards(e, im.file),
 		Preserve: im.preserve.Preserve, OptionalXattrs: !im.preserve.given, Message: im.message,
 	}
 }

@@ -157,6 +157,9 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			}
 			sayReadings(e, cmd)
 			e.TakesBuckets = takesBuckets(cmd)
+			if err := checkSeries(e, cmd, args); err != nil {
+				return err
+			}
 			outage, err := outageOf(e, cmd)
 			e.Outage = outage
 			return cmp.Or(err, checkNewPaths(cmd, args))

@@ -140,8 +140,9 @@ func TestASeriesLastsUntilItsOwnerEndsIt(t *testing.T) {
 				w.says(1, w.forgetWith("--end-series", "home", "--end-series", name, "--keep-last", "1", "--save"), `the series are "home"`)
 			}
 			for _, command := range []string{"import", "untar", "put", "watch"} {
-				w.says(2, []string{command, w.file, w.dir, "--series", ""}, "cannot be empty")
+				w.says(2, []string{command, w.file, w.dir, "--series", ""}, `cannot be empty; the series are "home"`)
 			}
+			w.says(2, w.forgetWith("--series", "", "--keep-last", "1"), `the series are "home"`)
 			w.keeps("/home/f", "0", "1")
 			if w.latest() != latest {
 				w.Error("something was committed")

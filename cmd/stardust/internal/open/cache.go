@@ -19,6 +19,8 @@ func ReplicasDir() (string, error) {
 	return filepath.Join(caches, "stardust", "replicas"), err
 }
 
+var errCacheGone = errors.New("the cache was deleted while this command used it; what it had committed is in the bucket, so run it again for the rest")
+
 // fullCache says what to do about a cache without room.
 func fullCache(err error) error {
 	dir, _ := ReplicasDir() // without one, the error names the temporary directory

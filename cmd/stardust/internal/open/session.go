@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // ErrNotDirectory says that a path is a file's.
@@ -118,6 +119,9 @@ func (o *Opener) write(ctx context.Context, file string, create, guest bool, fn 
 	err = fn(&Session{db.DB, db.Tree().WithContext(ctx), db.File})
 	if errors.Is(err, stardust.StatusEvaluationFailed) {
 		db.distrust()
+	}
+	if db.File != file && errors.Is(err, container.ErrMoved) {
+		return errCacheGone
 	}
 	if db.File != file && isFull(err) {
 		return fullCache(err)

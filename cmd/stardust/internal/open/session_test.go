@@ -3,6 +3,7 @@ package open
 import (
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -28,5 +29,25 @@ func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
 	})
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(ui.Explain(err), "my.stardust") {
 		t.Errorf("got %v, want a full disk and the file's name", err)
+	}
+}
+
+func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
+	cache, url := t.TempDir(), "file://"+t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", cache)
+	o := &Opener{TakesBuckets: true, Now: time.Now}
+	o.Err = io.Discard
+	if err := o.CreateBucket(t.Context(), url, false); err != nil {
+		t.Fatal(err)
+	}
+	err := o.Write(t.Context(), url, false, func(s *Session) error {
+		if err := os.RemoveAll(filepath.Dir(s.File)); err != nil {
+			t.Skip("this system removes no open file")
+		}
+		_, _, err := s.Tree.MakeDirectories("new")
+		return err
+	})
+	if !errors.Is(err, errCacheGone) {
+		t.Error(err)
 	}
 }
