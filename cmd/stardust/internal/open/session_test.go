@@ -23,8 +23,7 @@ func TestAReadOnlyFileGetsNoAdviceForProgrammers(t *testing.T) {
 }
 
 func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
-	e := &Opener{Terminal: ui.Terminal{Err: io.Discard}
-	o.Now = time.Now}
+	e := &Opener{Terminal: ui.Terminal{Err: io.Discard, Now: time.Now}}
 	err := e.Write(t.Context(), filepath.Join(t.TempDir(), "my.stardust"), true, func(*Session) error {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: syscall.ENOSPC}
 	})
@@ -36,7 +35,8 @@ func TestAWriteOnAFullDiskNamesTheDatabase(t *testing.T) {
 func TestAJobWhoseCacheIsDeletedIsToldToRunAgain(t *testing.T) {
 	cache, url := t.TempDir(), "file://"+t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", cache)
-	o := &Opener{TakesBuckets: true, Now: time.Now}
+	o := &Opener{TakesBuckets: true}
+	o.Now = time.Now
 	o.Err = io.Discard
 	if err := o.CreateBucket(t.Context(), url, false); err != nil {
 		t.Fatal(err)
