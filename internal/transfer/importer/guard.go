@@ -110,7 +110,7 @@ func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
 	rest, inside := transfer.Beneath(place, job.Place)
 	if inside {
 		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
-		return !excluded && job.Newest > g.lastDeleted(job.Place)
+		return !excluded && job.Newest > max(g.lastDeleted(place), g.lastDeleted(job.Place))
 	}
 	_, around := transfer.Beneath(job.Place, place)
 	if !around {
@@ -120,11 +120,11 @@ func (g *Guard) shares(job Job, place string, rules *ignore.Rules) bool {
 	return job.Newest > since && g.Written(place, since, job.Newest)
 }
 
-// lastDeleted returns the revision of this host's last import that deleted at or above a place, or zero.
+// lastDeleted returns the revision of this host's last import into a place that deleted, or zero.
+// One into a directory above does not count: it may have excluded or spared the place.
 func (g *Guard) lastDeleted(place string) (revision int64) {
 	for _, job := range g.Jobs {
-		_, covers := transfer.Beneath(job.Place, place)
-		if covers && job.Host == g.Host && job.Deletes {
+		if job.Place == place && job.Host == g.Host && job.Deletes {
 			revision = max(revision, job.Newest)
 		}
 	}
