@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -70,7 +71,7 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 		}
 		return b, err
 	})
-	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, Advise: adviseReader, Timeout: o.Timeout, Problem: o.Problem})
+	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, Exactly: crypt.Exactly, Advise: adviseReader, Timeout: o.Timeout, Problem: o.Problem})
 	return &Fetcher{inner}, err
 }
 

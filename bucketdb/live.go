@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
@@ -296,8 +297,8 @@ func (l *live) fetch(ctx context.Context) (err error) {
 		return nil // rows in memory have all content
 	}
 	l.content, err = lazy.Start(ctx, l.file.file(), lazy.Options{
-		Open:   func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
-		Advise: adviseReader, Timeout: l.options.Timeout, Problem: l.bucket.Tell, BoundWrites: true,
+		Open:    func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
+		Exactly: crypt.Exactly, Advise: adviseReader, Timeout: l.options.Timeout, Problem: l.bucket.Tell, BoundWrites: true,
 	})
 	return err
 }

@@ -40,7 +40,11 @@ func (h *Handler) addUploads() {
 	if h.options.Uploads == "" {
 		return
 	}
-	area, err := staging.Open(h.options.Uploads, &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger, Cipher: h.db.Sealing().Files()})
+	options := &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger}
+	if h.db != nil { // a handler without one still describes its routes
+		options.Cipher = h.db.Sealing().Files()
+	}
+	area, err := staging.Open(h.options.Uploads, options)
 	if err == nil {
 		err = h.addResumable(area)
 	}

@@ -10,13 +10,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ExactBelow is the size in bytes from which whole blocks add at most half to a range.
-const ExactBelow = 4 * BlockSize
+// exactBelow is the size in bytes from which whole blocks add at most half to a range.
+const exactBelow = 4 * BlockSize
 
-// Exact reads short ranges without the rest of their blocks, and so without authenticating them. It is only
-// for a caller that compares each chunk with its digest before anybody sees it. It takes one more request for
-// the salt of each object. The zero value is ready, and may be used concurrently.
-type Exact struct {
+// exact has the salts that one context of Exactly has read.
+type exact struct {
 	mu    sync.Mutex
 	salts map[objectstore.Path]*objectSalt
 }
@@ -28,24 +26,23 @@ type objectSalt struct {
 
 type exactKey struct{}
 
-// Context returns a context in which [Store.Get] reads ranges below ExactBelow in that way.
-func (e *Exact) Context(ctx context.Context) context.Context {
-	return context.WithValue(ctx, exactKey{}, e)
+// Exactly returns a context in which [Store.Get] reads short ranges without the rest of their blocks, and so
+// without authenticating them. It is only for a caller that compares each chunk with its digest before anybody
+// sees it. It takes one more request for the salt of each object.
+func Exactly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, exactKey{}, &exact{salts: make(map[objectstore.Path]*objectSalt)})
 }
 
-func (e *Exact) saltOf(path objectstore.Path) *objectSalt {
+func (e *exact) saltOf(path objectstore.Path) *objectSalt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.salts == nil {
-		e.salts = make(map[objectstore.Path]*objectSalt)
-	}
 	if e.salts[path] == nil {
 		e.salts[path] = new(objectSalt)
 	}
 	return e.salts[path]
 }
 
-func (e *Exact) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*seal.Seal, error) {
+func (e *exact) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*seal.Seal, error) {
 	salt := e.saltOf(path)
 	salt.mu.Lock()
 	defer salt.mu.Unlock()
@@ -59,7 +56,7 @@ func (e *Exact) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*s
 	return salt.seal, nil
 }
 
-func (e *Exact) get(ctx context.Context, s *Store, path objectstore.Path, start, end int64) (*objectstore.GetResult, error) {
+func (e *exact) get(ctx context.Context, s *Store, path objectstore.Path, start, end int64) (*objectstore.GetResult, error) {
 	object, err := e.sealOf(ctx, s, path)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 // Get is objectstore.Store.Get of the plain bytes. A range needs both a start and an end,
 // or it is objectstore.ErrUnsupported. Bytes that Put did not write at that path are
 // damage.Err, from Get or from the body, which yields only authenticated blocks. After
-// [damage.Tolerate] it yields all blocks, so that a flipped bit costs only that bit. See also [Exact].
+// [damage.Tolerate] it yields all blocks, so that a flipped bit costs only that bit. See also [Exactly].
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	var o objectstore.GetOptions
 	if options != nil {
@@ -29,9 +29,9 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 		if err != nil {
 			return nil, s.failed(objectstore.OpGet, path, err)
 		}
-		exact, ok := ctx.Value(exactKey{}).(*Exact)
-		if ok && end-start < ExactBelow {
-			return exact.get(ctx, s, path, start, end)
+		reader, ok := ctx.Value(exactKey{}).(*exact)
+		if ok && end-start < exactBelow {
+			return reader.get(ctx, s, path, start, end)
 		}
 		o.Range = objectstore.Bounded(start/BlockSize*sealedSize, blocks(end, BlockSize)*sealedSize)
 	}

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -83,7 +82,7 @@ func (r *bulkRead) round(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(getsTogether)
 	take := func(c *batch.Chunk, _, data []byte) error { return r.take(ctx, c, data) }
-	exactly := new(crypt.Exact).Context(ctx)
+	exactly := r.exactly(ctx)
 	for i := range requests {
 		ctx := ctx
 		if requests[i].IsPartial() && !r.metDamage.Load() {

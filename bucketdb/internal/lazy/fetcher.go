@@ -51,12 +51,15 @@ type Fetcher struct {
 	closed     bool
 	flights    map[int64]*flight // by the chunk's row
 
-	// metDamage ends the use of crypt.Exact, so that a store cannot go on trying what changed bytes do.
+	exactly func(context.Context) context.Context
+	// metDamage ends the use of exactly, so that a store cannot go on trying what changed bytes do.
 	metDamage atomic.Bool
 }
 
 // Options are the options of Start.
 type Options struct {
+	// Exactly returns a context in which an encrypted store reads small ranges without authenticating them.
+	Exactly func(context.Context) context.Context
 	// Open returns the bucket. It is called for each request.
 	Open func(ctx context.Context) (*bucket.Bucket, error)
 	// Advise adds to an error of the bucket what the user can do.
@@ -70,7 +73,7 @@ type Options struct {
 
 // Start sends a file's reads of missing content to its bucket. The caller closes the Fetcher.
 func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err error) {
-	f := &Fetcher{file: file, open: o.Open, advise: o.Advise, timeout: o.Timeout}
+	f := &Fetcher{file: file, open: o.Open, advise: o.Advise, exactly: o.Exactly, timeout: o.Timeout}
 	if f.keep, err = KeepOf(ctx, file); err != nil {
 		return nil, err
 	}
