@@ -20,6 +20,9 @@ import (
 // outcome is Failed whenever its content is not there afterward: other names are linked to it.
 func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outcome, error) {
 	node := &f.node
+	if ex.madeTop && node.Attributes.Type != attributes.Symlink && ex.saveSmall(f) == nil {
+		return transfer.Created, nil // without a look at the name: saveSmall replaces nothing
+	}
 	outcome := transfer.Created
 	info, err := f.dir.there(node.Name)
 	if err != nil {
