@@ -71,7 +71,9 @@ func (s *step) isOvertaken(c *change) bool {
 	case c.now == nil:
 		return true
 	}
-	return c.rewritten() && (c.theirs.rewritten || c.theirs.made) || c.after != nil && c.moved() && c.theirs.moved
+	// Once a replayed swap has made the node anew, only its content tells.
+	rewrittenThere := c.theirs.rewritten || c.theirs.made || c.now.Digest != c.before.Digest
+	return c.rewritten() && rewrittenThere || c.after != nil && c.moved() && c.theirs.moved
 }
 
 // trial merges a commit without committing, and reports whether that meets a conflict.

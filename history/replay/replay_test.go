@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -336,6 +338,34 @@ func TestTheRootKeepsItsMetadata(t *testing.T) {
 		got := must(os.Stat(out)).Mode().Perm()
 		if got != want || len(report.Conflicts) != conflicts {
 			t.Errorf("mode %v, want %v; conflicts %v", got, want, report.Conflicts)
+		}
+	}
+}
+
+func TestTransfersAndSwapsOnBothSidesKeepTheirSum(t *testing.T) {
+	const accounts = 8
+	balance := func(db *stardust.DB, account int) int {
+		return must(strconv.Atoi(string(must(fs.ReadFile(db.Tree().FS(), strconv.Itoa(account))))))
+	}
+	for seed := range uint64(60) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		ours, theirs, common := diverged(t, "batch put 0 9, put 1 9, put 2 9, put 3 9, put 4 9, put 5 9, put 6 9, put 7 9")
+		for _, db := range []*stardust.DB{theirs, theirs, ours, ours, ours, ours, ours, ours} {
+			order := random.Perm(accounts)
+			a, b := order[0], order[1]
+			step := fmt.Sprintf("batch put %d %d, put %d %d", a, balance(db, a)-1, b, balance(db, b)+1)
+			if random.IntN(2) == 0 {
+				step = fmt.Sprintf("batch mv %d t, mv %d %d, mv t %d", a, b, a, b)
+			}
+			play(t, db, step)
+		}
+		must(replay.Commits(t.Context(), ours, theirs, common))
+		sum := 0
+		for account := range accounts {
+			sum += balance(theirs, account)
+		}
+		if sum != 9*accounts {
+			t.Errorf("seed %d: the sum is %d: %s", seed, sum, show(theirs, theirs.Tree()))
 		}
 	}
 }
