@@ -1,10 +1,10 @@
-# The commands of CONTRIBUTING.md. CI runs "make test" and "make ci".
+# The commands of CONTRIBUTING.md. CI runs "make test", "make ci" and "make test-platforms".
 
 GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean \
+.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean \
         library shared program install install-program install-library uninstall release
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
@@ -125,6 +125,11 @@ planted:
 # What has no need of 64 bits, on 32.
 small:
 	tools/test-32bit.sh
+
+# Windows under Wine, arm64 under qemu-user, a share, and vet for macOS: docs/platforms.md.
+test-platforms:
+	tools/install-platform-deps.sh
+	GO=$(GO) tools/test-platforms.sh
 
 # A minute for every fuzzer.
 fuzz:

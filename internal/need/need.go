@@ -76,6 +76,10 @@ const (
 	ESLint          Thing = "eslint"             // the linter of JavaScript, by npm
 	Shellcheck      Thing = "shellcheck"         // Debian's linter of shell scripts
 	TSC             Thing = "tsc"                // checks JavaScript's types, by npm
+	Wine            Thing = "wine"               // runs programs for Windows, in bin/
+	QEMU            Thing = "qemu"               // runs programs for arm64
+	MinGW           Thing = "mingw"              // a C compiler for Windows
+	SSHFS           Thing = "sshfs"              // a share whose locks stay on each client
 )
 
 // WithoutVariable names an environment variable with things, separated by
@@ -158,6 +162,10 @@ func entries() []entry {
 		{ESLint, "the lint of JavaScript and TypeScript", deps + ", with npm", module("tools/lint/node_modules/eslint")},
 		{Shellcheck, "the lint of shell scripts", "apt-get install shellcheck", program("shellcheck")},
 		{TSC, "the types of JavaScript", deps + ", with npm", module("tools/lint/node_modules/typescript")},
+		{Wine, "Windows", deps + ", on Debian for amd64", built("_wine/wine")},
+		{QEMU, "the exchange of files with arm64", "apt-get install qemu-user", program("qemu-aarch64")},
+		{MinGW, "the DLL", "apt-get install gcc-mingw-w64-x86-64-win32", program("x86_64-w64-mingw32-gcc")},
+		{SSHFS, "a database on a share", "apt-get install sshfs openssh-sftp-server", sshfs},
 	}
 }
 

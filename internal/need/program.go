@@ -189,3 +189,14 @@ func aclTools() (string, error) {
 	}
 	return present("setfacl")()
 }
+
+// sshfs asks for both ends of a share, and for what it needs to mount.
+func sshfs() (string, error) {
+	if _, err := fuse(); err != nil {
+		return "", err
+	}
+	if _, err := present("/usr/lib/openssh/sftp-server")(); err != nil {
+		return "", err
+	}
+	return present("sshfs")()
+}
