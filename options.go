@@ -60,6 +60,8 @@ type Options struct {
 	//
 	// A writer that accepts no guests is waited for: by Open for LockTimeout, where zero means five
 	// seconds, and by a write for at least 30 seconds. Compression counts only if Open finds no holder.
+	//
+	// Windows has no guests: there the first Open logs a warning, and a second gets CodeInUse.
 	Shared bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const rotten = "this content will rot"
@@ -116,7 +117,7 @@ func TestARepairMayBeKilledAtAnyStep(t *testing.T) {
 	s := plainSession(t, im)
 	var kills []string
 	var repaired []bool
-	original, _ := os.Stat(s.path)
+	original, _ := system.Stat(s.path)
 	hook := func(op container.Op, do func() error) error {
 		if op.Kind == container.OpWrite && len(kills) > 2 {
 			return do()
@@ -161,7 +162,7 @@ func copyWithLinks(t *testing.T, from string) (to string) {
 	seen := make(map[string]os.FileInfo)
 files:
 	for _, entry := range entries {
-		info, _ := entry.Info()
+		info, _ := os.Stat(filepath.Join(from, entry.Name()))
 		for name, other := range seen {
 			if os.SameFile(info, other) {
 				err = errors.Join(err, os.Link(filepath.Join(to, name), filepath.Join(to, entry.Name())))

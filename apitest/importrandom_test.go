@@ -38,6 +38,7 @@ func directoryText(t *testing.T, dir string) string {
 	var lines []string
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(dir, path)
+		name = filepath.ToSlash(name)
 		if err != nil || entry.IsDir() {
 			lines = append(lines, name+"/")
 			return err

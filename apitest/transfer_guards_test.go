@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/fileurl"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -98,7 +99,7 @@ func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
 
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
 	g := newGuarded(t)
-	g.check(bucketdb.RecordPush(g.db, "file://"+g.local))
+	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))
 	report, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})
 	if err != nil || !kept || len(report.Warnings) != 1 {
 		t.Errorf("error %v, kept %v, warnings %v; want only a warning", err, kept, report.Warnings)

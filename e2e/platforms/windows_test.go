@@ -76,7 +76,7 @@ func (w windows) holds(dir string, want ...string) {
 func TestWindowsBacksUpAndRestores(t *testing.T) {
 	w := newWindows(t)
 	w.run(0, `import Z:@\db .\in --exclude sub\left --preserve all`, "are not recorded on windows")
-	w.run(0, `ls -l db sub`, "-rw-r--r--")
+	w.run(0, `stat db sub/kept`, "0644")
 	w.write("in/sub/kept", "changed")
 	w.run(0, `import db Z:@\in\ --exclude Z:@\in\sub\left`)
 	w.run(0, `forget db --keep-last 1 --compact`)
@@ -165,7 +165,7 @@ func TestTheSidecarOnWindowsKeepsWhatItFetches(t *testing.T) {
 		if string(got) != content {
 			t.Fatalf("%s with %d bytes", response.Status, len(got))
 		}
-		kept, err := filepath.Glob(w.dir + "/copies/*object")
+		kept, err := filepath.Glob(w.dir + "/copies/*.obj")
 		if err == nil && len(kept) == 1 {
 			return
 		}

@@ -16,8 +16,8 @@ func TestNoLockedByteIsReadOrWritten(t *testing.T) {
 		return peek(path, func(l *locks) bool { return l.free(0, size) != nil })
 	}
 	check := func() {
-		const readOfMemory = 120 // its header; SQLite's locks follow
-		if locked(path, lockBase) || locked(path+"-wal", lockBase) || locked(path+"-shm", readOfMemory) {
+		// Of the shared memory, only the header is read.
+		if locked(path, lockBase) || locked(path+"-wal", lockBase) || locked(path+"-shm", indexHeader) {
 			t.Error("content is locked")
 		}
 	}

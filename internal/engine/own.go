@@ -2,7 +2,8 @@ package engine
 
 import (
 	"io/fs"
-	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Owns reports whether a file is this one, or its log or shared memory, by whatever
@@ -20,7 +21,7 @@ func (f *File) ownFiles() (own ownFiles) {
 		own.there = append(own.there, main)
 	}
 	for _, path := range f.Container.Beside() {
-		if side, err := os.Stat(path); err == nil {
+		if side, err := system.Stat(path); err == nil {
 			own.there = append(own.there, side)
 		} else {
 			own.later = append(own.later, path)
@@ -34,12 +35,12 @@ func (o ownFiles) has(info fs.FileInfo) bool {
 		return false
 	}
 	for _, own := range o.there {
-		if os.SameFile(own, info) {
+		if system.MayBeSame(own, info) {
 			return true
 		}
 	}
 	for _, path := range o.later {
-		if own, err := os.Stat(path); err == nil && os.SameFile(own, info) {
+		if own, err := system.Stat(path); err == nil && system.MayBeSame(own, info) {
 			return true
 		}
 	}

@@ -21,6 +21,27 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*os.File, error) {
 // Open is [OpenFile] for reading.
 func Open(path string) (*os.File, error) { return openFile(path, os.O_RDONLY, 0) }
 
+// Stat is os.Stat. On Windows, too, the result knows its file: os.Stat looks the path up again
+// when it is first compared.
+func Stat(path string) (fs.FileInfo, error) {
+	if !Windows {
+		return os.Stat(path)
+	}
+	f, err := Open(path)
+	if err != nil {
+		return os.Stat(path)
+	}
+	defer f.Close()
+	return f.Stat()
+}
+
+// MayBeSame is os.SameFile for a result of [Stat] and another. Where Windows does not say which
+// file the other is, as may happen while it is mapped, the name decides.
+func MayBeSame(known, other fs.FileInfo) bool {
+	unknown := Windows && other.Sys() != nil && !os.SameFile(other, other)
+	return os.SameFile(known, other) || unknown && strings.EqualFold(known.Name(), other.Name())
+}
+
 // CreateTemp makes a private file in a directory. Its name begins with a prefix.
 func CreateTemp(dir, prefix string) (*os.File, error) {
 	return openFile(randomPath(dir, prefix), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

@@ -34,7 +34,7 @@ func (s *Store) writeTimeMarker() error {
 	if err := s.root.Chtimes(t.name, at, at); err != nil {
 		return err
 	}
-	return s.root.Rename(t.name, timeMarker)
+	return s.renameFile(t.name, timeMarker)
 }
 
 // lostTimes reports whether the store was copied without its files' times.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -53,7 +54,7 @@ func (s *Store) removeLocked(path objectstore.Path, match string) error {
 	if match != "*" && !objectstore.MatchETag(match, etag(info)) {
 		return fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, etag(info), match)
 	}
-	if err := s.root.Remove(fileName(path)); err != nil {
+	if err := system.Patiently(func() error { return s.root.Remove(fileName(path)) }); err != nil {
 		return err
 	}
 	s.removeDetails(path)

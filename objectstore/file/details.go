@@ -92,7 +92,7 @@ func (s *Store) writeDetails(path objectstore.Path, d details, current *objectst
 	if err := s.writeTimeMarker(); err != nil {
 		return err
 	}
-	if err := s.root.Rename(t.name, name); err != nil {
+	if err := s.renameFile(t.name, name); err != nil {
 		return err
 	}
 	return s.syncDirs([]string{dir})

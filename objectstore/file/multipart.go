@@ -61,7 +61,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 		return objectstore.Part{}, err
 	}
 	defer s.removeTemp(t)
-	err = s.root.Rename(t.name, partName(id, number))
+	err = s.renameFile(t.name, partName(id, number))
 	if errors.Is(err, fs.ErrNotExist) {
 		return objectstore.Part{}, objectstore.ErrUploadNotFound // completed or aborted meanwhile
 	}

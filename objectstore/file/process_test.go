@@ -8,8 +8,10 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/file"
 )
@@ -120,5 +122,24 @@ func TestConditionsHoldBetweenProcesses(t *testing.T) {
 	}
 	if created != increments {
 		t.Errorf("%d creates succeeded, want %d", created, increments)
+	}
+}
+
+func TestOneOfTwoStoresWinsAnUpdate(t *testing.T) {
+	need.AlsoOnWindows(t)
+	dir := t.TempDir()
+	stores := []*file.Store{open(t, dir, &file.Options{NoSync: true}), open(t, dir, &file.Options{NoSync: true})}
+	for range 30 {
+		update := &objectstore.PutOptions{Mode: objectstore.Update}
+		update.UpdateVersion.ETag = put(t, stores[0], "object", "0", nil)
+		var errs [2]error
+		var both sync.WaitGroup
+		for i, s := range stores {
+			both.Go(func() { _, errs[i] = s.Put(t.Context(), "object", objectstore.Bytes([]byte("1")), update) })
+		}
+		both.Wait()
+		if (errs[0] == nil) == (errs[1] == nil) {
+			t.Fatalf("want one winner: %v", errs)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/newfile"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -115,4 +116,9 @@ func (r *contextReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	return r.Reader.Read(p)
+}
+
+// renameFile renames one of the store's own files, which a reader may have open.
+func (s *Store) renameFile(from, to string) error {
+	return system.Patiently(func() error { return s.root.Rename(from, to) })
 }

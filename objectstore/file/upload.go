@@ -50,7 +50,7 @@ func (s *Store) newUpload(u upload) (id string, err error) {
 	if err := s.root.Mkdir(uploadDir(id), 0o777); err != nil {
 		return "", err
 	}
-	if err := s.root.Rename(t.name, uploadDir(id)+uploadFile); err != nil {
+	if err := s.renameFile(t.name, uploadDir(id)+uploadFile); err != nil {
 		return "", err
 	}
 	return id, s.syncDirs([]string{uploadDir(id), uploadsDir})
@@ -97,7 +97,7 @@ func (s *Store) takeUpload(id string) (name string, err error) {
 	if err := s.root.MkdirAll(tempDir, 0o777); err != nil {
 		return "", err
 	}
-	err = s.root.Rename(uploadDir(id), name)
+	err = s.renameFile(uploadDir(id), name)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = objectstore.ErrUploadNotFound
 	}

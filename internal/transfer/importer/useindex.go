@@ -23,6 +23,9 @@ func (im *importer) openIndex() error {
 	if im.o.Index == "" {
 		return nil
 	}
+	if !localfs.KnowsInodes {
+		return nil // every file must be read
+	}
 	if !im.o.ReadAll {
 		im.index.reader = im.fittingIndex()
 	}
@@ -134,7 +137,13 @@ func (im *importer) closeIndex(finished bool) error {
 
 // record notes an item's outcome.
 func (im *importer) record(entries map[string][]fileindex.Entry, item *Item) {
-	if im.index.writer == nil || !item.stat.Exact || item.Entity == 0 {
+	if im.index.writer == nil || item.Entity == 0 {
+		return
+	}
+	if !item.stat.Exact { // it gets no entry, so the index cannot tell when it is gone
+		im.failing.Lock()
+		defer im.failing.Unlock()
+		im.incomplete[transfer.ParentOf(item.path)] = true
 		return
 	}
 	e := item.stat.Entry(item.Name, item.looked)

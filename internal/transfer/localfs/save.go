@@ -63,6 +63,9 @@ func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attri
 	if err == nil && old != nil {
 		err = file.Sync() // or a late write error or a power cut leaves neither version
 	}
+	if err == nil && system.Windows && old != nil && old.Mode()&0o200 == 0 {
+		err = root.Chmod(name, 0o600) // Windows replaces no read-only file
+	}
 	if err == nil {
 		// Renamed while it is locked, or another run could take it for a
 		// leftover.

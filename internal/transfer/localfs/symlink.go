@@ -1,6 +1,7 @@
 package localfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // TargetBuffer refuses data too long for the target of a link.
@@ -39,6 +41,9 @@ func (r *Restorer) MakeLink(root *os.Root, name, target string, kept *attributes
 		err := root.Symlink(target, temporary)
 		if errors.Is(err, fs.ErrExist) {
 			continue
+		}
+		if err != nil && system.Windows {
+			return fmt.Errorf("is a symbolic link, which Windows makes only on NTFS, for administrators or in developer mode: %w", cmp.Or(errors.Unwrap(err), err))
 		}
 		if err != nil {
 			return err
