@@ -113,6 +113,7 @@ func TestATornCopyOpensToBeHealed(t *testing.T) {
 // Whenever a repair is killed, the name has a database with all intact files, and the next
 // repair completes. No writer gets in at any of these moments.
 func TestARepairMayBeKilledAtAnyStep(t *testing.T) {
+	need.AlsoOnWindows(t)
 	im, acked := crashedWithRot(t, true)
 	s := plainSession(t, im)
 	var kills []string

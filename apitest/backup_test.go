@@ -19,6 +19,7 @@ import (
 // TestBackupsNeverTouchWhatIsThere backs up to paths occupied by files and by other
 // backups, and cancels some backups.
 func TestBackupsNeverTouchWhatIsThere(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	db := openAt(t, filepath.Join(dir, "db"), withObjects())
 	digest := upload(t, db, noise.Bytes(1, 3<<20))

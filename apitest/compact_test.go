@@ -142,6 +142,7 @@ func count(db *stardust.DB) (n int, err error) {
 }
 
 func TestCompactRefusesWhatItCannotDo(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db, options, path := aging(t)
 	release, err := db.HoldWrites(t.Context())
 	if err != nil {

@@ -373,6 +373,7 @@ func TestOtherProcess(t *testing.T) {
 }
 
 func TestOneProcessWritesAndOthersRead(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	db := openAt(t, path, withObjects())
 	create(t, db, `[{name before}]`)

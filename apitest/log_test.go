@@ -326,6 +326,7 @@ func TestDamageInTheLogIsNoticed(t *testing.T) {
 // TestFilesOfOthersKeepTheirNames opens a database next to unrelated files that have
 // the names of its log and shared memory.
 func TestFilesOfOthersKeepTheirNames(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	made(t, filepath.Join(dir, "photos-wal"), "w", 3)
 	made(t, filepath.Join(dir, "photos-shm"), "s", 3)
@@ -391,6 +392,7 @@ func earlier(t *testing.T, name string) (path string, data []byte) {
 
 // TestAFileOfVersion1IsUpgraded opens a file that the first version made.
 func TestAFileOfVersion1IsUpgraded(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path, data := earlier(t, "version1")
 	var upgrades []stardust.Upgrade
 	writing := withObjects()

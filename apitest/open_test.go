@@ -74,6 +74,7 @@ func newer(file []byte) []byte {
 }
 
 func TestFilesThatAreNotOursAreRefusedAndStayAsTheyAre(t *testing.T) {
+	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	dir := t.TempDir()
 	good, err := os.ReadFile(atRest(t, filepath.Join(dir, "good")))
@@ -210,6 +211,7 @@ func TestReadOnlyPlacesOpenReadOnly(t *testing.T) {
 }
 
 func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := atRest(t, filepath.Join(t.TempDir(), "db"))
 	before, err := os.ReadFile(path)
 	if err != nil {
@@ -242,6 +244,7 @@ func TestReadOnlyDatabasesRefuseEveryWrite(t *testing.T) {
 
 // TestTimesThatARecordCannotHoldStayNear uses clocks that are far off.
 func TestTimesThatARecordCannotHoldStayNear(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := filepath.Join(need.FastDir(t), "db")
 	options := withObjects()
 	years := []int{3000, 1, -200, 9999}
@@ -302,6 +305,7 @@ func TestNothingDependsOnTheClock(t *testing.T) {
 }
 
 func TestAtRestThereIsOneFileThatMayBeMoved(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := atRest(t, filepath.Join(dir, "db"))
 	if names := listing(t, dir); names != "db" {
@@ -350,6 +354,7 @@ func TestOddPathsAndLinks(t *testing.T) {
 
 // TestOpenErrorsNameThePathOnce checks that an error names the file once, not three times.
 func TestOpenErrorsNameThePathOnce(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := need.FastDir(t)
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, []byte("not a database"), 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/fileurl"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -98,6 +99,7 @@ func TestAGuardWarnsUnlessItIsToldToRefuse(t *testing.T) {
 }
 
 func TestAnExportRemovesNothingFromItsOwnBucket(t *testing.T) {
+	need.AlsoOnWindows(t)
 	g := newGuarded(t)
 	g.check(bucketdb.RecordPush(g.db, fileurl.Of(g.local, "").String()))
 	report, kept, err := exportOver(g, stardust.Guards{AllowEmpty: true})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
@@ -34,6 +35,7 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 // TestTheDatabaseNeverStoresItself imports a directory that holds the database, its log
 // and hard links to both, and uploads the database file directly.
 func TestTheDatabaseNeverStoresItself(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	db := openAt(t, path, withObjects())
@@ -144,6 +146,7 @@ func firstOf(a, b error) error {
 // TestAFileThatChangesWhileItIsReadIsReadAgain uses one file that is stable on the
 // second read, one that never is, and a log, which is stored as it was when it was opened.
 func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
+	need.AlsoOnWindows(t)
 	for _, test := range []struct {
 		times  int
 		log    bool
@@ -167,6 +170,7 @@ func TestAFileThatChangesWhileItIsReadIsReadAgain(t *testing.T) {
 // TestWhatCameBeforeACancellationStays cancels an import in the middle of its
 // second file.
 func TestWhatCameBeforeACancellationStays(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db := open(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -191,6 +195,7 @@ func cancelAfter(cancel func(), enough bool) {
 
 // TestAListingBeginsAfterAName starts listing in the middle of a directory.
 func TestAListingBeginsAfterAName(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db := open(t)
 	from := make(fstest.MapFS)
 	for i := range 2500 {
@@ -261,6 +266,7 @@ func TestPermissionsAndTimesComeBack(t *testing.T) {
 }
 
 func TestADryRunOfSeveralCommitsPredictsTheImport(t *testing.T) {
+	need.AlsoOnWindows(t)
 	files := func(directory string) fstest.MapFS {
 		all := fstest.MapFS{"stays": {}}
 		for i := range 1100 {
@@ -307,6 +313,7 @@ func TestAnExcludedDirectoryDoesNotHideTheFileThatItReplaced(t *testing.T) {
 }
 
 func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
+	need.AlsoOnWindows(t)
 	tree := open(t).Tree()
 	for _, name := range []string{"same", "link"} {
 		if _, err := tree.Put(name, strings.NewReader("text"), nil); err != nil {
@@ -331,6 +338,7 @@ func TestFilesThatGetTheirFirstAttributesAreUnchanged(t *testing.T) {
 }
 
 func TestADryRunForeseesThatExcludedFilesBlockAFile(t *testing.T) {
+	need.AlsoOnWindows(t)
 	tree := open(t).Tree()
 	if _, err := tree.Import(t.Context(), fstest.MapFS{"build/deep/x.o": {}, "build/x.c": {}}, 0, nil); err != nil {
 		t.Fatal(err)

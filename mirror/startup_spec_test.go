@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -50,6 +51,7 @@ func TestOpenValidatesOptionsFirst(t *testing.T) {
 }
 
 func TestOpenMakesTheDirectory(t *testing.T) {
+	need.AlsoOnWindows(t)
 	root := t.TempDir()
 	link := filepath.Join(root, "link")
 	if err := os.Mkdir(filepath.Join(root, "target"), 0o755); err != nil {
@@ -103,6 +105,7 @@ func TestOpenInADirectoryThatCannotBe(t *testing.T) {
 }
 
 func TestSecondMirrorOfADirectoryIsRefused(t *testing.T) {
+	need.AlsoOnWindows(t)
 	for name, fs := range map[string]vfs.FS{"os": vfs.OS{}, "simulated": vfs.NewSimulated()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -174,6 +177,7 @@ func TestDirectoryOfAnotherRemoteOrANewerFormatIsRefusedAndLeftAlone(t *testing.
 }
 
 func TestCopiesWithoutALockAreAdoptedOnlyUnderAGivenIdentity(t *testing.T) {
+	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		e.close()
@@ -211,6 +215,7 @@ func TestIdentityIsTheRemotesNameOrTheOneGiven(t *testing.T) {
 }
 
 func TestStartupRemovesTemporaryFilesAndLeavesForeignOnes(t *testing.T) {
+	need.AlsoOnWindows(t)
 	bubble(t, func(e *env) {
 		e.put("a/x", "bytes")
 		kept := e.files()

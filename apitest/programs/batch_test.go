@@ -24,6 +24,7 @@ import (
 )
 
 func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	stale := write(t, tree, "/d/f", "old").Revision
 	write(t, tree, "/d/f", "new")
@@ -70,6 +71,7 @@ func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
 }
 
 func TestABatchEndsWithItsContextItsCommitOrItsDatabase(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	canceled, committed, left := tree.WithContext(ctx).NewBatch(nil), tree.NewBatch(nil), tree.NewBatch(nil)
@@ -116,6 +118,7 @@ func TestABatchTakesManyEditsAndMoreContentThanMemory(t *testing.T) {
 }
 
 func TestARestoreOfSeveralFilesIsOneCommit(t *testing.T) {
+	need.AlsoOnWindows(t)
 	db, tree := openAt(t, newPath(t), nil)
 	write(t, tree, "/d/a", "a")
 	write(t, tree, "/d/b", "b")
@@ -128,6 +131,7 @@ func TestARestoreOfSeveralFilesIsOneCommit(t *testing.T) {
 }
 
 func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
+	need.AlsoOnWindows(t)
 	for _, names := range [][2]string{{"/a", "/b"}, {"/b", "/a"}} {
 		db, tree := openAt(t, newPath(t), nil)
 		write(t, tree, "/stays", "stays")
@@ -151,6 +155,7 @@ func TestAPurgeFollowsAFileThroughASwap(t *testing.T) {
 }
 
 func TestTheCallsByPath(t *testing.T) {
+	need.AlsoOnWindows(t)
 	_, tree := openAt(t, newPath(t), nil)
 	first := write(t, tree, "a/f", "one")
 	file, err := tree.OpenFile("/a/f")
@@ -180,6 +185,7 @@ func TestTheCallsByPath(t *testing.T) {
 }
 
 func TestFSHasStoredTimesAndModes(t *testing.T) {
+	need.AlsoOnWindows(t)
 	_, tree := openAt(t, newPath(t), nil)
 	stored := &stardust.FileAttributes{HasMode: true, Mode: 0o750, ModTime: time.Unix(1e9, 0)}
 	ok(t, errorOf(tree.WriteFile("/stored", nil, &stardust.PutOptions{File: stored})))

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -29,6 +30,7 @@ func ofAnotherMachine(c *claimant) {
 }
 
 func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
+	need.AlsoOnWindows(t)
 	for name, test := range map[string]struct {
 		change func(*claimant)
 		want   error
@@ -52,6 +54,7 @@ func TestOnlyAClaimThatIsKnownToBeDeadIsTakenOver(t *testing.T) {
 }
 
 func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := plantClaim(t, func(*claimant) {})
 	writer, reader := openTest(t, path, Options{}), openTest(t, path, Options{ReadOnly: true})
 	if err := writer.Close(); err != nil || !isThere(path+claimSuffix) {
@@ -63,6 +66,7 @@ func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
 }
 
 func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := plantClaim(t, func(*claimant) {})
 	c := openTest(t, path, Options{})
 	at, err := c.Take(1)
@@ -76,6 +80,7 @@ func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
 }
 
 func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
+	need.AlsoOnWindows(t)
 	path := plantClaim(t, ofAnotherMachine)
 	if _, err := OpenWreck(path, nil); !errors.Is(err, ErrLocked) {
 		t.Errorf("a repair began: %v", err)

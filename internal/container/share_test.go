@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/need"
 )
 
 // TestMain is also the other process: with STARDUST_CHILD set the test binary
@@ -153,6 +155,7 @@ func TestAWaitingWriterGetsTheFile(t *testing.T) {
 }
 
 func TestAKilledWriterLeavesAFileThatOpens(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	table(t, path)
@@ -186,6 +189,7 @@ func TestAKilledWriterLeavesAFileThatOpens(t *testing.T) {
 }
 
 func TestReadersSeeWhatAWriterCommits(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	table(t, path)
@@ -270,6 +274,7 @@ func TestAFileIsNotWrittenUnderOneNameAndReadUnderAnother(t *testing.T) {
 
 // The log moves with its directory, so a reader finds the writer's.
 func TestAFileInARenamedDirectoryCanBeReadWhileItIsWritten(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := filepath.Join(t.TempDir(), "dir")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

@@ -25,13 +25,10 @@ func (c *Container) Stamp() (stamp [indexHeader]byte, known bool) {
 	if c.immutable {
 		return stamp, true // no writer can come
 	}
-	c.stamps.open.Do(func() {
-		if system.Windows && system.IsShare(c.path) {
-			return // there a read need not see what was written to a mapping
-		}
-		// Not system.Open: if SQLite could remove the open file, Windows might keep its name blocked.
-		c.stamps.file, _ = os.Open(c.memoryPath()) // reading a nil file fails
-	})
+	if system.Windows {
+		return stamp, false // it does not promise that a read sees what was written to a mapping
+	}
+	c.stamps.open.Do(func() { c.stamps.file, _ = os.Open(c.memoryPath()) }) // reading a nil file fails
 	_, err := c.stamps.file.ReadAt(stamp[:], 0)
 	const initialized = 12 // the offset of a byte that says so
 	return stamp, err == nil && stamp[initialized] == 1

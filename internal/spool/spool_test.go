@@ -9,10 +9,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/noise"
 )
 
 func TestWhatWasWrittenIsReadBack(t *testing.T) {
+	need.AlsoOnWindows(t)
 	for name, dir := range map[string]string{"with a file": t.TempDir(), "without": filepath.Join(t.TempDir(), "missing")} {
 		t.Setenv("TMPDIR", dir)
 		want := noise.Bytes(1, (memoryBlocks+3)*BlockSize+17)
@@ -34,6 +36,7 @@ func TestWhatWasWrittenIsReadBack(t *testing.T) {
 }
 
 func TestTheFileHasNoNameAndNothingReadable(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	var s Spool

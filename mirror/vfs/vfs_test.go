@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/mirror/vfs"
 )
 
@@ -66,6 +67,7 @@ func list(t *testing.T, fs vfs.FS, dir string) map[string]vfs.DirEntry {
 }
 
 func TestRemovedFileStaysReadable(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "a")
 		write(t, fsys, name, "hello")
@@ -90,6 +92,7 @@ func TestRemovedFileStaysReadable(t *testing.T) {
 }
 
 func TestRenameReplacesAndOldReadersGoOn(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		from, to := filepath.Join(dir, "from"), filepath.Join(dir, "to")
 		write(t, fsys, to, "old")
@@ -120,6 +123,7 @@ func TestRenameReplacesAndOldReadersGoOn(t *testing.T) {
 }
 
 func TestListSaysWhatFinishSaid(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		info := write(t, fsys, filepath.Join(dir, "a"), "12345")
 		if err := fsys.MkdirAll(filepath.Join(dir, "sub")); err != nil {
@@ -140,6 +144,7 @@ func TestListSaysWhatFinishSaid(t *testing.T) {
 }
 
 func TestSparseWritesReadAsZeros(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		w, err := fsys.Create(filepath.Join(dir, "a"))
 		if err != nil {
@@ -166,6 +171,7 @@ func TestSparseWritesReadAsZeros(t *testing.T) {
 }
 
 func TestLockIsExclusiveAndKeepsContents(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "LOCK")
 		lock, err := fsys.Lock(name)
@@ -196,6 +202,7 @@ func TestLockIsExclusiveAndKeepsContents(t *testing.T) {
 }
 
 func TestOSFileIsTheOpenFile(t *testing.T) {
+	need.AlsoOnWindows(t)
 	name := filepath.Join(t.TempDir(), "a")
 	write(t, vfs.OS{}, name, "abc")
 	file, err := vfs.OS{}.Open(name)
@@ -210,6 +217,7 @@ func TestOSFileIsTheOpenFile(t *testing.T) {
 }
 
 func TestFaultyFailsEveryOperation(t *testing.T) {
+	need.AlsoOnWindows(t)
 	boom := errors.New("boom")
 	dir := t.TempDir()
 	name := filepath.Join(dir, "a")
@@ -262,6 +270,7 @@ func TestFaultyFailsEveryOperation(t *testing.T) {
 }
 
 func TestListOfAMissingDirectoryIsAnError(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		var errs []error
 		for _, err := range fsys.List(filepath.Join(dir, "missing")) {
@@ -274,6 +283,7 @@ func TestListOfAMissingDirectoryIsAnError(t *testing.T) {
 }
 
 func TestMkdirAllOverAFileIsAnError(t *testing.T) {
+	need.AlsoOnWindows(t)
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		write(t, fsys, filepath.Join(dir, "a"), "x")
 		if err := fsys.MkdirAll(filepath.Join(dir, "a", "b")); !errors.Is(err, syscall.ENOTDIR) {

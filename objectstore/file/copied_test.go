@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -35,6 +36,7 @@ func copyStore(t *testing.T, from string, retime func(time.Time) time.Time) stri
 }
 
 func TestACopiedStoreKeepsAttributesAndTags(t *testing.T) {
+	need.AlsoOnWindows(t)
 	original := t.TempDir()
 	s := open(t, original, nil)
 	for _, path := range []objectstore.Path{"kept", "renamed", "overwritten", "grown"} {

@@ -82,6 +82,7 @@ func TestForeignTreeIsReadableAndUntouched(t *testing.T) {
 }
 
 func TestForeignOverwriteChangesETagAndDropsAttributes(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	etag := put(t, s, "object", "one", &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "text/x-ours"}})
@@ -99,6 +100,7 @@ func TestForeignOverwriteChangesETagAndDropsAttributes(t *testing.T) {
 }
 
 func TestReservedFolderIsNoObject(t *testing.T) {
+	need.AlsoOnWindows(t)
 	s := open(t, t.TempDir(), nil)
 	put(t, s, "object", "x", &objectstore.PutOptions{Attributes: objectstore.Attributes{ContentType: "text/plain"}})
 	if got := list(t, s); !slices.Equal(got, []string{"object"}) {
@@ -165,6 +167,7 @@ func TestLinksOutOfTheDirectoryAreNotFollowed(t *testing.T) {
 }
 
 func TestEmptyDirectoriesGoAndAreNotInTheWay(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "a/b/c/one", "1", nil)
@@ -188,6 +191,7 @@ func TestEmptyDirectoriesGoAndAreNotInTheWay(t *testing.T) {
 }
 
 func TestBodiesAreFilesAtTheirOffset(t *testing.T) {
+	need.AlsoOnWindows(t)
 	s := open(t, t.TempDir(), nil)
 	put(t, s, "object", "0123456789", nil)
 	result, err := s.Get(t.Context(), "object", &objectstore.GetOptions{Range: objectstore.Bounded(3, 7)})
@@ -215,6 +219,7 @@ func TestBodiesAreFilesAtTheirOffset(t *testing.T) {
 }
 
 func TestTruncatedFileIsAnErrorNotAShortBody(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	s := open(t, dir, nil)
 	put(t, s, "object", "0123456789", nil)
@@ -240,6 +245,7 @@ func TestTruncatedFileIsAnErrorNotAShortBody(t *testing.T) {
 }
 
 func TestOpenSaysWhatIsWrong(t *testing.T) {
+	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	write(t, dir+"/a-file", "x")
 	if _, err := file.Open(dir+"/missing", &file.Options{MustExist: true}); !errors.Is(err, objectstore.ErrNotFound) {
