@@ -4,9 +4,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net"
 )
 
-func bindPrivately(ctx context.Context, path string) (net.Listener, error) {
-	return (&net.ListenConfig{}).Listen(ctx, "unix", path)
+func bindPrivately(context.Context, string) (net.Listener, error) {
+	return nil, errors.New("a socket cannot be kept from other users on this system; use --listen with --users")
 }

@@ -144,6 +144,12 @@ func TestWindowsHasOneWriterAndSaysSo(t *testing.T) {
 	w.run(0, `mv db first moved --lock-timeout 5m`)
 }
 
+func TestWindowsKeepsAccounts(t *testing.T) {
+	w := newWindows(t)
+	w.run(0, `token add accounts first`)
+	w.run(0, `token add accounts second`)
+}
+
 func TestTheSidecarOnWindowsKeepsWhatItFetches(t *testing.T) {
 	w := newWindows(t)
 	content := strings.Repeat("0123456789", 200_000)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // User may log in with a password.
@@ -82,7 +83,7 @@ func (f *File) read() error {
 	if err != nil {
 		return err
 	}
-	if info.Mode().Perm()&0o077 != 0 {
+	if info.Mode().Perm()&0o077 != 0 && !system.Windows { // where the mode says nothing of who may read
 		return fmt.Errorf("%s: others may read it, and it holds secrets: chmod 600 it", f.path)
 	}
 	text, err := os.ReadFile(f.path)

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -91,7 +92,7 @@ func (c control) write(name string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(name, append(data, '\n'), 0o600)
+	return system.WritePrivate(name, append(data, '\n'))
 }
 
 func (c control) handler(m Maintainer) http.HandlerFunc {

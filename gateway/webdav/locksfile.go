@@ -52,7 +52,7 @@ func (l *locks) save() error {
 		return err
 	}
 	written := l.path + ".new"
-	if err := os.WriteFile(written, text, 0o600); err != nil {
+	if err := system.WritePrivate(written, text); err != nil {
 		return errors.Join(err, os.Remove(written))
 	}
 	return system.Rename(written, l.path)

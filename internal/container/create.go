@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -17,6 +18,9 @@ import (
 // its own name finds it whole. The error is fs.ErrExist when somebody else made
 // the file meanwhile.
 func create(path string, o *Options) (err error) {
+	if err := system.CheckName(filepath.Base(path)); err != nil {
+		return fmt.Errorf("%w: %w", fs.ErrInvalid, err)
+	}
 	removeUnfinished(path)
 	temp := unfinishedPrefix(path) + randomHex() + unfinishedSuffix
 	f, err := system.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newMode)

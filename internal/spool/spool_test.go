@@ -17,6 +17,7 @@ func TestWhatWasWrittenIsReadBack(t *testing.T) {
 	need.AlsoOnWindows(t)
 	for name, dir := range map[string]string{"with a file": t.TempDir(), "without": filepath.Join(t.TempDir(), "missing")} {
 		t.Setenv("TMPDIR", dir)
+		t.Setenv("TMP", dir) // of Windows
 		want := noise.Bytes(1, (memoryBlocks+3)*BlockSize+17)
 		var s Spool
 		for piece := range slices.Chunk(want, 50001) {
@@ -36,7 +37,6 @@ func TestWhatWasWrittenIsReadBack(t *testing.T) {
 }
 
 func TestTheFileHasNoNameAndNothingReadable(t *testing.T) {
-	need.AlsoOnWindows(t)
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	var s Spool

@@ -42,6 +42,16 @@ func MayBeSame(known, other fs.FileInfo) bool {
 	return os.SameFile(known, other) || unknown && strings.EqualFold(known.Name(), other.Name())
 }
 
+// WritePrivate is os.WriteFile for a file that only this user may read.
+func WritePrivate(path string, data []byte) error {
+	f, err := openFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Close())
+}
+
 // CreateTemp makes a private file in a directory. Its name begins with a prefix.
 func CreateTemp(dir, prefix string) (*os.File, error) {
 	return openFile(randomPath(dir, prefix), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)

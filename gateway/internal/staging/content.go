@@ -27,7 +27,7 @@ const syncEach = 64 << 20
 func (a *Area) file(id, ending string) string { return filepath.Join(a.dir, id+ending) }
 
 func (a *Area) openContent(u *Upload, flag int) (*seal.File, error) {
-	disk, err := os.OpenFile(a.file(u.ID, content), flag, 0o600)
+	disk, err := system.OpenFile(a.file(u.ID, content), flag, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (a *Area) save(u *Upload) error {
 		return err
 	}
 	temp := a.file(u.ID, unfinished)
-	file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := system.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

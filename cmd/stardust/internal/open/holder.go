@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Hold does what a process owes to a file that it keeps open for writing, until end is called:
@@ -30,7 +31,7 @@ func (o *Opener) Hold(ctx context.Context, db *stardust.DB) (end func()) {
 // all of its content accepts none: they could not keep what they fetch.
 func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(context.Context)) {
 	keep, err := bucketdb.Kept(ctx, db)
-	if err == nil && keep == bucketdb.KeepAll {
+	if err == nil && keep == bucketdb.KeepAll && !system.Windows { // there the writer that is refused is told
 		stop, err = db.AcceptGuests()
 	}
 	if err != nil && ctx.Err() == nil {
