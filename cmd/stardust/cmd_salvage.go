@@ -3,10 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
@@ -69,6 +73,11 @@ func runSalvage(ctx context.Context, e *env, from, to string, asJSON bool) error
 }
 
 func salvageTo(ctx context.Context, e *env, from, to string) (*stardust.SalvageReport, error) {
+	for _, file := range []string{from, to} {
+		if strings.Contains(file, "://") && !open.Exists(filepath.Dir(file)) {
+			return nil, open.Failure(file, fs.ErrNotExist) // the library's message would show a password
+		}
+	}
 	keys, err := e.Encryption(ctx)
 	if err != nil {
 		return nil, err
