@@ -156,22 +156,20 @@ func (b *bench) bucketWriters(writers int) error {
 		defer dbs[i].Close()
 	}
 	rates := make([]float64, writers)
-	var group errgroup.Group
 	start := time.Now()
-	for i := range dbs {
-		group.Go(func() error {
-			for round := range b.rounds {
+	// Each round begins together: rates from different times would not add up.
+	for round := range b.rounds {
+		var group errgroup.Group
+		for i := range dbs {
+			group.Go(func() error {
 				rate, err := commitRate(dbs[i].DB, 8, fmt.Sprintf("%d-%d", i, round))
-				if err != nil {
-					return err
-				}
 				rates[i] += rate / float64(b.rounds)
-			}
-			return nil
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return err
+				return err
+			})
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
 	}
 	total := 0.0
 	for _, rate := range rates {
