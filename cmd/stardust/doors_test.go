@@ -77,7 +77,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/retain/policy.go", Right: "p.Within == 0 && unattended", Wrong: "false",
 		},
 		"readers in other processes are not seen": {
-			File: root + "internal/container/pins.go", Right: "_ = c.locks.set(at, false)", Wrong: "",
+			File: root + "internal/container/pins.go", Right: "_ = c.locks.Set(at, false)", Wrong: "",
 		},
 		"a link keeps nothing": {
 			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
