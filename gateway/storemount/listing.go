@@ -4,7 +4,6 @@ package storemount
 
 import (
 	"context"
-	"iter"
 	"sync"
 	"syscall"
 
@@ -24,11 +23,19 @@ type listing struct {
 
 	mu     sync.Mutex
 	at     uint64
-	last   entry // what Lookup is asked for next
-	hidden int   // so far
-	next   func() (entry, error, bool)
-	end    func() // ends next; nil when there is none
-	cancel context.CancelFunc
+	last   entry              // what Lookup is asked for next
+	hidden int                // so far
+	skip   uint64             // entries that a list which began again has yet to pass
+	next   <-chan listed      // nil when no list is under way
+	cancel context.CancelFunc // ends that list
+	// answered is the context of the latest request whose answer has an entry. It is only compared.
+	answered any
+}
+
+// listed is what a list yields.
+type listed struct {
+	entry entry
+	err   error
 }
 
 var (
@@ -44,9 +51,15 @@ func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	ok, errno := l.step(ctx)
-	if !ok || errno != 0 {
+	if errno != 0 && l.answered == ctx {
+		// go-fuse would remember an error within an answer, and give it in place of later entries.
+		// So the answer ends here, and the next request tries again.
+		return nil, 0
+	}
+	if !ok {
 		return nil, errno
 	}
+	l.answered = ctx
 	kind := uint32(syscall.S_IFREG)
 	if l.last.directory {
 		kind = syscall.S_IFDIR
@@ -54,45 +67,50 @@ func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno
 	return &fuse.DirEntry{Name: l.last.name, Mode: kind, Ino: stableOf(l.directory.prefix+l.last.name, kind).Ino, Off: l.at}, 0
 }
 
-// step goes to the next entry. After an error the next step begins the list again
-// and goes on where this one failed.
-func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
-	if l.end == nil {
-		skip := l.at
-		l.begin(request)
-		for l.at = 0; l.at < skip; {
-			ok, errno = l.advance(request)
-			if !ok {
-				l.at = skip
-				return false, errno
-			}
-		}
-	}
-	return l.advance(request)
-}
-
+// begin starts a list in a goroutine of its own, so that it outlasts a request that a signal interrupts.
 func (l *listing) begin(request context.Context) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(request))
-	l.cancel = cancel
-	l.next, l.end = iter.Pull2(level(ctx, l.directory.bucket.store, l.directory.prefix))
-	l.hidden = 0
+	next := make(chan listed)
+	l.next, l.cancel = next, cancel
+	l.skip, l.hidden = l.at, 0
+	go func() {
+		defer close(next)
+		for e, err := range level(ctx, l.directory.bucket.store, l.directory.prefix) {
+			next <- listed{e, err}
+			if ctx.Err() != nil {
+				return
+			}
+		}
+	}()
 }
 
-func (l *listing) advance(request context.Context) (ok bool, errno syscall.Errno) {
-	stop := context.AfterFunc(request, l.cancel)
-	defer stop()
+// step goes to the next entry. After an error of the store the next step begins the list again
+// and goes on where this one failed.
+func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
+	if l.next == nil {
+		l.begin(request)
+	}
 	for {
-		e, err, ok := l.next()
+		var got listed
+		select {
+		case got, ok = <-l.next:
+		case <-request.Done():
+			return false, syscall.EINTR
+		}
+		e := got.entry
 		switch {
-		case err != nil:
+		case got.err != nil:
 			l.close()
-			return false, l.directory.bucket.fail(objectstore.OpList, l.directory.prefix, err)
+			return false, l.directory.bucket.fail(objectstore.OpList, l.directory.prefix, got.err)
 		case !ok:
 			if l.hidden > maxHidden {
 				l.directory.bucket.log.Warn("more keys are not valid paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)
 			}
 			l.hidden = 0
 			return false, 0
+		case e.hidden == "" && l.skip > 0:
+			l.skip--
+			continue
 		case e.hidden == "":
 			l.at++
 			l.last = e
@@ -116,6 +134,7 @@ const maxDescribed = 100_000
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.answered = ctx
 	if l.last.name != name {
 		// After a signal or a full buffer the kernel asks again for entries of the last answer,
 		// whose attributes it has kept. A lookup would cost a request and a node for each.
@@ -155,10 +174,12 @@ func (l *listing) Releasedir(context.Context, uint32) {
 }
 
 func (l *listing) close() {
-	if l.end == nil {
+	if l.next == nil {
 		return
 	}
 	l.cancel()
-	l.end()
-	l.next, l.end, l.cancel = nil, nil, nil
+	for open := true; open; {
+		_, open = <-l.next
+	}
+	l.next, l.cancel = nil, nil
 }

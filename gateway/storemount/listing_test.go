@@ -142,3 +142,21 @@ func TestAListingThatIsInterruptedTwiceRepeatsNoName(t *testing.T) {
 		t.Errorf("listed %q, want %q", names, keys)
 	}
 }
+
+func TestAnInterruptionWithinAnAnswerLosesNoName(t *testing.T) {
+	keys := make([]string, 2000)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("%05d", i)
+	}
+	var seen atomic.Int64
+	store := watchedList{storeOf(t, keys...), func(string) error {
+		if seen.Add(1) == 5 {
+			return context.Canceled
+		}
+		return nil
+	}}
+	entries, err := os.ReadDir(mounted(t, store, nil))
+	if err != nil || len(entries) != len(keys) {
+		t.Errorf("listed %d of %d names: %v", len(entries), len(keys), err)
+	}
+}
