@@ -298,8 +298,21 @@ func (d *decider) keepMakers() {
 
 // keepUnchanged keeps the commits that show the same tree as a kept one before them. They cost no
 // content, and without them that state could not be found by a later time.
+//
+// One that only announces a run goes with that run. Otherwise hosts with policies of their own would
+// keep each other's announcements, and with them an expired state.
 func (d *decider) keepUnchanged() {
+	keptRuns := make(map[string]bool)
+	for i, commit := range d.Commits {
+		if commit.Run != nil && d.stays(i) {
+			keptRuns[commit.Run.ID] = true
+		}
+	}
 	for i := 1; i < len(d.Commits); i++ {
+		run := d.Commits[i].Run
+		if run != nil && !run.Finished && !d.Commits[i].Emptied && !keptRuns[run.ID] {
+			continue
+		}
 		if d.Commits[i].Same && d.stays(i-1) && !slices.Contains(d.Drop, d.Commits[i].ID) {
 			d.keepUnlessKept(i, "unchanged")
 		}
