@@ -229,3 +229,19 @@ func TestARestoredFileBesideAnOldProcess(t *testing.T) {
 }
 
 func exists(path string) bool { return !missing(path) }
+
+func TestNoWriteIsAcknowledgedWithoutTheLogsIndex(t *testing.T) {
+	s, files := newSession(filepath.Join(t.TempDir(), "db")), &ledger{prefix: "f"}
+	if err := s.open(); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(files.put(s.db), os.Remove(s.path+"-shm")); err != nil {
+		t.Fatal(err)
+	}
+	if err := files.put(s.db); !errors.Is(err, container.ErrMoved) {
+		t.Errorf("a write that other processes cannot see: %v, want ErrMoved", err)
+	}
+	if err := errors.Join(s.close(), files.verify(s.path, new(ledger))); err != nil {
+		t.Error(err)
+	}
+}

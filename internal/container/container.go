@@ -45,7 +45,8 @@ type Container struct {
 	// begun says that the file may be changed.
 	begun atomic.Bool
 	// ownLog is the log that a writer has opened, nil while there is none.
-	ownLog atomic.Pointer[fs.FileInfo]
+	ownLog   atomic.Pointer[fs.FileInfo]
+	ownIndex ownIndex
 
 	notes       sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
 	log0        note       // the note as it is at the head

@@ -33,7 +33,17 @@ type logFile struct {
 }
 
 func newLogFile(c *Container) *logFile {
+	c.ownIndex.use(1)
+	if !c.readOnly {
+		c.ownIndex.look(c.memoryPath())
+	}
 	return &logFile{sideLog: &sideLog{c: c}, c: c, hook: c.hook, loose: math.MaxInt64, header: -1}
+}
+
+// Close implements vfs.File.
+func (f *logFile) Close() error {
+	f.c.ownIndex.use(-1)
+	return f.sideLog.Close()
 }
 
 // ReadAt implements vfs.File.
@@ -82,6 +92,7 @@ func (f *logFile) changing(p []byte, off int64) error {
 		return err
 	}
 	if !f.placed {
+		f.c.ownIndex.look(f.c.memoryPath())
 		if err := f.c.Placed(); err != nil {
 			return writeError(err)
 		}

@@ -16,7 +16,7 @@ import (
 // file's process still uses them.
 
 // Placed returns ErrMoved when the file that is open is not the one at its path, a
-// writer's log is not the one beside it, or another file was copied over it. Later writes
+// writer's log or its index is not the one beside it, or another file was copied over it. Later writes
 // would be lost. Other failures, such as a directory that is no longer searchable, are
 // ignored.
 func (c *Container) Placed() error {
@@ -25,6 +25,9 @@ func (c *Container) Placed() error {
 	}
 	if own := c.ownLog.Load(); own != nil && isGone(*own, c.logPath()) {
 		return fmt.Errorf("%w: its log %s was removed or replaced; close the database and open it again", ErrMoved, c.logPath())
+	}
+	if c.ownIndex.stillLost(c.memoryPath()) {
+		return fmt.Errorf("%w: %s was removed or replaced; close the database and open it again", ErrMoved, c.memoryPath())
 	}
 	return c.disk.unchanged()
 }
