@@ -72,6 +72,21 @@ func TestAnOpenSeesTheLatestCommitWhileEarlierOnesKeepTheirVersion(t *testing.T)
 	}
 }
 
+func TestAPathDoesNotFollowADirectoryThatAnotherWriterMoved(t *testing.T) {
+	f := mounted(t, nil)
+	f.put("d/a", "old")
+	f.sh("cat d/a")
+	if _, err := f.db.Tree().Rename("d", "archive", nil); err != nil {
+		t.Fatal(err)
+	}
+	f.put("d/a", "new")
+	got := []string{f.sh("sleep 0.05; cat d/a; printf edit >d/a"), f.content("d/a"), f.content("archive/a")} // after a tick of the kernel
+	want := []string{"new", "edit", "old"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestAnOpenFileThatAnotherWriterRemovedDoesNotHideItsSuccessor(t *testing.T) {
 	f := mounted(t, nil)
 	f.put("log", "one")
