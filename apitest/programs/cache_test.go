@@ -59,7 +59,7 @@ func keepLooking(t *testing.T, db *stardust.DB) {
 			for _, path := range watched {
 				_, _ = db.Tree().Stat(path) // what it has cached is judged after the write
 			}
-			time.Sleep(time.Millisecond)
+			time.Sleep(time.Millisecond) //nolint:forbidigo // it waits for nothing, and only spares the cores
 		}
 	})
 }
