@@ -151,7 +151,8 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)
 	}
 	for _, pragma := range pragmas {
-		if err := sq.Exec(pragma); err != nil {
+		err := whileIndexChanges(func() error { return sq.Exec(pragma) })
+		if err != nil {
 			return nil, errors.Join(made.translate(fmt.Errorf("%s: %w", pragma, err)), sq.Close())
 		}
 	}

@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
 )
@@ -45,7 +46,11 @@ func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
 	if s, ok := c.stmts[query]; ok {
 		return s, nil
 	}
-	s, _, err := c.sq.PrepareFlags(query, sqlite3.PREPARE_PERSISTENT)
+	var s *sqlite3.Stmt
+	err := whileIndexChanges(func() (err error) {
+		s, _, err = c.sq.PrepareFlags(query, sqlite3.PREPARE_PERSISTENT)
+		return err
+	})
 	if err != nil {
 		return nil, c.translate(fmt.Errorf("prepare %q: %w", query, err))
 	}
@@ -80,7 +85,18 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 	if err := bind(s, args); err != nil {
 		return err
 	}
-	for s.Step() {
+	var found bool
+	err = whileIndexChanges(func() error {
+		found = s.Step()
+		if found {
+			return nil
+		}
+		return s.Reset()
+	})
+	if !found {
+		return c.translate(err)
+	}
+	for ; found; found = s.Step() {
 		more, err := row(s)
 		if err != nil || !more {
 			_ = s.Reset() // the rows were read; what remains is abandoned
@@ -88,6 +104,19 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 		}
 	}
 	return c.translate(s.Reset())
+}
+
+// whileIndexChanges repeats the start of a read, for about a second. SQLite refuses it to a process that
+// may only read the log's index, if it meets that index in the middle of another process's change.
+func whileIndexChanges(start func() error) error {
+	for pause := time.Millisecond; ; pause *= 2 {
+		err := start()
+		changing := errors.Is(err, sqlite3.READONLY_RECOVERY) || errors.Is(err, sqlite3.READONLY_CANTINIT)
+		if !changing || pause > time.Second {
+			return err
+		}
+		time.Sleep(pause) //nolint:forbidigo // waits for another process
+	}
 }
 
 // number runs a query whose answer is one integer, and returns it; zero for none and

@@ -28,3 +28,25 @@ func TestLookupsAreCompiledOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestAReadWaitsForAnIndexThatItCannotWrite(t *testing.T) {
+	refusals := []error{sqlite3.READONLY_RECOVERY, sqlite3.READONLY_CANTINIT}
+	refuse := func(ctx sqlite3.Context, args ...sqlite3.Value) {
+		if len(refusals) == 0 {
+			ctx.ResultValue(args[0])
+			return
+		}
+		ctx.ResultError(refusals[0])
+		refusals = refusals[1:]
+	}
+	read(t, openTest(t), Live, func(v *View) error {
+		if err := v.conn.sq.CreateFunction("refuse", 1, 0, refuse); err != nil {
+			return err
+		}
+		got, err := v.conn.number(`SELECT refuse(?)`, int64(7))
+		if got != 7 {
+			t.Errorf("got %d", got)
+		}
+		return err
+	})
+}
