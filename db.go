@@ -111,11 +111,13 @@ func (db *DB) enter() error {
 		return commit.ErrClosed
 	}
 	db.mu.Lock()
-	defer db.mu.Unlock()
 	if db.closed.Load() {
+		db.mu.Unlock()
 		return commit.ErrClosed
 	}
 	db.calls.Add(1)
+	db.mu.Unlock()
+	db.engine.Container.WarnIfReplaced()
 	return nil
 }
 

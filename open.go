@@ -118,8 +118,8 @@ func openError(path string, err error) error {
 	switch {
 	case errors.Is(err, container.ErrLocked):
 		e.Status, e.Code = StatusConflict, CodeInUse
-		locked, byWriter := errors.AsType[*container.LockedError](err)
-		if byWriter && locked.Claim == "" && !container.RefusedAtOnce(err) {
+		locked, known := errors.AsType[*container.LockedError](err)
+		if known && !locked.ByReader && locked.Claim == "" && !container.RefusedAtOnce(err) {
 			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a server must start before them, and without --upstream", err)
 			if system.Windows {
 				e.Err = fmt.Errorf("%w; %w", err, container.ErrNoGuests)

@@ -203,6 +203,9 @@ type RepairReport struct {
 	SalvageReport
 	// Original is the absolute path at which the damaged file is kept, with its log.
 	Original string
+	// StillRead reports that read-only handles, of any process, have the original open. They see no
+	// later commit until they are opened again.
+	StillRead bool
 }
 
 // Repair replaces a damaged database with what [Salvage] makes of it, with the same owner,
@@ -226,7 +229,7 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.Aside}, nil
+	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.Aside, done.StillRead}, nil
 }
 
 func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {

@@ -3,6 +3,7 @@ package stardust
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -217,5 +218,27 @@ func TestRepairTouchesNothingOfOthers(t *testing.T) {
 	}
 	if now, _ := os.ReadFile(s.path); !bytes.Equal(now, im.main) {
 		t.Error("a refused repair changed the file")
+	}
+}
+
+func TestARepairAndTheReaderOfTheOldFileBothWarn(t *testing.T) {
+	im, _ := crashedWithRot(t, true)
+	reader := plainSession(t, im)
+	var log strings.Builder
+	reader.options.ReadOnly, reader.options.Logger = true, slog.New(slog.NewTextHandler(&log, nil))
+	if err := reader.open(); err != nil {
+		t.Fatal(err)
+	}
+	report, err := Repair(t.Context(), reader.path, nil)
+	if err != nil || !report.StillRead {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	for range 2 {
+		if _, err := reader.db.Tree().Stat("rotten"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if strings.Count(log.String(), "sees no later commit") != 1 {
+		t.Errorf("the reader's log: %s", log.String())
 	}
 }

@@ -33,7 +33,8 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	setStore(two.live.bucket, watched)
 	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
 	mustSync(t, two)
-	if want := []string{"get " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}; !slices.Equal(calls, want) {
+	want := []string{"get " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2)), "get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3))}
+	if !slices.Equal(calls, want) {
 		t.Errorf("it took %q, want %q", calls, want)
 	}
 	calls = nil

@@ -32,6 +32,9 @@ type ReplayReport struct {
 	Replayed *replay.Report
 	// Original is the path at which the file is kept as it was, or empty.
 	Original string
+	// StillRead reports that read-only handles, of any process, have the original open. They see no
+	// later commit until they are opened again.
+	StillRead bool
 }
 
 // Replay is [Pull] for the file at a path, which nobody may be writing. If it has diverged from
@@ -280,7 +283,11 @@ func (r *replaying) swap(keys *container.Sealing) (aside string, err error) {
 	for n := 2; old.CheckAside(aside) != nil; n++ {
 		aside = fmt.Sprintf("%s.diverged-%d", r.path, n)
 	}
-	return aside, replayed.Supersede(old, aside)
+	if err := replayed.Supersede(old, aside); err != nil {
+		return "", err
+	}
+	r.report.StillRead = old.HasReaders()
+	return aside, nil
 }
 
 // replace is swap for an old file that should end at a position.

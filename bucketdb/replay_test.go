@@ -43,7 +43,7 @@ func TestAReplayedFileCanBePushed(t *testing.T) {
 	for _, keep := range []Keep{KeepAll, KeepRead} {
 		path, store := divergedFile(t, keep)
 		report, err := Replay(t.Context(), path, store, nil)
-		if err != nil || report.Replayed.Commits != 2 || len(report.Replayed.Conflicts) != 1 {
+		if err != nil || report.Replayed.Commits != 2 || len(report.Replayed.Conflicts) != 1 || report.StillRead {
 			t.Fatalf("%+v, %v", report, err)
 		}
 		db := openDB(t, path)
@@ -141,5 +141,18 @@ func TestAReplayOntoAFileThatForgotTheBase(t *testing.T) {
 		if _, back := db.Tree().Resolve("gone"); err != nil || back == nil || string(content(t, db, "own")) != "ours" {
 			t.Errorf("with a bookmark %v: %v; the removed file: %v", bookmarked, err, back)
 		}
+	}
+}
+
+func TestAReplayTellsOfReadersThatKeepTheOldFile(t *testing.T) {
+	path, store := divergedFile(t, KeepAll)
+	reader, err := stardust.Open(path, &stardust.Options{ReadOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	report, err := Replay(t.Context(), path, store, nil)
+	if err != nil || !report.StillRead {
+		t.Errorf("%+v, %v", report, err)
 	}
 }

@@ -81,7 +81,9 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 			return show(s.DB, snapshot, true)
 		})
 	case f.readOnly:
-		db, err := e.OpenToServe(ctx, file, e.Options(true))
+		reading := e.Options(true)
+		reading.Logger = e.ServiceLogger()
+		db, err := e.OpenToServe(ctx, file, reading)
 		if err != nil {
 			return err
 		}

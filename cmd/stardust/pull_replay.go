@@ -59,6 +59,9 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	if err != nil {
 		return ui.Stopped(ctx, open.OnFullDisk(file, err), "nothing is lost; run the same command again")
 	}
+	if report.StillRead {
+		warnStillRead(e, file)
+	}
 	return printReplayed(e, from, report, asJSON)
 }
 

@@ -43,10 +43,17 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		aside = filepath.Join(filepath.Dir(file), filepath.Base(aside))
 	}
 	e.Printf("%s is repaired; the damaged one is %s.\n", e.Name(file), e.Name(aside))
+	if report.StillRead {
+		warnStillRead(e, file)
+	}
 	if lost != nil && other != "" {
 		e.Warn("only content is taken from %s, and no names or history; if it is a recent backup or bucket, restore from that instead", ui.Printable(open.Redacted(other)))
 	}
 	return lost
+}
+
+func warnStillRead(e *env, file string) {
+	e.Warn("%s is a new file now, but a reader still has the old one open, and sees no later commit: restart its read-only servers, mounts and programs", e.Name(file))
 }
 
 // mendContent takes damaged content from a copy, or else from the file's bucket, and reports whether

@@ -47,6 +47,8 @@ type Container struct {
 	// ownLog is the log that a writer has opened, nil while there is none.
 	ownLog   atomic.Pointer[fs.FileInfo]
 	ownIndex ownIndex
+	// nextLook is when WarnIfReplaced looks again, in nanoseconds since processStart.
+	nextLook atomic.Int64
 
 	notes       sync.Mutex // guards log0, behind and notesOwed, and the writing of notes
 	log0        note       // the note as it is at the head

@@ -54,14 +54,16 @@ func readEach(file io.ReaderAt, off int64, pieces [][]byte) error {
 
 // readAround is ReadAt, with zeros for the pages that the medium cannot read.
 func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
-	if n, err = file.ReadAt(p, off); !system.Is(err, syscall.EIO) {
+	n, err = file.ReadAt(p, off)
+	if !system.Is(err, syscall.EIO) {
 		return n, err
 	}
 	for err = nil; n < len(p) && err == nil; {
 		at := off + int64(n)
 		page := p[n:min(len(p), n+int(PageSize-at%PageSize))]
 		var got int
-		if got, err = file.ReadAt(page, at); system.Is(err, syscall.EIO) {
+		got, err = file.ReadAt(page, at)
+		if system.Is(err, syscall.EIO) {
 			clear(page)
 			got, err = len(page), nil
 		}

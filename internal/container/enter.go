@@ -35,10 +35,15 @@ func (c *Container) enterWriter(timeout time.Duration) error {
 		return fmt.Errorf("%w: SQLite needs a log beside it, but the directory %s cannot be written; open it read-only",
 			ErrReadOnly, c.dir())
 	}
-	for _, at := range []int64{writerByte, pinByte} {
-		if err := c.locks.wait(at, true, timeout, nil); err != nil {
-			return c.lockError(err)
-		}
+	if err := c.locks.wait(writerByte, true, timeout, nil); err != nil {
+		return c.lockError(err)
+	}
+	err := c.locks.wait(pinByte, true, timeout, nil)
+	if errors.Is(err, errLockTaken) {
+		return &LockedError{Path: c.path, ByReader: true}
+	}
+	if err != nil {
+		return c.lockError(err)
 	}
 	if err := c.claimName(timeout); err != nil {
 		return err

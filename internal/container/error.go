@@ -58,6 +58,8 @@ type LockedError struct {
 	Holder Holder // the zero value when unknown
 	// Claim is the file by which another machine has the database, or empty.
 	Claim string
+	// ByReader says that nobody writes, but a reader needs the file to stay as it is.
+	ByReader bool
 }
 
 // Error implements error.
@@ -69,6 +71,10 @@ func (e *LockedError) Error() string {
 		}
 		return fmt.Sprintf("%s: %v: %s has it open, and a share serves one machine or mount at a time; close it there or wait longer; "+
 			"if nothing there has it open any more, remove %s", e.Path, ErrLocked, who, e.Claim)
+	}
+	if e.ByReader {
+		return fmt.Sprintf("%s: %v: another process has it open and keeps writers out, as a repair does, or a reader that cannot write "+
+			"the file or its directory; close it there or wait longer, and start such a reader after the writer", e.Path, ErrLocked)
 	}
 	if e.Holder.PID == 0 {
 		return fmt.Sprintf("%s: %v: another process has it open; close it there or wait longer", e.Path, ErrLocked)

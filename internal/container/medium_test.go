@@ -115,7 +115,8 @@ func TestAPinnedFileHasNoWriter(t *testing.T) {
 	if err := pin.Set(pinByte, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path, Options{LockTimeout: 20 * time.Millisecond}); !errors.Is(err, ErrLocked) {
+	_, err = Open(path, Options{LockTimeout: 20 * time.Millisecond})
+	if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "a reader that cannot write") {
 		t.Errorf("got %v", err)
 	}
 	if err := pin.Close(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"time"
 
@@ -39,6 +40,25 @@ func (c *Container) filePlaced() error {
 	}
 	return err
 }
+
+// WarnIfReplaced logs once that a reader's file is not the one at its path. Its reads stay right, but
+// show no later commit. It is cheap enough for every read, since it looks at most once a second.
+func (c *Container) WarnIfReplaced() {
+	if !c.readOnly {
+		return
+	}
+	now := time.Since(processStart) //nolint:forbidigo // paces a system call
+	due := c.nextLook.Load()
+	if int64(now) < due || !c.nextLook.CompareAndSwap(due, int64(now+time.Second)) {
+		return
+	}
+	if c.filePlaced() != nil {
+		c.nextLook.Store(math.MaxInt64)
+		c.log.Warn("the database's file was replaced or moved; this reader sees no later commit until it opens the database again", "path", c.path)
+	}
+}
+
+var processStart = time.Now() //nolint:forbidigo // the origin of a monotonic clock
 
 // isGone reports whether a path is known not to lead to a file.
 func isGone(file fs.FileInfo, path string) bool {

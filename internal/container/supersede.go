@@ -31,3 +31,8 @@ func (w *Wreck) Supersede(old *Wreck, aside string) error {
 	}
 	return errors.Join(removeSide(old.c.logPath(), looksLikeLog), removeSide(old.c.memoryPath(), looksLikeMemory))
 }
+
+// HasReaders reports whether others have the wreck open. They keep it when another file takes its place.
+func (w *Wreck) HasReaders() bool {
+	return errors.Is(w.c.locks.free(presentByte, 1), errLockTaken)
+}

@@ -161,7 +161,8 @@ func (f *forgetting) look(v *catalog.View) (err error) {
 	f.origin = r.detaching.takesOrigin()
 	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.NoteID][]byte)}
 	if f.options.Purge != nil {
-		if r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared); err != nil {
+		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.options.Spared)
+		if err != nil {
 			return err
 		}
 		f.also.Entities, f.also.Notes = r.Purge.Entities, r.Purge.Notes

@@ -21,7 +21,8 @@ func (f *File) ownFiles() (own ownFiles) {
 		own.there = append(own.there, main)
 	}
 	for _, path := range f.Container.Beside() {
-		if side, err := system.Stat(path); err == nil {
+		side, err := system.Stat(path)
+		if err == nil {
 			own.there = append(own.there, side)
 		} else {
 			own.later = append(own.later, path)
@@ -40,7 +41,8 @@ func (o ownFiles) has(info fs.FileInfo) bool {
 		}
 	}
 	for _, path := range o.later {
-		if own, err := system.Stat(path); err == nil && system.MayBeSame(own, info) {
+		own, err := system.Stat(path)
+		if err == nil && system.MayBeSame(own, info) {
 			return true
 		}
 	}

@@ -24,6 +24,8 @@ type Repaired struct {
 	Found *salvage.Found
 	Plan  *salvage.Plan
 	Aside string
+	// StillRead says that others have the damaged file open.
+	StillRead bool
 }
 
 // Repair replaces a damaged file with everything verifiable in it, and keeps it under its
@@ -53,7 +55,7 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 	err = fillDraft(wreck.Path()+".repaired", container.Options{Logger: o.Logger, Seal: wreck.Sealing(), Hook: o.Hook},
 		func(target *File) error { return b.fill(ctx, target) },
 		func(c *container.Container) error { return asideError(c.CloseOver(wreck, aside)) })
-	return &Repaired{b.found, b.plan, aside}, err
+	return &Repaired{b.found, b.plan, aside, wreck.HasReaders()}, err
 }
 
 // asideError says what to do about a file in the place for the damaged one.

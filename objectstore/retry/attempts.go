@@ -49,7 +49,8 @@ func (a *attempts) again(ctx context.Context, err error) error {
 		return a.giveUp(err)
 	}
 	if a.options.Failing != nil {
-		if final := a.options.Failing(a.options.Now().Sub(a.begin)+a.silent, err); final != nil {
+		final := a.options.Failing(a.options.Now().Sub(a.begin)+a.silent, err)
+		if final != nil {
 			return a.giveUp(final)
 		}
 	}
