@@ -16,14 +16,13 @@ import (
 )
 
 const (
-	// most is the maximum ratio of a call's time from C to its time in Go; about 1.2 is
-	// typical. Absolute times depend on the machine, so the test logs them and enforces
-	// only a generous ratio.
-	most   = 1.5
+	// most bounds what a call from C adds to the call in Go, counted in empty calls into Go;
+	// about six is typical. That measure depends neither on the machine nor on the database's speed.
+	most   = 25
 	rounds = 300
 	calls  = 100 // as in speed.c, after a few to warm the CPU caches
 	warm   = 20
-	// mostElsewhere is the same limit for a coroutine's stack, as opposed to the thread's own.
+	// mostElsewhere bounds an empty call from a coroutine's stack, in the same measure.
 	mostElsewhere = 20
 )
 
@@ -73,8 +72,9 @@ func (l *library) testSpeed(t *testing.T) {
 	}
 	t.Logf("a call from Go took %.0f ns; from C %.0f more, by way of a result %.0f more", leastGo, least.call-leastGo, least.byResult-leastGo)
 	t.Logf("to enter Go and leave it took %.0f ns, on a coroutine's stack %.0f", least.crossing, least.elsewhere)
-	if slower := max(least.call, least.byResult); slower > most*leastGo {
-		t.Errorf("a call from C takes %.2f times as long as from Go, at most %v", slower/leastGo, most)
+	added := max(least.call, least.byResult) - leastGo
+	if added > most*least.crossing {
+		t.Errorf("a call from C adds the time of %.0f empty calls, at most %v", added/least.crossing, most)
 	}
 	if least.elsewhere > mostElsewhere*least.crossing {
 		t.Errorf("to enter Go from a coroutine takes %.0f times as long as from its thread, at most %v", least.elsewhere/least.crossing, mostElsewhere)
