@@ -191,7 +191,8 @@ func (b *Batch) Commit() (BatchResult, error) {
 	defer b.abandon(errBatchEnded())
 	onlyDeletes := !slices.ContainsFunc(b.labels, func(l editLabel) bool { return l.verb != verbDelete })
 	nodes, revision, err := db.engine.Batch(b.tree.context(), b.edits, b.drafts, onlyDeletes, b.separable)
-	if refused, ok := errors.AsType[*commit.EditError](err); ok {
+	refused, ok := errors.AsType[*commit.EditError](err)
+	if ok {
 		return BatchResult{}, b.labels[refused.Index].fail(refused.Index, refused.Err)
 	}
 	if err != nil {

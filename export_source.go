@@ -147,8 +147,10 @@ func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
 			return err
 		}
 	}
-	if c, ok := n.Hint.(*catalog.Chunk); ok && s.tree.context().Err() == nil {
-		if written, err := s.tree.db.engine.Payloads.WriteSmall(c, to); written {
+	c, ok := n.Hint.(*catalog.Chunk)
+	if ok && s.tree.context().Err() == nil {
+		written, err := s.tree.db.engine.Payloads.WriteSmall(c, to)
+		if written {
 			return err
 		}
 	}

@@ -121,7 +121,8 @@ func (v Tree) List(path string) iter.Seq2[Record, error] {
 		var directory Record
 		then := v
 		err := v.read(func(view *catalog.View) (err error) {
-			if then.at, err = view.LastRevision(); err != nil {
+			then.at, err = view.LastRevision()
+			if err != nil {
 				return err
 			}
 			directory, err = recordAt(view, path)

@@ -166,7 +166,8 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 func erasePurges(ctx context.Context, db *stardust.DB) (erase func()) {
 	before, _ := db.LastPurge() // a failure shows in the command
 	return func() {
-		if now, err := db.LastPurge(); err == nil && now != before {
+		now, err := db.LastPurge()
+		if err == nil && now != before {
 			_, _ = db.Compact(ctx, nil) // the purge itself has succeeded
 		}
 	}

@@ -36,7 +36,8 @@ func TestALazyCloneReadsAFileThatRepeatsItsChunks(t *testing.T) {
 	for _, keep := range []Keep{KeepRead, KeepPacks, 1 << 20} {
 		db := openDB(t, cloneKeeping(t, store, keep))
 		fetcher := mustFetch(t, db, store)
-		if got, err := readFile(db, "image"); err != nil || !bytes.Equal(got, image) {
+		got, err := readFile(db, "image")
+		if err != nil || !bytes.Equal(got, image) {
 			t.Errorf("keeping %d: read %d bytes, want the image's %d: %v", keep, len(got), len(image), err)
 		}
 		fetcher.Close()

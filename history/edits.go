@@ -54,7 +54,8 @@ func (e *editor) then(committed func(stardust.Record)) { e.committed[len(e.edits
 // addCopy adds the edit that makes the node at a path like an original. The options say what must
 // be there now.
 func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions) (err error) {
-	if options.Attributes, err = from.tree.AttributesToCopy(from.Record.Entity, linked); err != nil {
+	options.Attributes, err = from.tree.AttributesToCopy(from.Record.Entity, linked)
+	if err != nil {
 		return err
 	}
 	text, err := options.Attributes.JSON()
@@ -103,7 +104,8 @@ func (e *editor) commit(tree stardust.Tree) error {
 
 // withoutEdit drops the number of an edit, which means nothing to our caller.
 func withoutEdit(err error) error {
-	if failed, ok := errors.AsType[*stardust.EditError](err); ok {
+	failed, ok := errors.AsType[*stardust.EditError](err)
+	if ok {
 		return failed.Err
 	}
 	return err

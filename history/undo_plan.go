@@ -83,7 +83,8 @@ func (u *undo) occupant(former string) (*stardust.Record, error) {
 	was, is := "", ""
 	stays := true // the node that is at is now
 	for name := range strings.SplitSeq(former[1:], "/") {
-		if present, returned := u.moved[was]; returned {
+		present, returned := u.moved[was]
+		if returned {
 			is, stays = present, true
 		}
 		was, is = was+"/"+name, is+"/"+name
@@ -187,7 +188,8 @@ func (u *undo) planAttributes(at string, then int64, now *stardust.Record) error
 
 // planReturn moves a parked node to its former path.
 func (u *undo) planReturn(c Change) error {
-	if other, err := u.occupant(c.From); err != nil || other != nil {
+	other, err := u.occupant(c.From)
+	if err != nil || other != nil {
 		return cmp.Or(err, changedSince(c.From))
 	}
 	to := u.top + c.From
@@ -213,7 +215,8 @@ func (u *undo) planRemoved(c Change) error {
 			return err
 		}
 		at := path.Join(c.Path, node.Path)
-		if _, returns := u.moved[at]; returns || at != c.Path && !u.restored[path.Dir(at)] {
+		_, returns := u.moved[at]
+		if returns || at != c.Path && !u.restored[path.Dir(at)] {
 			continue
 		}
 		u.restored[at] = true

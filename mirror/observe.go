@@ -61,7 +61,8 @@ func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, 
 		_, err := src.Open(ctx, m.remote, path, &objectstore.GetOptions{}, m.options.StallTimeout)
 		if err == nil {
 			var data []byte
-			if data, err = src.ReadAll(); err == nil {
+			data, err = src.ReadAll()
+			if err == nil {
 				return data, nil
 			}
 		}

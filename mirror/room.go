@@ -60,7 +60,8 @@ func (m *Mirror) evictNow(path objectstore.Path) bool {
 // backs off and the policy may make space.
 func (m *Mirror) noteOutcome(path objectstore.Path, size int64, err error) {
 	m.local.Room.Note(path, err)
-	if maker, ok := m.policy.(SpaceMaker); ok && local.IsFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
+	maker, ok := m.policy.(SpaceMaker)
+	if ok && local.IsFailure(err) && errors.Is(err, objectstore.ErrNoSpace) {
 		maker.MakeSpace(max(size, 0), Handle{m})
 	}
 }

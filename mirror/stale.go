@@ -41,13 +41,15 @@ func (w witness) Get(ctx context.Context, path objectstore.Path, options *object
 		if d != nil {
 			d.Compare(result.Meta)
 		}
-		if e := m.local.Index.Get(path); e != nil && source.Differs(e.Meta(path), result.Meta) {
+		e := m.local.Index.Get(path)
+		if e != nil && source.Differs(e.Meta(path), result.Meta) {
 			m.discard(path, overwritten(e))
 		}
 		return result, nil
 	}
 	if d != nil {
-		if version, ok := d.Version(); ok && refutes(err, options, version) {
+		version, ok := d.Version()
+		if ok && refutes(err, options, version) {
 			d.Retire()
 		}
 	}
@@ -104,7 +106,8 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 		asking.Go(func() error {
 			if _, err := m.confirm(ctx, object.Path); !isGone(err) && ctx.Err() == nil {
 				m.drafts.Retire(object.Path)
-				if e := m.local.Index.Get(object.Path); e != nil && source.Differs(e.Meta(object.Path), object) {
+				e := m.local.Index.Get(object.Path)
+				if e != nil && source.Differs(e.Meta(object.Path), object) {
 					m.discard(object.Path, overwritten(e))
 				}
 			}
@@ -119,7 +122,8 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 // CompareETag is [Mirror.Compare] for the answer to a GET or HEAD of the latest version, which needs
 // no second question. etag is empty if the remote has no object.
 func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
-	if d := m.drafts.Find(path); d != nil {
+	d := m.drafts.Find(path)
+	if d != nil {
 		version, _ := d.Version()
 		if version.ETag != etag || etag == "" {
 			d.Retire()

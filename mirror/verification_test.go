@@ -35,7 +35,8 @@ func TestVerifiedReadHealsADamagedBlockInsideTheRead(t *testing.T) {
 			}
 		}
 		// One GET for each of the two copies, and at most one for the rest of the read.
-		if s := e.h.Stats(); s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") > 3 {
+		s := e.h.Stats()
+		if s.Heals != 1 || s.HealFailures != 0 || e.remote.count("get", "a/x") > 3 {
 			t.Errorf("stats: %+v, %d GETs", s.Counters, e.remote.count("get", "a/x"))
 		}
 	})

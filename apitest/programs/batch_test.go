@@ -60,7 +60,8 @@ func TestARefusedBatchNamesItsEditAndLeavesNothing(t *testing.T) {
 		_ = c.edit(batch) // which a careless program ignores
 		_, err := batch.Commit()
 		wantCode(t, err, c.code)
-		if edit, is := errors.AsType[*stardust.EditError](err); !is || edit.Index != 1 || !strings.Contains(err.Error(), "edit 2 (") {
+		edit, is := errors.AsType[*stardust.EditError](err)
+		if !is || edit.Index != 1 || !strings.Contains(err.Error(), "edit 2 (") {
 			t.Errorf("the second edit is not named: %v", err)
 		}
 		after := infoOf(t, db)
@@ -83,7 +84,8 @@ func TestABatchEndsWithItsContextItsCommitOrItsDatabase(t *testing.T) {
 	wantCode(t, errorOf(tree.Stat("/f")), "not_found")
 	result, err := committed.Commit()
 	ok(t, err)
-	if r := result.Records[0]; r.Revision != result.Revision || r.Size != 4 || infoOf(t, db).Payloads != 1 {
+	r := result.Records[0]
+	if r.Revision != result.Revision || r.Size != 4 || infoOf(t, db).Payloads != 1 {
 		t.Errorf("%+v, with %d payloads; want only the second content", result, infoOf(t, db).Payloads)
 	}
 	wantCode(t, committed.Mkdir("/d", nil), "closed")
@@ -162,7 +164,8 @@ func TestTheCallsByPath(t *testing.T) {
 	ok(t, err)
 	defer file.Close()
 	write(t, tree, "/a/f", "two")
-	if got, err := io.ReadAll(file); string(got) != "one" || file.Info.Record != first {
+	got, err := io.ReadAll(file)
+	if string(got) != "one" || file.Info.Record != first {
 		t.Errorf("the open file has %q as %+v: %v", got, file.Info, err)
 	}
 	ok(t, errorOf(tree.Rename("/a", "/b", nil)))
@@ -174,7 +177,8 @@ func TestTheCallsByPath(t *testing.T) {
 	if !slices.Equal(names, []string{"f"}) {
 		t.Errorf("listed %q, want f", names)
 	}
-	if r, err := tree.ReadInto("/b/f", make([]byte, 2)); !errors.Is(err, io.ErrShortBuffer) || r.Size != 3 {
+	r, err := tree.ReadInto("/b/f", make([]byte, 2))
+	if !errors.Is(err, io.ErrShortBuffer) || r.Size != 3 {
 		t.Errorf("into a short buffer: %+v, %v", r, err)
 	}
 	wantCode(t, errorOf(tree.ReadFile("/b")), "is_a_directory")
@@ -191,7 +195,8 @@ func TestFSHasStoredTimesAndModes(t *testing.T) {
 	ok(t, errorOf(tree.WriteFile("/stored", nil, &stardust.PutOptions{File: stored})))
 	write(t, tree, "/d/plain", "text")
 	ok(t, fstest.TestFS(tree.FS(), "stored", "d/plain"))
-	if info, err := fs.Stat(tree.FS(), "stored"); err != nil || info.Mode() != 0o750 || !info.ModTime().Equal(stored.ModTime) {
+	info, err := fs.Stat(tree.FS(), "stored")
+	if err != nil || info.Mode() != 0o750 || !info.ModTime().Equal(stored.ModTime) {
 		t.Errorf("got %v, %v; want %+v", info, err, stored)
 	}
 	request := httptest.NewRequest(http.MethodGet, "/d/plain", nil)

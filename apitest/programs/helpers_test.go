@@ -42,13 +42,15 @@ func write(t *testing.T, tree stardust.Tree, path, text string) stardust.Record 
 
 func wantContent(t *testing.T, tree stardust.Tree, path, want string) {
 	t.Helper()
-	if got, err := tree.ReadFile(path); err != nil || string(got) != want {
+	got, err := tree.ReadFile(path)
+	if err != nil || string(got) != want {
 		t.Fatalf("%s has %.40q, %v; want %.40q", path, got, err, want)
 	}
 }
 
 func codeOf(err error) string {
-	if e, is := errors.AsType[*stardust.Error](err); is {
+	e, is := errors.AsType[*stardust.Error](err)
+	if is {
 		return cmp.Or(e.Code, e.Status.String())
 	}
 	return fmt.Sprint(err)

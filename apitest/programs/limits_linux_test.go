@@ -14,7 +14,8 @@ import (
 func TestLimitsOfTheSystemAreErrors(t *testing.T) {
 	need.NoRace(t)
 	for _, test := range []string{"TestChildLacksAddressSpace", "TestChildCannotGrowItsFile"} {
-		if out, err := child(t, test, newPath(t)).Output(); err != nil {
+		out, err := child(t, test, newPath(t)).Output()
+		if err != nil {
 			t.Errorf("%s: %v\n%s", test, err, out)
 		}
 	}

@@ -31,7 +31,8 @@ func TestManyCallersShareASmallBudget(t *testing.T) {
 					return err
 				}
 				defer file.Close()
-				if got, err := io.ReadAll(file); !bytes.Equal(got, content) {
+				got, err := io.ReadAll(file)
+				if !bytes.Equal(got, content) {
 					return fmt.Errorf("file %d differs: %w", i, err)
 				}
 				return nil

@@ -256,7 +256,8 @@ func compareWithPlain(t *testing.T, seed uint64) {
 
 	ok(t, rebased.SetTag(ctx, "diverged", common))
 	diverged := infoOf(t, rebased).LastRevision
-	if report, err := replay.Commits(ctx, db, rebased, common); err != nil || len(report.Conflicts) > 0 {
+	report, err := replay.Commits(ctx, db, rebased, common)
+	if err != nil || len(report.Conflicts) > 0 {
 		t.Fatalf("replay: %+v, %v", report, err)
 	}
 	wantHistory(t, "a replay", rebased, diverged, late)
@@ -302,7 +303,8 @@ func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
 		cmd.Dir = in
-		if out, err := cmd.CombinedOutput(); err != nil {
+		out, err := cmd.CombinedOutput()
+		if err != nil {
 			t.Fatalf("%s %q: %v\n%s", name, args, err, out)
 		}
 	}

@@ -46,7 +46,8 @@ func TestWhatIsUnderWayOutlastsItsHolders(t *testing.T) {
 	ok(t, iotest.TestReader(file, []byte("read later")))
 	wantSound(t, db)
 	ok(t, db.Close())
-	if names, err := os.ReadDir(filepath.Dir(path)); len(names) != 1 {
+	names, err := os.ReadDir(filepath.Dir(path))
+	if len(names) != 1 {
 		t.Errorf("at rest there are %v: %v", names, err)
 	}
 }
@@ -72,7 +73,8 @@ func TestWritersComeAndGoAtOnce(t *testing.T) {
 	ok(t, group.Wait())
 	db, _ := openAt(t, path, nil)
 	wantSound(t, db)
-	if files := infoOf(t, db).Files; files != 60 {
+	files := infoOf(t, db).Files
+	if files != 60 {
 		t.Errorf("%d files, want 60", files)
 	}
 }

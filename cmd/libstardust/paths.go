@@ -184,7 +184,8 @@ type datedNode struct {
 func (p place) stat() (datedNode, error) {
 	info, err := p.tree().Stat(p.path)
 	r, modified := info.Record, info.ModTime()
-	if year := modified.UTC().Year(); year < 0 || year > 9999 { // RFC 3339 has four digits
+	year := modified.UTC().Year()
+	if year < 0 || year > 9999 { // RFC 3339 has four digits
 		if modified, err = p.db.RevisionTime(r.Revision); errors.Is(err, stardust.StatusNotFound) {
 			err = nil // the log has forgotten it
 		}

@@ -92,7 +92,8 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	if err == nil {
 		keep.noticeOmitted(e, omitted, "--replace")
 	}
-	if lost, ok := errors.AsType[*localfs.LostAttributesError](err); ok {
+	lost, ok := errors.AsType[*localfs.LostAttributesError](err)
+	if ok {
 		return ui.About(ui.Quote(filepath.Join(directory, name)), lost)
 	}
 	return ui.Stopped(ctx, err, "no local file was written")

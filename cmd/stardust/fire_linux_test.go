@@ -126,7 +126,8 @@ func TestAMachineComesBackThroughAKillAndAnOutage(t *testing.T) {
 	if err := network.during(t, 1, fresh.command(export...), func() {}); err != nil {
 		t.Fatal(err)
 	}
-	if differences := shell(t, dir, "rsync -naHAXci --delete machine/ restored/ | head"); differences != "" {
+	differences := shell(t, dir, "rsync -naHAXci --delete machine/ restored/ | head")
+	if differences != "" {
 		t.Errorf("the restored machine differs:\n%s", differences)
 	}
 

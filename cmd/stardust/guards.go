@@ -46,12 +46,14 @@ func ownDirs(e *env, file string) (dirs []string) {
 	places := []string{e.Upstream}
 	if e.UsesBucket(file) {
 		places = append(places, file)
-		if cache, err := open.ReplicasDir(); err == nil {
+		cache, err := open.ReplicasDir()
+		if err == nil {
 			dirs = append(dirs, localfs.Resolved(cache))
 		}
 	}
 	for _, place := range places {
-		if dir := open.LocalDir(place); dir != "" {
+		dir := open.LocalDir(place)
+		if dir != "" {
 			dirs = append(dirs, localfs.Resolved(dir))
 		}
 	}

@@ -26,7 +26,8 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 	}
 	program := peertest.Program(t)
 	// The shell has no proxy, and a workspace reads the go.mod of modules that no build needs.
-	if out, err := exec.CommandContext(t.Context(), "go", "mod", "download").CombinedOutput(); err != nil {
+	out, err := exec.CommandContext(t.Context(), "go", "mod", "download").CombinedOutput()
+	if err != nil {
 		t.Fatalf("go mod download: %v\n%s", err, out)
 	}
 	for page, things := range map[string][]need.Thing{

@@ -125,7 +125,8 @@ func TestAThousandUploadsAndSlowDownloadsFitIn400MB(t *testing.T) {
 	}
 	upload(clients) // while the downloads stand still
 	for i, body := range downloads {
-		if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, append(noise.Bytes(uint64(i), size-1), 0)) {
+		got, err := io.ReadAll(body)
+		if err != nil || !bytes.Equal(got, append(noise.Bytes(uint64(i), size-1), 0)) {
 			t.Fatalf("download %d has %d bytes, or others: %v", i, len(got), err)
 		}
 	}

@@ -186,7 +186,8 @@ func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore
 // version returns the version of an object that has an id, and a tree that has it.
 func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, id string) (stardust.Tree, stardust.Record, error) {
 	// Unless a directory above it was moved since, it is found without the history.
-	if snapshot, err := s.db.KeptFrom(revisionOf(id)); err == nil {
+	snapshot, err := s.db.KeptFrom(revisionOf(id))
+	if err == nil {
 		then := snapshot.Tree().WithContext(ctx)
 		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
 			if marked, err := now.MarkedAt(s.deletion(path, record)); marked == 0 {

@@ -196,7 +196,8 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 	if err == nil {
 		result, err = b.Commit()
 	}
-	if failed, ok := errors.AsType[*stardust.EditError](err); ok {
+	failed, ok := errors.AsType[*stardust.EditError](err)
+	if ok {
 		err = failed.Err
 	}
 	if err != nil {

@@ -48,7 +48,8 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	header.Set("ETag", tag(record))
 	header.Set("Content-Type", contentType(record))
 	if err := download.Serve(w, r, about.ModTime(), reader); err != nil {
-		if unsent, ok := errors.AsType[*download.UnsentError](err); ok {
+		unsent, ok := errors.AsType[*download.UnsentError](err)
+		if ok {
 			return unsent.Err
 		}
 		f.handler.options.Logger.Error("webdav: read aborted", "path", r.URL.Path, "error", err)

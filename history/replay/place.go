@@ -54,7 +54,8 @@ func (s *step) park(context.Context) error {
 
 // willHave reports whether the target has a directory of the source, or gets it in this step.
 func (s *step) willHave(entity int64) (bool, error) {
-	if c := s.bySource[entity]; entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
+	c := s.bySource[entity]
+	if entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
 		return true, nil
 	}
 	directory, err := s.counterpart(entity)
@@ -149,7 +150,8 @@ func (s *step) makeAt(c *change, to slot, gone bool) error {
 	if err != nil {
 		return err
 	}
-	if c.now, err = s.target.create(*c.after, to, attributes); err != nil {
+	c.now, err = s.target.create(*c.after, to, attributes)
+	if err != nil {
 		return err
 	}
 	c.made, s.nodes[c.entity] = true, c.now.Entity
@@ -187,7 +189,8 @@ func (s *step) stay(c *change) error {
 		return nil
 	}
 	if c.parked.parent != 0 {
-		if directory, err := s.target.node(c.parked.parent); directory == nil {
+		directory, err := s.target.node(c.parked.parent)
+		if directory == nil {
 			return err
 		}
 	}

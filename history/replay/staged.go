@@ -79,7 +79,8 @@ func (t *staged) close() {
 
 // node returns the node of an entity, or nil.
 func (t *staged) node(entity int64) (*stardust.Record, error) {
-	if r, edited := t.nodes[entity]; edited {
+	r, edited := t.nodes[entity]
+	if edited {
 		return r, nil
 	}
 	return orNil(t.Get(entity))
@@ -94,7 +95,8 @@ func (t *staged) committed(r *stardust.Record) *stardust.Record {
 
 // occupant returns the node that has a name, or nil.
 func (t *staged) occupant(at slot) (*stardust.Record, error) {
-	if r := t.names[at]; r != nil || at.parent < 0 {
+	r := t.names[at]
+	if r != nil || at.parent < 0 {
 		return r, nil
 	}
 	r, err := orNil(t.Lookup(cmp.Or(t.made[at.parent], at.parent), at.name))

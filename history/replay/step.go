@@ -284,7 +284,8 @@ func (s *step) commit(context.Context) error {
 		if c.now == nil {
 			continue
 		}
-		if made, ok := s.target.made[c.now.Entity]; ok {
+		made, ok := s.target.made[c.now.Entity]
+		if ok {
 			s.nodes[c.entity] = made
 		}
 	}

@@ -46,7 +46,8 @@ func (p *Plan) Batch(edits []Edit) ([]catalog.Node, error) {
 		if err := cmp.Or(err, o.absorb(p.facts)); err != nil {
 			return nil, err
 		}
-		if e := o.nodes[n.Entity]; e != nil {
+		e := o.nodes[n.Entity]
+		if e != nil {
 			e.now.Size = n.Size // which no fact tells
 		}
 		nodes[i] = n

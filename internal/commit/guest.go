@@ -32,7 +32,8 @@ type Proposal struct {
 // IsIn reports whether the log has a transaction with the id, time and facts of a proposal that has a
 // time. It returns an error if a forget has made that impossible to tell.
 func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
-	if last, err := v.LastRevision(); err != nil || last < p.Next {
+	last, err := v.LastRevision()
+	if err != nil || last < p.Next {
 		return false, err
 	}
 	if err := v.Readable(p.Next); err != nil {

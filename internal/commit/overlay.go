@@ -54,7 +54,8 @@ func newOverlay(tables *catalog.View, firstNew int64) *overlay {
 
 // Node implements tree.State.
 func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
-	if e := o.nodes[entity]; e != nil {
+	e := o.nodes[entity]
+	if e != nil {
 		return e.now, !e.removed, nil
 	}
 	return o.tables.Node(entity)
@@ -62,7 +63,8 @@ func (o *overlay) Node(entity int64) (catalog.Node, bool, error) {
 
 // Child implements tree.State.
 func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, err error) {
-	if e := o.names[parent][name]; e != nil {
+	e := o.names[parent][name]
+	if e != nil {
 		return e.now, true, nil
 	}
 	n, found = o.directories[slot{parent, name}]
@@ -111,7 +113,8 @@ func (o *overlay) Attributes(entity int64, fn func(name string, value []byte) bo
 
 // Attribute implements tree.State.
 func (o *overlay) Attribute(entity int64, name string) ([]byte, error) {
-	if e := o.nodes[entity]; e != nil {
+	e := o.nodes[entity]
+	if e != nil {
 		return e.attributes[name], nil
 	}
 	return o.tables.Attribute(entity, name)
@@ -119,7 +122,8 @@ func (o *overlay) Attribute(entity int64, name string) ([]byte, error) {
 
 // edit returns the edited node of an entity, which it reads from the tables the first time.
 func (o *overlay) edit(entity int64) (e *editedNode, err error) {
-	if known := o.nodes[entity]; known != nil {
+	known := o.nodes[entity]
+	if known != nil {
 		return known, nil
 	}
 	e = &editedNode{now: catalog.Node{Entity: entity}}
@@ -128,7 +132,8 @@ func (o *overlay) edit(entity int64) (e *editedNode, err error) {
 	if entity >= o.firstNew {
 		return e, nil
 	}
-	if e.before, err = tree.Node(o.tables, entity); err != nil {
+	e.before, err = tree.Node(o.tables, entity)
+	if err != nil {
 		return nil, err
 	}
 	e.now = e.before

@@ -118,10 +118,11 @@ func (p *Plan) undescribe(entity int64, f *File) error {
 	if f.Attributes != nil || changed(f.Changes, attributes.NameFile) {
 		return nil
 	}
-	if old, err := p.state().Attribute(entity, attributes.NameFile); err != nil || old == nil {
+	old, err := p.state().Attribute(entity, attributes.NameFile)
+	if err != nil || old == nil {
 		return err
 	}
-	_, err := p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
+	_, err = p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
 	return err
 }
 

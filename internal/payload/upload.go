@@ -262,7 +262,8 @@ func (u *Upload) storeRest(ctx context.Context) error {
 		return err
 	}
 	if u.spool != nil {
-		if all, ok := u.spool.Bytes(); ok {
+		all, ok := u.spool.Bytes()
+		if ok {
 			return u.storeWhole(ctx, all)
 		}
 		if err := u.drain(ctx); err != nil {

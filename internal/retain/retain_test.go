@@ -148,7 +148,8 @@ func TestRunsWithoutAHostBelongToEveryHostsSeries(t *testing.T) {
 	h.imports(2*day, "b", "/")
 	h.imports(1*day, "b", "/")
 	h.check(t, by(retain.Policy{Last: 2}), 2, 3, 4, 5)
-	if series := h.decide(t, by(retain.Policy{Last: 2})).Series; len(series) != 2 || series[0].Runs != 3 || len(series[0].Kept) != 2 || series[0].Newest != 3 {
+	series := h.decide(t, by(retain.Policy{Last: 2})).Series
+	if len(series) != 2 || series[0].Runs != 3 || len(series[0].Kept) != 2 || series[0].Newest != 3 {
 		t.Errorf("%+v", series)
 	}
 }

@@ -184,7 +184,8 @@ func (s *Spool) block(number int) (_ []byte, err error) {
 	if _, err := s.file.ReadAt(sealed, s.offset(number)); err != nil {
 		return nil, err
 	}
-	if s.cached, err = s.cipher.Open(s.cached, nonce(number), sealed, nil); err != nil {
+	s.cached, err = s.cipher.Open(s.cached, nonce(number), sealed, nil)
+	if err != nil {
 		return nil, err
 	}
 	s.number = number

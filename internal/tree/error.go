@@ -53,7 +53,8 @@ func Refused(err error) bool { return ReasonOf(err) != 0 }
 
 // ReasonOf returns the reason of a RefusedError, and zero for any other error.
 func ReasonOf(err error) Reason {
-	if r, ok := errors.AsType[*RefusedError](err); ok {
+	r, ok := errors.AsType[*RefusedError](err)
+	if ok {
 		return r.Reason
 	}
 	return 0

@@ -106,7 +106,8 @@ func (d *Draft) HandOver() {
 			if d.state != open || rest.From >= rest.To || covers(r.feed) {
 				continue
 			}
-			if i := slices.IndexFunc(started, covers); i >= 0 {
+			i := slices.IndexFunc(started, covers)
+			if i >= 0 {
 				r.follow(started[i])
 				continue
 			}

@@ -121,7 +121,8 @@ func (d *Draft) scan(bytes Span, see func([]byte)) error {
 	defer d.table.buffers.Put(buffer)
 	for at := bytes.From; at < bytes.To; at += source.CopySize {
 		p := (*buffer)[:min(source.CopySize, bytes.To-at)]
-		if n, err := d.files.staged.W.ReadAt(p, at); n < len(p) {
+		n, err := d.files.staged.W.ReadAt(p, at)
+		if n < len(p) {
 			return local.Fail("read the temporary file", d.path, err)
 		}
 		see(p)

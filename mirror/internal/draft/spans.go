@@ -18,7 +18,8 @@ func (s spans) after(at int64) int {
 
 // skip returns the first offset from at on that is not in the set.
 func (s spans) skip(at int64) int64 {
-	if i := s.after(at); i < len(s) && s[i].From <= at {
+	i := s.after(at)
+	if i < len(s) && s[i].From <= at {
 		return s[i].To
 	}
 	return at
@@ -28,7 +29,8 @@ func (s spans) skip(at int64) int64 {
 // there are none.
 func (s spans) gap(from, to int64) Span {
 	from = min(s.skip(from), to)
-	if i := s.after(from); i < len(s) {
+	i := s.after(from)
+	if i < len(s) {
 		to = max(from, min(to, s[i].From))
 	}
 	return Span{from, to}

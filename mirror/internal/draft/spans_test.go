@@ -33,7 +33,8 @@ func TestSpansAgreeWithABitmap(t *testing.T) {
 		for want.To < asked.To && !has[want.To] {
 			want.To++
 		}
-		if got := set.gap(asked.From, asked.To); got != want {
+		got := set.gap(asked.From, asked.To)
+		if got != want {
 			t.Fatalf("%v has the gap %v in %v, want %v", set, got, asked, want)
 		}
 		for i := 1; i < len(set); i++ {

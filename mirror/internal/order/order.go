@@ -129,7 +129,8 @@ func (o *Lines) Settled(path objectstore.Path, holds func() bool) bool {
 // append puts t into its line. o.mu is held.
 func (o *Lines) append(t *Turn, after []func()) []func() {
 	line := o.lines[t.Path]
-	if n := len(line); t.Merge && n > 0 && line[n-1].Merge && line[n-1].state != turnBegun {
+	n := len(line)
+	if t.Merge && n > 0 && line[n-1].Merge && line[n-1].state != turnBegun {
 		return after
 	}
 	line = append(line, t)
@@ -147,7 +148,8 @@ func (o *Lines) append(t *Turn, after []func()) []func() {
 func (o *Lines) cancelEvictions(path objectstore.Path, after []func()) []func() {
 	line := o.lines[path]
 	for i := 0; i < len(line); {
-		if t := line[i]; t.Kind != Evict || t.state == turnBegun {
+		t := line[i]
+		if t.Kind != Evict || t.state == turnBegun {
 			i++
 			continue
 		}

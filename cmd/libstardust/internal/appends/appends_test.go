@@ -51,7 +51,8 @@ func TestAppendsThatMeetAllArriveWhole(t *testing.T) {
 	all.Wait()
 	slices.Sort(want)
 	content, err := tree.ReadFile("logs/today")
-	if got := slices.Sorted(strings.Lines(string(content))); err != nil || !slices.Equal(got, want) {
+	got := slices.Sorted(strings.Lines(string(content)))
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%d lines, of which some differ: %v", len(got), err)
 	}
 }
@@ -60,10 +61,11 @@ func TestAnAppendFollowsWhatIsAtItsPathInTheEnd(t *testing.T) {
 	tree := open(t)
 	a := New(tree)
 	must(t, errors.Join(add(a, "log", "old"), tree.Delete("log", nil), add(a, "log", "new")))
-	if content, err := tree.ReadFile("log"); string(content) != "new" {
+	content, err := tree.ReadFile("log")
+	if string(content) != "new" {
 		t.Errorf("got %q, %v; want new", content, err)
 	}
-	_, err := tree.Mkdir("logs", nil)
+	_, err = tree.Mkdir("logs", nil)
 	must(t, err)
 	if err := add(a, "logs", "late"); !errors.Is(err, stardust.StatusInvalidArgument) {
 		t.Errorf("an append to a directory: %v", err)

@@ -296,7 +296,8 @@ func (o *Opener) upstreamFailure(file string, err error) error {
 	if errors.Is(err, bucketdb.ErrEncrypted) {
 		return fmt.Errorf("%s is encrypted, and the database in %s is not: push it with --plain instead", file, o.Name(Redacted(o.Upstream)))
 	}
-	if _, own := errors.AsType[*stardust.Error](err); own {
+	_, own := errors.AsType[*stardust.Error](err)
+	if own {
 		return Failure(file, err)
 	}
 	return AboutStore(o.Upstream, err)
