@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // ownIndex notices when the shared memory, which has the log's index, is removed while connections use
@@ -27,6 +29,9 @@ func (x *ownIndex) use(change int) {
 
 // look sets lost unless path leads to the same file as at the first look.
 func (x *ownIndex) look(path string) {
+	if system.Windows {
+		return // a mapped file cannot be removed there, and os.SameFile may fail to recognize it
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.file == nil {
