@@ -37,6 +37,8 @@ type RunOptions struct {
 	// Series, if not empty, names the job: the runs with this name are one [Series], whatever their
 	// hosts and paths. It has at most 255 bytes, and looks like neither /PATH nor HOST:/PATH.
 	Series string
+	// Files are paths that a Stepwise run counts as put to, whatever it writes, as when it repeats another run.
+	Files []string
 }
 
 // Run is what a commit says about the run that it is part of.
@@ -60,6 +62,8 @@ type Run struct {
 	Stepwise bool `json:"stepwise,omitempty"`
 	// Series is that of [RunOptions].
 	Series string `json:"series,omitempty"`
+	// Files are the first 16 paths that a stepwise run has put to.
+	Files []string `json:"-"`
 }
 
 // maxRunPaths bounds the sources and the destinations that a run records: each of its commits repeats them.
@@ -71,7 +75,7 @@ const maxRunPaths = 64
 // runs, and keeps only their last revisions. Imports make a run by themselves. Within another
 // run, Run only calls fn.
 //
-// It returns fn's error; StatusInvalidArgument for a destination that is no path, or a bad Series; and
+// It returns fn's error; StatusInvalidArgument for a destination or file that is no path, or a bad Series; and
 // the errors of a commit. It is safe for concurrent use.
 func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Context) error) error {
 	const op = "run"
@@ -116,6 +120,13 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 		mark.Destinations = append(mark.Destinations, path)
 	}
 	mark.Destinations = fewDestinations(mark.Destinations)
+	for _, path := range o.Files {
+		path, err := runPath("Files", path)
+		if err != nil {
+			return ctx, nil, false, err
+		}
+		mark.AddFile(path)
+	}
 	ctx, run = db.engine.Queue.NewRun(ctx, mark, o.Time)
 	return ctx, run, true, nil
 }
@@ -160,7 +171,7 @@ func (t *Transaction) Run() *Run {
 		text, err := d.JSON()
 		m, bad := tree.ParseRunMark(text)
 		if cmp.Or(err, bad) == nil {
-			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise, m.Series}
+			return &Run{m.ID, m.Finished, m.Command, m.Host, m.Sources, m.Destinations, m.Commits, m.Nodes, m.Bytes, m.Failed, m.Stepwise, m.Series, m.Files}
 		}
 	}
 	return nil

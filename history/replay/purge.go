@@ -141,19 +141,40 @@ func (r *replayer) findPurgedVersions(ctx context.Context) error {
 
 // dropPurgedNames takes the names out of a run's description if it wrote to a purged path.
 func (r *replayer) dropPurgedNames(run *stardust.RunOptions) error {
+	var files []string
+	for _, file := range run.Files {
+		purged, err := r.wasPurgedFromBase(file)
+		if err != nil {
+			return err
+		}
+		if !purged {
+			files = append(files, file)
+		}
+	}
+	run.Files = files
 	for _, destination := range run.Destinations {
-		for at := destination; r.targetPurged && at != "/" && at != "."; at = path.Dir(at) {
-			node, err := r.base.Resolve(at)
-			if err != nil {
-				continue // the base has nothing there
-			}
-			if purged, err := r.purgedInTarget(node.Entity); err != nil || purged {
-				run.Sources, run.Destinations = nil, nil
-				return err
-			}
+		purged, err := r.wasPurgedFromBase(destination)
+		if err != nil || purged {
+			run.Sources, run.Destinations = nil, nil
+			return err
 		}
 	}
 	return nil
+}
+
+// wasPurgedFromBase reports whether the target has purged what the base has at a path, or above it.
+func (r *replayer) wasPurgedFromBase(name string) (bool, error) {
+	for at := name; r.targetPurged && at != "/" && at != "."; at = path.Dir(at) {
+		node, err := r.base.Resolve(at)
+		if err != nil {
+			continue // the base has nothing there
+		}
+		purged, err := r.purgedInTarget(node.Entity)
+		if err != nil || purged {
+			return purged, err
+		}
+	}
+	return false, nil
 }
 
 // entitiesOf returns the nodes that a database has had, as far as they were made up to a revision.

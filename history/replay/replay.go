@@ -164,6 +164,7 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 	was := last.Run()
 	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
 	options.Host, options.Stepwise, options.Series = was.Host, was.Stepwise, was.Series
+	options.Files = was.Files
 	if err := r.dropPurgedNames(options); err != nil {
 		return err
 	}

@@ -166,11 +166,8 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 
 // noteFile adds a path that was put to, if there is one, to the mark of a stepwise run. r.mu is held.
 func (r *Run) noteFile(names []string) {
-	if names == nil || !r.mark.Stepwise || len(r.mark.Files) == tree.MaxRunFiles {
-		return
-	}
-	if path := "/" + strings.Join(names, "/"); !slices.Contains(r.mark.Files, path) {
-		r.mark.Files = append(r.mark.Files, path)
+	if names != nil && r.mark.Stepwise {
+		r.mark.AddFile("/" + strings.Join(names, "/"))
 	}
 }
 

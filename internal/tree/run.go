@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -43,6 +44,13 @@ type RunMark struct {
 
 // MaxRunFiles bounds a mark's Files, which each later commit of the run repeats.
 const MaxRunFiles = 16
+
+// AddFile adds a path to the Files of a stepwise run, if it is new and there is room.
+func (m *RunMark) AddFile(path string) {
+	if m.Stepwise && len(m.Files) < MaxRunFiles && !slices.Contains(m.Files, path) {
+		m.Files = append(m.Files, path)
+	}
+}
 
 // RunCounts are a run's totals up to and including a commit.
 type RunCounts struct {
