@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/replica"
@@ -206,6 +207,9 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64) (
 	if err == nil {
 		err = inherit(ctx, old.Replica(), db.Replica())
 	}
+	if err == nil {
+		err = inheritBookmarks(old.Replica(), db.Replica(), common)
+	}
 	return errors.Join(err, db.Close())
 }
 
@@ -261,6 +265,31 @@ func inherit(ctx context.Context, from, to *replica.DB) error {
 		return err
 	}
 	return to.NoteRemovedKeys(ctx, removed...)
+}
+
+// inheritBookmarks lets the new file keep the last revision that it shares with each other place of
+// the old one. The old file itself is no place, though copying from it has left a bookmark.
+func inheritBookmarks(from, to *replica.DB, common int64) error {
+	bookmarks, err := from.Bookmarks()
+	if err != nil {
+		return err
+	}
+	itself := replica.PlaceOfFile(from.Path())
+	copied := lineage.BookmarkOf(to, itself)
+	for _, b := range bookmarks {
+		pulled := lineage.BookmarkOf(to, b.Place)
+		if pulled != (replica.Bookmark{}) {
+			pulled.Name = b.Name
+			b = pulled
+		} else if b.State != copied.State {
+			// The new file may never have been in that state, so its bookmark must be no proof of it.
+			b = replica.Bookmark{Place: b.Place, Name: b.Name, Revision: min(b.Revision, common)}
+		}
+		if err := to.SetBookmark(b); err != nil {
+			return err
+		}
+	}
+	return to.Pushes().RemovePlace("", itself)
 }
 
 // swap puts the new file in the place of the old one, and returns where that is now.

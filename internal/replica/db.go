@@ -54,6 +54,7 @@ type PushList interface {
 	SetPushes(places []string) error
 	Bookmarks() ([]Bookmark, error)
 	SetBookmarks(bookmarks ...Bookmark) error
+	RemovePlace(name string, place uint64) error
 }
 
 // Pushes returns the file's list of places.
