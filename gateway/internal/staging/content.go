@@ -100,7 +100,18 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 	if err == io.EOF {
 		err = nil
 	}
-	return u.Offset - offset, err
+	n = u.Offset - offset
+	return n, restartIfDamaged(&u, err)
+}
+
+// restartIfDamaged sets an upload back to its start if the error is about a damaged block, on which
+// every later attempt would fail too. It passes the error on.
+func restartIfDamaged(u *Upload, err error) error {
+	if !errors.Is(err, seal.ErrOpen) {
+		return err
+	}
+	u.Offset = 0
+	return fmt.Errorf("received bytes are damaged; resume the upload at offset 0: %w", err)
 }
 
 // checkLength sets an upload back, and fails, if somebody has removed or truncated its file.
@@ -155,7 +166,7 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	}
 	given := u
 	if err := store(&given, io.NewSectionReader(file, 0, u.Size)); err != nil {
-		return err
+		return restartIfDamaged(&u, err)
 	}
 	// It is stored, whatever happens to what is kept of it here.
 	u.Done, u.Touched = true, a.options.Now().UTC()
