@@ -316,6 +316,30 @@ def test_an_exception_stores_no_part_of_a_file(fs):
     assert fs.cat("f") == b"old"
 
 
+def test_an_exception_stores_no_part_of_a_parquet_file(fs):
+    table = pyarrow.table({"a": [1]})
+    fs.pipe("f", b"old")
+    with pytest.raises(KeyError), pyarrow.parquet.ParquetWriter("f", table.schema, filesystem=fs) as writer:
+        writer.write_table(table)
+        raise KeyError
+    assert fs.cat("f") == b"old"
+
+
+def test_a_handler_that_closes_a_writer_stores_its_file(fs):
+    table = pyarrow.table({"a": [1]})
+    writer = pyarrow.parquet.ParquetWriter("table", table.schema, filesystem=fs)
+    writer.write_table(table)
+    opened = fsspec.open("stardust://text::./db", "w")
+    opened.open().write("whole")
+    try:
+        raise StopIteration
+    except StopIteration:
+        writer.close()
+        opened.close()
+    assert pyarrow.parquet.read_table("table", filesystem=fs) == table
+    assert fs.cat("text") == b"whole"
+
+
 def test_the_database_stays_open_and_others_write_meanwhile(fs):
     with fs.open("held", "wb"):
         program = "import fsspec; fsspec.filesystem('stardust', database='db').pipe('other', b'text')"

@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from datetime import datetime, timezone
 from functools import partial
 from shutil import copyfileobj
+from types import FrameType
 from typing import IO, Any, Callable, Iterator, Sequence, cast
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
@@ -403,9 +404,13 @@ class _Compressed(io.RawIOBase):
 
 
 def _is_cleanup() -> bool:
-    """Reports whether a close comes from fsspec.open or pandas, which close a file also after an exception."""
-    caller = sys._getframe(2)
-    return str(caller.f_globals.get("__name__")).startswith(("fsspec.", "pandas."))
+    """Reports whether fsspec, pandas or pyarrow closes a file unasked, as they do also after an exception."""
+    frame: FrameType | None = sys._getframe(2)
+    called = None  # the library's function that the program has entered
+    while frame and str(frame.f_globals.get("__name__")).startswith(("fsspec.", "pandas.", "pyarrow.")):
+        called = frame.f_code.co_name
+        frame = frame.f_back
+    return called not in (None, "close", "__del__")
 
 
 def _past(db: Database, revision: int) -> Snapshot:
