@@ -191,3 +191,15 @@ func TestTheDLLHasEveryFunctionAndRunsTheExamples(t *testing.T) {
 		t.Errorf("%d functions: %v\n%s", len(functions), err, out)
 	}
 }
+
+func TestNoKeyLandsOnAnotherOnWindows(t *testing.T) {
+	w := newWindows(t)
+	w.run(0, `store put in\sub\kept .\s\key`)
+	for _, line := range []string{`store put in\sub\left .\s\KEY`, `store get .\s\KEY -`, `store rm .\s\KEY`} {
+		w.run(1, line, `takes "KEY" for "key"`)
+	}
+	w.run(0, `store get .\s\key -`, "first")
+	w.write("s/SUB/kept", "other")
+	w.run(1, `store cp -r .\in .\s`, `takes "sub" for "SUB"`)
+	w.holds("s/SUB", "kept=other")
+}

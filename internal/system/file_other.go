@@ -58,3 +58,5 @@ func rename(from, to string) error { return os.Rename(from, to) }
 func displace(from, to string) error { return os.Rename(from, to) }
 
 func patiently(change func() error) error { return change() }
+
+func storedName(string) (name string, found bool) { return "", false }

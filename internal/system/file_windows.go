@@ -89,3 +89,18 @@ func private() (*windows.SecurityAttributes, error) {
 	list, err := windows.SecurityDescriptorFromString("D:P(A;;FA;;;" + user.User.Sid.String() + ")(A;;FA;;;SY)(A;;FA;;;BA)")
 	return &windows.SecurityAttributes{Length: uint32(unsafe.Sizeof(windows.SecurityAttributes{})), SecurityDescriptor: list}, err
 }
+
+// storedName returns the last name of a path as its directory spells it.
+func storedName(path string) (name string, found bool) {
+	pattern, err := windows.UTF16PtrFromString(path)
+	if err != nil {
+		return "", false
+	}
+	var entry windows.Win32finddata
+	search, err := windows.FindFirstFile(pattern, &entry)
+	if err != nil {
+		return "", false
+	}
+	_ = windows.FindClose(search) // only read from
+	return windows.UTF16ToString(entry.FileName[:]), true
+}

@@ -3,6 +3,7 @@ package system
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -37,4 +38,24 @@ func isDevice(name string) bool {
 		return utf8.RuneCountInString(number) == 1 && strings.Contains("123456789¹²³", number)
 	}
 	return slices.Contains([]string{"CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"}, stem)
+}
+
+// CheckSpelling says why a slash-separated path below dir leads to a file or through a directory of
+// another name: one that differs in case, or whose short name it is. Only Windows is asked. The
+// path's names must have passed [CheckName].
+func CheckSpelling(dir, path string) error {
+	if !Windows {
+		return nil
+	}
+	for name := range strings.SplitSeq(path, "/") {
+		dir = filepath.Join(dir, name)
+		stored, found := storedName(dir)
+		if !found {
+			break
+		}
+		if stored != name {
+			return fmt.Errorf("this disk takes %q for %q, which exists", name, stored)
+		}
+	}
+	return nil
 }

@@ -64,6 +64,9 @@ func (s *Store) removeLocked(path objectstore.Path, match string) error {
 // lstatObject returns ErrNotFound unless there is a file, or a link, at path:
 // a directory is no object, and must not be removed as one.
 func (s *Store) lstatObject(path objectstore.Path) (fs.FileInfo, error) {
+	if err := s.checkSpelling(path); err != nil {
+		return nil, err
+	}
 	info, err := s.root.Lstat(fileName(path))
 	if s.isMissing(err) || err == nil && info.IsDir() {
 		return nil, objectstore.ErrNotFound

@@ -26,6 +26,9 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 }
 
 func (s *Store) get(path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if err := s.checkSpelling(path); err != nil {
+		return nil, err
+	}
 	if options.Version != "" {
 		return nil, fmt.Errorf("%w: no versions are kept", objectstore.ErrNotFound)
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/system"
@@ -34,6 +35,9 @@ type stripe struct {
 func (l *locks) lock(paths ...objectstore.Path) (unlock func(), err error) {
 	var numbers []int
 	for _, path := range paths {
+		if system.Windows { // paths that lead to one file share a lock
+			path = objectstore.Path(strings.ToUpper(string(path)))
+		}
 		hash := fnv.New32a()
 		_, _ = hash.Write([]byte(path))
 		numbers = append(numbers, int(hash.Sum32()%stripes))

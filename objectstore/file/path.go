@@ -51,3 +51,11 @@ func checkPath(path objectstore.Path) error {
 // isReserved reports whether a name in the root is that of the reserved folder,
 // also on a file system that ignores case.
 func isReserved(name string) bool { return strings.EqualFold(name, Folder) }
+
+// checkSpelling returns ErrInvalidPath for a path that the disk takes for another object's.
+func (s *Store) checkSpelling(path objectstore.Path) error {
+	if err := system.CheckSpelling(s.root.Name(), fileName(path)); err != nil {
+		return fmt.Errorf("%w: %w", objectstore.ErrInvalidPath, err)
+	}
+	return nil
+}

@@ -137,6 +137,9 @@ func (s *Store) removeOldTemps() {
 
 // stat describes the object at path, or returns nil when there is none.
 func (s *Store) stat(path objectstore.Path) (*objectstore.ObjectMeta, error) {
+	if err := s.checkSpelling(path); err != nil {
+		return nil, err
+	}
 	info, err := s.root.Stat(fileName(path))
 	switch {
 	case s.isMissing(err), err == nil && !info.Mode().IsRegular():
