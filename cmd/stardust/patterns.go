@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -59,7 +60,7 @@ func (p *patterns) checkTyped() error {
 		if one.where != "" {
 			continue
 		}
-		if err := new(ignore.Rules).Add(one.text); err != nil {
+		if err := new(ignore.Rules).Add(filepath.ToSlash(one.text)); err != nil {
 			return err
 		}
 	}
@@ -71,7 +72,7 @@ func (p *patterns) exclude(text string) error {
 		return p.include(text)
 	}
 	if strings.HasPrefix(text, "#") {
-		text = `\` + text // only a file has comments
+		text = "[#]" + text[1:] // only a file has comments; on Windows a backslash would be a separator
 	}
 	p.list, p.excludes = append(p.list, pattern{text: text}), true
 	return nil

@@ -203,3 +203,20 @@ func TestNoKeyLandsOnAnotherOnWindows(t *testing.T) {
 	w.run(1, `store cp -r .\in .\s`, `takes "sub" for "SUB"`)
 	w.holds("s/SUB", "kept=other")
 }
+
+func TestAPassphraseCommandKeepsItsQuotesOnWindows(t *testing.T) {
+	w := newWindows(t)
+	w.write("my key", "secret")
+	w.write("key", "secret")
+	must(t, command(t, w.dir, "stardust.exe", "create", "db", "--encrypt", "--passphrase-command", `type "my key"`).Run())
+	w.run(0, `ls db --passphrase-file key`)
+}
+
+func TestPatternsAsTheyAreTypedOnWindows(t *testing.T) {
+	w := newWindows(t)
+	w.write("in/sub/#recycle/old", "third")
+	for _, pattern := range []string{`#recycle`, `.\in\sub\#recycle\`, `Z:@/in/sub/left`, `z:@\in\sub\left`} {
+		w.run(0, `import db in --dry-run --exclude `+pattern, "1 path excluded")
+		w.run(0, `import db in --into / --dry-run --exclude `+pattern, "1 path excluded")
+	}
+}

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
-	"runtime"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const passphraseCommandFlag = "--passphrase-command"
@@ -15,11 +16,7 @@ const passphraseCommandFlag = "--passphrase-command"
 // passphraseFrom runs a line of the shell and returns the first line that it prints. Its
 // messages go to problems. Errors do not repeat the command, which may hold a secret.
 func passphraseFrom(ctx context.Context, command string, problems io.Writer) (passphrase, error) {
-	shell, flag := "/bin/sh", "-c"
-	if runtime.GOOS == "windows" {
-		shell, flag = "cmd", "/C"
-	}
-	cmd := exec.CommandContext(ctx, shell, flag, command)
+	cmd := system.Shell(ctx, command)
 	out := new(secretBuffer)
 	cmd.Stdout, cmd.Stderr = out, problems // standard input may be the data to store
 	cmd.WaitDelay = time.Second            // an agent that it started may keep its output open

@@ -1,0 +1,12 @@
+//go:build !windows
+
+package system
+
+import (
+	"context"
+	"os/exec"
+)
+
+func shell(ctx context.Context, line string) *exec.Cmd {
+	return exec.CommandContext(ctx, "/bin/sh", "-c", line)
+}
