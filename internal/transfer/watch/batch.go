@@ -2,6 +2,7 @@ package watch
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -66,6 +67,9 @@ func (p *pending) due(quiet, most time.Duration) time.Time {
 
 // take returns the batch and begins the next one.
 func (p *pending) take() Batch {
+	if p.hasTwins() {
+		p.addAll(p.last)
+	}
 	b := Batch{All: p.all}
 	for path := range p.paths {
 		b.Paths = append(b.Paths, path)
@@ -73,4 +77,14 @@ func (p *pending) take() Batch {
 	slices.Sort(b.Paths)
 	*p = pending{}
 	return b
+}
+
+// hasTwins reports whether two paths differ only in case, as after a rename of a to A. A disk that
+// ignores case still finds the old path, so only a listing shows that it is gone.
+func (p *pending) hasTwins() bool {
+	folded := make(map[string]bool, len(p.paths))
+	for path := range p.paths {
+		folded[strings.ToUpper(path)] = true
+	}
+	return len(folded) < len(p.paths)
 }

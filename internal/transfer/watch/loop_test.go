@@ -254,3 +254,15 @@ func TestARescanComesWithoutAnyEvent(t *testing.T) {
 		}
 	})
 }
+
+func TestARenameOfCaseLooksAtEverything(t *testing.T) {
+	for to, want := range map[string]bool{"d/A": true, "d/b": false} {
+		var p pending
+		p.add("d/a", time.Time{})
+		p.add(to, time.Time{})
+		got := p.take()
+		if got.All != want {
+			t.Errorf("d/a to %s: %+v", to, got)
+		}
+	}
+}
