@@ -220,3 +220,13 @@ func TestPatternsAsTheyAreTypedOnWindows(t *testing.T) {
 		w.run(0, `import db in --into / --dry-run --exclude `+pattern, "1 path excluded")
 	}
 }
+
+func TestAnExportSparesADatabaseThatIsClaimed(t *testing.T) {
+	w := newWindows(t)
+	w.run(0, `import db in`)
+	for _, name := range []string{"db", "db-stardust-claim", "db-wal", "extra", "extra-wal"} {
+		w.write("out/"+name, "")
+	}
+	w.run(0, `export db sub out --delete`, "in use on a share")
+	w.holds("out", "db=", "db-stardust-claim=", "db-wal=", "kept=first", "left=second")
+}

@@ -212,6 +212,11 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to the database being exported; not removed"))
 		return nil, nil
 	}
+	if isClaimed(in, transfer.BaseOf(s.path)) {
+		s.stays = true
+		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to a database that is in use on a share; not removed"))
+		return nil, nil
+	}
 	if p.spared.has(info) {
 		why := errSpared
 		if info.IsDir() {
@@ -258,10 +263,28 @@ func (p *pruner) besideDatabase(in *openDir, name string) bool {
 	return false
 }
 
+// claimSuffix ends the name of the file that lies beside a database while it is open on a share.
+const claimSuffix = "-stardust-claim"
+
+// isClaimed reports whether a name is that of a database with a claim, or of one of its side files.
+// It may be the one being exported: through another mount, its files cannot be recognized.
+func isClaimed(in *openDir, name string) bool {
+	hasClaim := func(database string) bool {
+		_, err := in.root.Lstat(database + claimSuffix)
+		return err == nil
+	}
+	for i, c := range name {
+		if (c == '.' || c == '-') && isSideSuffix(name[i:]) && hasClaim(name[:i]) {
+			return true
+		}
+	}
+	return hasClaim(name)
+}
+
 // isSideSuffix reports whether Stardust appends suffix to a database's name: for a server's
-// uploads and locks, the files of a repair, and logs, including those that were set aside.
+// uploads and locks, a claim, the files of a repair, and logs, including those that were set aside.
 func isSideSuffix(suffix string) bool {
-	if slices.Contains([]string{".uploads", ".locks", ".locks.new"}, suffix) {
+	if slices.Contains([]string{".uploads", ".locks", ".locks.new", claimSuffix}, suffix) {
 		return true
 	}
 	for _, repair := range []string{".damaged", ".repaired.partial", ".repaired"} {
