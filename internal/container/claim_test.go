@@ -3,6 +3,7 @@ package container
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -85,7 +86,9 @@ func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 	if _, err := OpenWreck(path, nil); !errors.Is(err, ErrLocked) {
 		t.Errorf("a repair began: %v", err)
 	}
-	conn := connect(t, openTest(t, path, Options{ReadOnly: true}))
+	var warnings bytes.Buffer
+	c := openTest(t, path, Options{ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&warnings, nil))})
+	conn := connect(t, c)
 	defer conn.Close()
 	wantText(t, conn, `SELECT count(*) FROM sqlite_schema`, "1")
 	if isThere(path + "-shm") {
@@ -101,5 +104,9 @@ func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 	}
 	if err := conn.Exec(`SELECT * FROM t`); !errors.Is(err, ErrLocked) {
 		t.Errorf("it read on: %v", err)
+	}
+	c.WarnIfReplaced()
+	if !bytes.Contains(warnings.Bytes(), []byte("another machine wrote")) {
+		t.Errorf("reads from its caches get no warning: %q", &warnings)
 	}
 }

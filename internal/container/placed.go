@@ -41,8 +41,9 @@ func (c *Container) filePlaced() error {
 	return err
 }
 
-// WarnIfReplaced logs once that a reader's file is not the one at its path. Its reads stay right, but
-// show no later commit. It is cheap enough for every read, since it looks at most once a second.
+// WarnIfReplaced logs once that a reader's file is not the one at its path, or that another machine
+// wrote a bystander's. Its reads then show no later commit. It is cheap enough for every read, since it
+// looks at most once a second.
 func (c *Container) WarnIfReplaced() {
 	if !c.readOnly {
 		return
@@ -55,6 +56,13 @@ func (c *Container) WarnIfReplaced() {
 	if c.filePlaced() != nil {
 		c.nextLook.Store(math.MaxInt64)
 		c.log.Warn("the database's file was replaced or moved; this reader sees no later commit until it opens the database again", "path", c.path)
+	}
+	if c.disk.claim.standsBy() {
+		system.Refresh(c.path) // or this machine's caches would hide the writer
+	}
+	if c.disk.claim.overtaken() != nil {
+		c.nextLook.Store(math.MaxInt64)
+		c.log.Warn("another machine wrote the database; this reader sees no later commit, and may fail, until it opens the database again", "path", c.path)
 	}
 }
 
