@@ -30,7 +30,7 @@ type patterns struct {
 	protect bool
 }
 
-// pattern is a line of a gitignore file, as it was given.
+// pattern is a line of a gitignore file, as it was given. One from a flag has slashes, also on Windows.
 type pattern struct {
 	text  string
 	where string // its file and line; empty for a flag
@@ -60,7 +60,7 @@ func (p *patterns) checkTyped() error {
 		if one.where != "" {
 			continue
 		}
-		if err := new(ignore.Rules).Add(filepath.ToSlash(one.text)); err != nil {
+		if err := new(ignore.Rules).Add(one.text); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func (p *patterns) exclude(text string) error {
 	if strings.HasPrefix(text, "#") {
 		text = "[#]" + text[1:] // only a file has comments; on Windows a backslash would be a separator
 	}
-	p.list, p.excludes = append(p.list, pattern{text: text}), true
+	p.list, p.excludes = append(p.list, pattern{text: filepath.ToSlash(text)}), true
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (p *patterns) include(text string) error {
 			Other: "an exception to an exclusion, but none comes before it",
 		}
 	}
-	p.list = append(p.list, pattern{text: "!" + strings.TrimPrefix(text, "!")})
+	p.list = append(p.list, pattern{text: "!" + strings.TrimPrefix(filepath.ToSlash(text), "!")})
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // FullPath is a pattern that names paths from the top of the disk, such as /var/tmp or
@@ -32,7 +34,25 @@ func ParseFullPath(line, home string) *FullPath {
 	if dir, err := filepath.EvalSymlinks(path.Dir(full)); err == nil {
 		f.spellings = append(f.spellings, splitPath(path.Join(filepath.ToSlash(dir), path.Base(full))))
 	}
+	if filepath.Separator != '/' {
+		f.spellings = append(f.spellings, withDrive(names))
+	}
 	return f
+}
+
+// withDrive returns the names of a full path as Windows spells them, up to the first that does not
+// exist: with the drive, and in their stored case.
+func withDrive(names []string) []string {
+	for i := len(names) - 1; i > 0; i-- {
+		dir, err := filepath.Abs(strings.Join(names[:i], "/") + "/")
+		if err == nil {
+			dir, err = filepath.EvalSymlinks(dir)
+		}
+		if err == nil {
+			return append(splitPath(filepath.ToSlash(dir)), names[i:]...)
+		}
+	}
+	return names
 }
 
 // Beneath returns the patterns that f stands for within a source, and whether f names the source
@@ -76,9 +96,13 @@ func restsAfter(pattern, directory []string) (rests []string) {
 }
 
 func matchesName(pattern, name string) bool {
-	if pattern == name || !strings.ContainsAny(pattern, wildcards) {
-		return pattern == name
+	same := sameName(pattern, name)
+	if same || !strings.ContainsAny(pattern, wildcards) {
+		return same
 	}
 	rules := new(Rules)
 	return rules.Add("/"+pattern) == nil && rules.Match(name, true)
 }
+
+// sameName reports whether two names are equal but for their Unicode form.
+func sameName(a, b string) bool { return a == b || norm.NFC.String(a) == norm.NFC.String(b) }

@@ -191,7 +191,7 @@ func splitPath(full string) []string { return strings.Split(strings.TrimSuffix(f
 func (t *Top) after(names, top []string) (rest string, inside bool) {
 	wild := false
 	for i, name := range top {
-		if i < len(names) && names[i] == name {
+		if i < len(names) && sameName(names[i], name) {
 			continue
 		}
 		if i < 2 || i >= len(names) || t.has(names[1]) {

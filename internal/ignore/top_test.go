@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -126,5 +127,15 @@ func TestAFullPathMeansThatPathAlone(t *testing.T) {
 		if ParseFullPath(line, "/home/ada") != nil {
 			t.Errorf("%q is taken for a full path", line)
 		}
+	}
+}
+
+func TestAFullPathFindsItsSourceInEitherUnicodeForm(t *testing.T) {
+	const pattern = "/home/ren\u00e9/secret"
+	top := Top{Dir: "/home/rene\u0301"}
+	alone, _ := top.Patterns(pattern, true)
+	shared, _ := ParseFullPath(pattern, "").Beneath([]string{top.Dir})
+	if !slices.Contains(alone, "/secret") || !slices.Contains(shared, "/secret") {
+		t.Errorf("as the only source: %q; among several: %q", alone, shared)
 	}
 }
