@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/file"
 )
 
 // copyStore copies a directory, and gives each file the time that retime makes of its own.
@@ -75,5 +76,21 @@ func TestACopiedStoreKeepsAttributesAndTags(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAnObjectIsCopiedOntoItself(t *testing.T) {
+	need.AlsoOnWindows(t)
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("text"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	store, err := file.Open(dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	if err := store.Copy(t.Context(), "a", "a", nil); err != nil {
+		t.Error(err)
 	}
 }

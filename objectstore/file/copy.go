@@ -66,6 +66,7 @@ func (s *Store) copy(from, to objectstore.Path, options *objectstore.CopyOptions
 	if err != nil {
 		return err
 	}
+	_ = source.Body.Close() // it may be the file to replace, which Windows can refuse while it is open
 	if _, err := s.commit(t, to, condition{mode: options.Mode}, d); err != nil {
 		return fmt.Errorf("%q: %w", to, err)
 	}

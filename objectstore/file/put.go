@@ -177,6 +177,7 @@ func (s *Store) install(name string, path objectstore.Path, create bool) (change
 }
 
 // explainDenial returns EISDIR where Windows denies a move because a directory is in the way.
+// If a file is, it adds the likely cause.
 func (s *Store) explainDenial(path objectstore.Path, err error) error {
 	if !system.Windows || !errors.Is(err, fs.ErrPermission) {
 		return err
@@ -184,6 +185,9 @@ func (s *Store) explainDenial(path objectstore.Path, err error) error {
 	info, missing := s.root.Lstat(fileName(path))
 	if missing == nil && info.IsDir() {
 		return syscall.EISDIR
+	}
+	if missing == nil {
+		return fmt.Errorf("the object may be open or read-only: %w", err)
 	}
 	return err
 }
