@@ -48,7 +48,7 @@ func (c *Container) WarnIfReplaced() {
 	if !c.readOnly {
 		return
 	}
-	now := time.Since(processStart) //nolint:forbidigo // paces a system call
+	now := time.Since(processStart)
 	due := c.nextLook.Load()
 	if int64(now) < due || !c.nextLook.CompareAndSwap(due, int64(now+time.Second)) {
 		return
