@@ -34,6 +34,9 @@ func (x deletes) one() error {
 	}
 	store, marker := newDeleter(x.bucket.store)
 	if condition.none() {
+		if err := x.checkDelete(x.path); err != nil {
+			return err
+		}
 		if err := store.Delete(x.r.Context(), x.path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
@@ -45,6 +48,14 @@ func (x deletes) one() error {
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
+}
+
+// checkDelete calls Options.CheckDelete.
+func (x *exchange) checkDelete(path objectstore.Path) error {
+	if x.options.CheckDelete == nil || x.bucketName != x.options.Bucket {
+		return nil
+	}
+	return x.options.CheckDelete(x.r.Context(), path)
 }
 
 // unimplemented is the Failure of a header that asks for something unsupported.
@@ -141,6 +152,13 @@ func (x deletes) many() error {
 	for _, path := range slices.Sorted(maps.Keys(conditions)) {
 		done(path, x.matching(store, path, conditions[path]))
 	}
+	paths = slices.DeleteFunc(paths, func(path objectstore.Path) bool {
+		err := x.checkDelete(path)
+		if err != nil {
+			done(path, err)
+		}
+		return err != nil
+	})
 	for path, err := range objectstore.DeleteAll(x.r.Context(), store, slices.Values(paths)) {
 		done(path, err)
 	}

@@ -25,6 +25,11 @@ func (x forwards) object() error {
 	if err != nil {
 		return err
 	}
+	if request.Op == objectstore.OpDelete && !x.query.Has("versionId") && x.header("If-Match") == "" {
+		if err := x.checkDelete(x.path); err != nil {
+			return err
+		}
+	}
 	release, err := x.attachBody(request)
 	if err != nil {
 		return err

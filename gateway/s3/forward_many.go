@@ -147,6 +147,9 @@ func (x forwards) readDeletion() (asked deletion, refused []document.DeleteError
 		if err == nil && leadsAway(object.VersionID) {
 			err = s3err.NoSuchVersion.New()
 		}
+		if err == nil && object.VersionID == "" && object.ETag == "" {
+			err = x.checkDelete(objectstore.Path(object.Key))
+		}
 		if err != nil {
 			refused = append(refused, deleteError(object.Key, asFailure(err)))
 			return nil

@@ -26,6 +26,8 @@ const (
 	confirmPause   = 50 * time.Millisecond
 )
 
+var errOutage = errors.New("the upstream does not answer")
+
 // ifRange is the extension of a read with an If-Range, a condition that GetOptions lack.
 type ifRange struct{}
 
@@ -38,11 +40,17 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 		return c.readMirror(ctx, path, options)
 	}
 	now, err := c.confirm(ctx, path, options)
+	if errors.Is(err, errOutage) {
+		return c.readUnconfirmed(ctx, path, options)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if now == nil {
 		return c.readMirror(ctx, path, options)
+	}
+	if options.Version == "" {
+		c.unconfirmed.forget(path)
 	}
 	if err := options.Check(now.Meta); err != nil {
 		return nil, withValidators(err, now)
@@ -54,6 +62,15 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	result, err := c.readMirror(ctx, path, pinned)
 	if errors.Is(err, objectstore.ErrPrecondition) {
 		return c.upstream.Get(ctx, path, options) // it has changed again
+	}
+	return result, err
+}
+
+// readUnconfirmed lets the copy answer a question, and keeps the answer for checkDelete.
+func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	result, err := c.readMirror(ctx, path, options)
+	if err == nil && options.Version == "" {
+		c.unconfirmed.add(path, result.Meta.ETag)
 	}
 	return result, err
 }
@@ -71,7 +88,7 @@ func (c *fallback) isWrittenOnce(path objectstore.Path) bool {
 }
 
 // confirm returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
-// has no bytes and will ask by itself, or the bucket is down.
+// has no bytes and will ask by itself. It returns errOutage if the bucket is down.
 func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -84,7 +101,7 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 		if try == confirmTries || c.clock.Sleep(bounded, confirmPause) != nil {
 			c.metrics.unconfirmed.Inc()
 			c.logger.Warn("the upstream does not answer; a copy answers in its place", "path", path.String(), "error", err)
-			return nil, nil
+			return nil, errOutage
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
 	"strings"
 
@@ -28,6 +29,8 @@ type fallback struct {
 	clock     mirror.Clock
 	metrics   *metrics
 	logger    *slog.Logger
+
+	unconfirmed *unconfirmed
 }
 
 var _ objectstore.MultipartStore = (*fallback)(nil)
@@ -47,6 +50,9 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 	}
 	if err != nil {
 		return nil, err
+	}
+	if options.Version == "" {
+		c.unconfirmed.shown(path, result.Meta.ETag)
 	}
 	switch result.Body.(type) {
 	case nil, io.ReaderAt, objectstore.FileBody:
@@ -96,6 +102,18 @@ func (b arrivingBody) WriteN(w io.Writer, n int64) (written int64, err error) {
 	return written, nil
 }
 
+// List implements objectstore.Store.
+func (c *fallback) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
+	return func(yield func(objectstore.ObjectMeta, error) bool) {
+		for object, err := range c.Mirror.List(ctx, options) {
+			c.unconfirmed.shown(object.Path, object.ETag)
+			if !yield(object, err) {
+				return
+			}
+		}
+	}
+}
+
 // Put implements objectstore.Store.
 func (c *fallback) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.Put(ctx, path, body, options)
@@ -111,7 +129,11 @@ func (c *fallback) CompleteMultipart(ctx context.Context, path objectstore.Path,
 // settle makes a success of a write whose local part failed.
 func (c *fallback) settle(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
-	if !errors.As(err, &local) {
+	committed := errors.As(err, &local)
+	if err == nil || committed {
+		c.unconfirmed.forget(path)
+	}
+	if !committed {
 		return result, err
 	}
 	c.metrics.fallbackWrites.Inc()

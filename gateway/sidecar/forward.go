@@ -17,19 +17,20 @@ import (
 // tagging, with the store's own Copy or with what it reads from the store.
 
 // bucketBehind returns an upstream that is an S3 bucket as the endpoint needs it, and else nil.
-func bucketBehind(upstream objectstore.Store, m *mirror.Mirror, metrics *metrics) s3.Upstream {
-	forwarder, ok := upstream.(objectstore.S3Forwarder)
+func bucketBehind(front *fallback) s3.Upstream {
+	forwarder, ok := front.upstream.(objectstore.S3Forwarder)
 	if !ok {
 		return nil
 	}
-	return mirroredBucket{forwarder, m, metrics}
+	return mirroredBucket{forwarder, front.Mirror, front.metrics, front.unconfirmed}
 }
 
 // mirroredBucket is an S3 bucket and its mirror.
 type mirroredBucket struct {
 	objectstore.S3Forwarder
 	*mirror.Mirror
-	metrics *metrics
+	metrics     *metrics
+	unconfirmed *unconfirmed
 }
 
 // ForwardS3 implements s3.Upstream.
@@ -37,7 +38,27 @@ func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Re
 	if request.Op == objectstore.OpGet {
 		b.metrics.forwardedReads.Inc()
 	}
-	return b.S3Forwarder.ForwardS3(ctx, request)
+	response, err := b.S3Forwarder.ForwardS3(ctx, request)
+	writes := request.Op == objectstore.OpPut || request.Op == objectstore.OpCopy || request.Op == objectstore.OpCompleteMultipart
+	if err == nil && writes {
+		_, prefix := b.S3Location()
+		b.unconfirmed.forget(objectstore.Path(strings.TrimPrefix(string(request.Key), prefix)))
+	}
+	return response, err
+}
+
+// Compare implements s3.Upstream.
+func (b mirroredBucket) Compare(ctx context.Context, objects ...objectstore.ObjectMeta) {
+	for _, object := range objects {
+		b.unconfirmed.shown(object.Path, object.ETag)
+	}
+	b.Mirror.Compare(ctx, objects...)
+}
+
+// CompareETag implements s3.Upstream.
+func (b mirroredBucket) CompareETag(path objectstore.Path, etag string) {
+	b.unconfirmed.shown(path, etag)
+	b.Mirror.CompareETag(path, etag)
 }
 
 // Invalidate implements s3.Upstream. After a request that is surely over, the bucket can say whether
@@ -87,6 +108,9 @@ func isCloud(store objectstore.Store) bool {
 // Copy implements objectstore.Store, which a mirror refuses.
 func (c *fallback) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	err := c.upstream.Copy(ctx, from, to, options)
+	if err == nil {
+		c.unconfirmed.forget(to)
+	}
 	c.Invalidate(ctx, to, err)
 	return err
 }

@@ -151,13 +151,13 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	return &options
 }
 
-func (o *Options) endpoint(m *mirror.Mirror, metrics *metrics, observe func(s3.Observation)) s3.Options {
+func (o *Options) endpoint(front *fallback, observe func(s3.Observation)) s3.Options {
 	return s3.Options{
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(o.Upstream, m, metrics), CheckSource: m.Revalidate, Extensions: markCalls,
+		Upstream: bucketBehind(front), CheckSource: front.Revalidate, CheckDelete: front.checkDelete, Extensions: markCalls,
 		Authorize: func(_ context.Context, access s3.Access) bool { return !access.Write || !o.ReadOnly },
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),

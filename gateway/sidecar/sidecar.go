@@ -62,8 +62,9 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, clock: options.clock(), metrics: metrics, logger: options.Logger,
+			unconfirmed: newUnconfirmed(options.clock()),
 		}
-		s.endpoint, err = s3.NewHandler(front, options.endpoint(m, metrics, func(o s3.Observation) {
+		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {
 			metrics.observe(o)
 			s.logRefusal(o)
 		}))

@@ -17,9 +17,13 @@ import (
 // has since written now, or has deleted the object if that is empty.
 func withStaleCopy(t *testing.T, overS3 bool, now string) *party {
 	t.Helper()
+	return withStaleCopyOf(t, memory.New(nil), overS3, now)
+}
+
+func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now string) *party {
+	t.Helper()
 	t.Setenv("AWS_CA_BUNDLE", "")
-	store := memory.New(nil)
-	var upstream objectstore.Store = store
+	upstream := store
 	if overS3 {
 		bucket, err := s3.NewHandler(store, s3.Options{Bucket: "bucket", Credentials: map[string]string{s3test.AccessKey: s3test.SecretKey}})
 		if err != nil {

@@ -1,0 +1,92 @@
+package sidecar
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// A move out is a HEAD, a GET and a DELETE. If a stale copy answers the first two in an outage, the
+// third would remove a version that nobody has read. So the question that the bucket missed is asked
+// before the DELETE. That is needless once a client has been shown another version, or has written one.
+
+// unconfirmedLifetime is how long after an answer a DELETE may belong to the same move.
+const unconfirmedLifetime = time.Hour
+
+// unconfirmed are the answers that copies gave in the bucket's place. It is safe for concurrent use.
+type unconfirmed struct {
+	clock mirror.Clock
+
+	mu      sync.Mutex
+	answers map[objectstore.Path]unconfirmedAnswer
+	swept   time.Time
+}
+
+type unconfirmedAnswer struct {
+	etag    string
+	expires time.Time
+}
+
+func newUnconfirmed(clock mirror.Clock) *unconfirmed {
+	return &unconfirmed{clock: clock, answers: map[objectstore.Path]unconfirmedAnswer{}}
+}
+
+func (u *unconfirmed) add(path objectstore.Path, etag string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	now := u.clock.Now()
+	if now.Sub(u.swept) > unconfirmedLifetime {
+		maps.DeleteFunc(u.answers, func(_ objectstore.Path, a unconfirmedAnswer) bool { return now.After(a.expires) })
+		u.swept = now
+	}
+	u.answers[path] = unconfirmedAnswer{etag, now.Add(unconfirmedLifetime)}
+}
+
+func (u *unconfirmed) find(path objectstore.Path) (etag string, found bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	a, found := u.answers[path]
+	return a.etag, found && u.clock.Now().Before(a.expires)
+}
+
+// shown notes the version that a client is told of.
+func (u *unconfirmed) shown(path objectstore.Path, etag string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.answers[path].etag != etag {
+		delete(u.answers, path)
+	}
+}
+
+func (u *unconfirmed) forget(path objectstore.Path) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.answers, path)
+}
+
+// checkDelete implements s3.Options.CheckDelete. It refuses only once, and drops the stale copy, so
+// the client's next attempt succeeds.
+func (c *fallback) checkDelete(ctx context.Context, path objectstore.Path) error {
+	told, found := c.unconfirmed.find(path)
+	if !found {
+		return nil
+	}
+	now, err := c.upstream.Get(ctx, path, &objectstore.GetOptions{Head: true})
+	if err != nil && (objectstore.IsTransient(err) || ctx.Err() != nil) {
+		return err
+	}
+	c.unconfirmed.forget(path)
+	if err == nil && now.Meta.ETag != told {
+		c.CompareETag(path, now.Meta.ETag)
+		c.logger.Warn("refused to delete a newer version than a copy showed in an outage", "path", path.String())
+		failure := s3err.PreconditionFailed.New()
+		failure.Message = "The object is newer than the copy that answered in an outage. Read it again before you delete it."
+		return failure
+	}
+	return nil
+}
