@@ -79,8 +79,11 @@ func (e *LockedError) Error() string {
 	if e.Holder.PID == 0 {
 		return fmt.Sprintf("%s: %v: another process has it open; close it there or wait longer", e.Path, ErrLocked)
 	}
-	return fmt.Sprintf("%s: %v: process %d on host %q has it open for writing; close it there or wait longer",
-		e.Path, ErrLocked, e.Holder.PID, e.Holder.Host)
+	who := fmt.Sprintf("process %d", e.Holder.PID)
+	if e.Holder.Host != "" { // an encrypted file names none
+		who += fmt.Sprintf(" on host %q", e.Holder.Host)
+	}
+	return fmt.Sprintf("%s: %v: %s has it open for writing; close it there or wait longer", e.Path, ErrLocked, who)
 }
 
 // Unwrap returns [ErrLocked].
