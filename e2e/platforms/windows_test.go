@@ -215,7 +215,7 @@ func TestAPassphraseCommandKeepsItsQuotesOnWindows(t *testing.T) {
 func TestPatternsAsTheyAreTypedOnWindows(t *testing.T) {
 	w := newWindows(t)
 	w.write("in/sub/#recycle/old", "third")
-	for _, pattern := range []string{`#recycle`, `.\in\sub\#recycle\`, `Z:@/in/sub/left`, `z:@\IN\sub\left`, `@\in\sub\left`, `z:@\in\*\left`} {
+	for _, pattern := range []string{`#recycle`, `#Recycle`, `LEFT`, `.\in\sub\#recycle\`, `Z:@/in/sub/left`, `z:@\IN\sub\left`, `@\in\sub\left`, `z:@\in\*\left`} {
 		w.run(0, `import db in --dry-run --exclude `+pattern, "1 path excluded")
 		w.run(0, `import db in --into / --dry-run --exclude `+pattern, "1 path excluded")
 	}

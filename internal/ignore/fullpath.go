@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"golang.org/x/text/unicode/norm"
 )
 
 // FullPath is a pattern that names paths from the top of the disk, such as /var/tmp or
@@ -105,4 +103,4 @@ func matchesName(pattern, name string) bool {
 }
 
 // sameName reports whether two names are equal but for their Unicode form.
-func sameName(a, b string) bool { return a == b || norm.NFC.String(a) == norm.NFC.String(b) }
+func sameName(a, b string) bool { return a == b || normalize(a) == normalize(b) }

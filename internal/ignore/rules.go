@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Rules say what an import leaves alone, by patterns in the form of gitignore.
@@ -24,7 +25,7 @@ type Rules struct {
 // rule is one pattern.
 type rule struct {
 	pattern   string
-	composed  string // the pattern in Unicode's form NFC
+	normal    string // the pattern after normalize
 	anywhere  bool   // matches names in any directory
 	include   bool   // negated: matching paths are included again
 	directory bool   // matches directories only
@@ -55,7 +56,7 @@ func (r *Rules) Add(line string) error {
 	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
 	}
-	add.composed = norm.NFC.String(add.pattern)
+	add.normal = normalize(add.pattern)
 	r.rules = append(r.rules, add)
 	fmt.Fprintf(&r.text, "%q\n", text)
 	return nil
@@ -126,23 +127,32 @@ func translatePart(part string) string {
 
 // Match reports whether a path is excluded, without considering its parent directories.
 // A letter with an accent matches whether it is one code point or, as macOS often writes it, two.
+// On Windows a letter matches in either case.
 func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
 	path = localname.Letters(path)
-	composed := norm.NFC.String(path)
+	normal := normalize(path)
 	for i := range slices.Backward(r.rules) {
 		rule := &r.rules[i]
 		if rule.directory && !directory {
 			continue
 		}
-		otherForm := composed != path || rule.composed != rule.pattern
-		if rule.matches(rule.pattern, path) || otherForm && rule.matches(rule.composed, composed) {
+		otherForm := normal != path || rule.normal != rule.pattern
+		if rule.matches(rule.pattern, path) || otherForm && rule.matches(rule.normal, normal) {
 			return !rule.include
 		}
 	}
 	return false
+}
+
+// normalize returns one form for all spellings of a name.
+func normalize(name string) string {
+	if system.Windows {
+		name = strings.ToLower(name)
+	}
+	return norm.NFC.String(name)
 }
 
 // matches compares one form of the rule's pattern with a path.
