@@ -36,7 +36,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	if slatedb.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options)
 	}
-	if !isQuestion(options) || c.isWrittenOnce(path) {
+	if c.isWrittenOnce(path) || !isQuestion(options) && !isNumbered(path) {
 		return c.readMirror(ctx, path, options)
 	}
 	now, err := c.confirm(ctx, path, options)
@@ -79,6 +79,14 @@ func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, o
 func isQuestion(o *objectstore.GetOptions) bool {
 	_, ranged := objectstore.ExtensionOf[ifRange](o.Extensions)
 	return o.Head || ranged || o.IfMatch != "" || o.IfNoneMatch != "" || !o.IfModifiedSince.IsZero() || !o.IfUnmodifiedSince.IsZero()
+}
+
+// isNumbered reports whether a path is that of a manifest, or another of SlateDB's numbered files.
+// Every read of one is a question. SlateDB looks for the newest by plain GETs and then writes the next,
+// and a database that is restored or made again uses the same numbers.
+func isNumbered(path objectstore.Path) bool {
+	name, ok := slatedb.ParseName(path)
+	return ok && name.Kind != slatedb.KindCompacted
 }
 
 // isWrittenOnce reports whether a path never gets other bytes. A compacted SST's name is a ULID.

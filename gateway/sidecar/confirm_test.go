@@ -72,6 +72,24 @@ func TestWhatIsWrittenOnceIsNotAskedFor(t *testing.T) {
 	}
 }
 
+func TestARestoredDatabaseGetsNoneOfItsOldNumberedFiles(t *testing.T) {
+	for _, key := range []string{
+		"other/manifest/00000000000000000009.manifest",
+		"other/compactions/00000000000000000009.compactions",
+		"other/wal/00000000000000000009.sst",
+	} {
+		inScene(t, func(s *scene) {
+			s.write(key, 10)
+			s.startKeepingAll()
+			s.fail("", objectstore.ErrNotFound)
+			got := s.call(http.MethodGet, "/mirror/"+key, nil, nil)
+			if got.status != http.StatusNotFound {
+				s.Errorf("a GET of %s, which the bucket lacks, got %d", key, got.status)
+			}
+		})
+	}
+}
+
 // silent is a store whose reads can stop answering.
 type silent struct {
 	objectstore.Store

@@ -96,7 +96,8 @@ func (s *Sidecar) logRefusal(o s3.Observation) {
 			"bucket", o.Bucket, "served", s.options.Bucket, "code", o.Code, "error", o.Err)
 	}
 	if o.Status == http.StatusBadRequest || o.Status == http.StatusForbidden || o.Status == http.StatusNotImplemented {
-		s.options.Logger.Warn("refused a request", "operation", o.Operation, "key", o.Key, "status", o.Status, "code", o.Code, "error", o.Err)
+		s.options.Logger.Warn("refused a request", "operation", o.Operation, "key", o.Key, "status", o.Status, "code", o.Code, "error", o.Err,
+			"read_only", s.options.ReadOnly)
 	}
 }
 
