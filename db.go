@@ -117,7 +117,7 @@ func (db *DB) enter() error {
 	}
 	db.calls.Add(1)
 	db.mu.Unlock()
-	db.engine.Container.WarnIfReplaced()
+	db.engine.Container.WarnIfStale()
 	return nil
 }
 

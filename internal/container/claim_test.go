@@ -105,7 +105,7 @@ func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 	if err := conn.Exec(`SELECT * FROM t`); !errors.Is(err, ErrLocked) {
 		t.Errorf("it read on: %v", err)
 	}
-	c.WarnIfReplaced()
+	c.WarnIfStale()
 	if !bytes.Contains(warnings.Bytes(), []byte("another machine wrote")) {
 		t.Errorf("reads from its caches get no warning: %q", &warnings)
 	}

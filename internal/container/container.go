@@ -47,7 +47,7 @@ type Container struct {
 	// ownLog is the log that a writer has opened, nil while there is none.
 	ownLog   atomic.Pointer[fs.FileInfo]
 	ownIndex ownIndex
-	// nextLook is when WarnIfReplaced looks again, in nanoseconds since processStart.
+	// nextLook is when WarnIfStale looks again, in nanoseconds since processStart.
 	nextLook atomic.Int64
 
 	notes       sync.Mutex // guards log0, behind and notesOwed, and the writing of notes

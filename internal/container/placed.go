@@ -41,10 +41,10 @@ func (c *Container) filePlaced() error {
 	return err
 }
 
-// WarnIfReplaced logs once that a reader's file is not the one at its path, or that another machine
-// wrote a bystander's. Its reads then show no later commit. It is cheap enough for every read, since it
-// looks at most once a second.
-func (c *Container) WarnIfReplaced() {
+// WarnIfStale logs once that a reader will see no later commit. That happens when its file is replaced
+// or moved, or when another machine writes it on a share. It looks at most once a second, so every
+// read may call it.
+func (c *Container) WarnIfStale() {
 	if !c.readOnly {
 		return
 	}

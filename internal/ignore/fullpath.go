@@ -102,5 +102,5 @@ func matchesName(pattern, name string) bool {
 	return rules.Add("/"+pattern) == nil && rules.Match(name, true)
 }
 
-// sameName reports whether two names are equal but for their Unicode form.
+// sameName reports whether two names are equal but for their Unicode form and, on Windows, their case.
 func sameName(a, b string) bool { return a == b || normalize(a) == normalize(b) }
