@@ -153,6 +153,11 @@ func asError(err error) error {
 		return &Error{Status: StatusNotFound, Code: CodeForgotten, Message: err.Error()}
 	case errors.As(err, &e):
 		return err
+	case errors.Is(err, container.ErrUnerased):
+		return &Error{
+			Status: StatusIO, Code: CodeUnknownOutcome, Err: err,
+			Message: "the disk has failed; the write that met the failure is not there now, but may be after a crash, until a later write succeeds",
+		}
 	case errors.As(err, &r):
 		return refused(r)
 	case errors.As(err, &open):

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -79,5 +80,62 @@ func TestAnExportThatFailsRemovesNoLastCopy(t *testing.T) {
 			t.Errorf("%+v, %v", report, err)
 		}
 		u.read(filepath.Join(dir, name))
+	}
+}
+
+// failingLog fails the operations of some kinds on the log, while it has any.
+type failingLog struct {
+	kinds atomic.Pointer[[]container.OpKind]
+	err   error
+}
+
+func (l *failingLog) fail(kinds ...container.OpKind) { l.kinds.Store(&kinds) }
+
+func (l *failingLog) hook(op container.Op, do func() error) error {
+	if kinds := l.kinds.Load(); kinds != nil && op.WAL && slices.Contains(*kinds, op.Kind) {
+		return l.err
+	}
+	return do()
+}
+
+func TestACommitThatMeetsAFullDiskGivesItsSpaceBack(t *testing.T) {
+	log := failingLog{err: syscall.ENOSPC}
+	u := newUser(t, log.hook)
+	before := len(u.read(u.path))
+	log.fail(container.OpWrite)
+	_, err := u.Tree().Transact(func(b *Batch) error { return b.WriteFile("f", noise.Bytes(1, 2<<20), nil) })
+	if e, _ := errors.AsType[*Error](err); e == nil || e.Code != CodeNoSpace {
+		t.Fatal(err)
+	}
+	if after := len(u.read(u.path)); after != before {
+		t.Errorf("the file has grown from %d to %d bytes", before, after)
+	}
+}
+
+func TestAFailedCommitThatCannotBeErasedKeepsItsContentUntilItIs(t *testing.T) {
+	log := failingLog{err: syscall.EIO}
+	u, data := newUser(t, log.hook), noise.Bytes(1, 5000)
+	afterCrash := func() ([]byte, error) {
+		crashed := &user{T: t, path: filepath.Join(need.FastDir(t), "db")}
+		u.must(nil, image{u.read(u.path), u.read(u.path + "-wal")}.write(crashed.path))
+		crashed.open(nil)
+		defer crashed.Close()
+		u.must(nil, checkClean(crashed.DB))
+		return crashed.Tree().ReadFile("doubtful")
+	}
+	log.fail(container.OpSync, container.OpTruncate)
+	for _, name := range []string{"doubtful", "refused"} {
+		_, err := u.Tree().WriteFile(name, append(data, name[0]), nil)
+		if e, _ := errors.AsType[*Error](err); e == nil || e.Status != StatusIO || e.Code != CodeUnknownOutcome {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+	if got, err := afterCrash(); err != nil || !bytes.Equal(got, append(data, 'd')) {
+		t.Errorf("a crash leaves %d bytes: %v", len(got), err)
+	}
+	log.fail()
+	u.put("later", noise.Bytes(2, 5000))
+	if _, err := afterCrash(); !errors.Is(err, StatusNotFound) {
+		t.Errorf("after a later write: %v", err)
 	}
 }

@@ -60,25 +60,36 @@ func OpenTree(path string, options *Options) (*DB, Tree, error) {
 }
 
 func openDatabase(path string, o Options) (*DB, error) {
-	const op = "open"
-	c, err := openContainer(path, &o)
-	if err != nil {
-		return nil, withOp(op, openError(path, err))
+	e, retry, err := openEngine(path, &o, false)
+	if retry {
+		if before, _, failed := openEngine(path, &o, true); failed == nil {
+			o.Logger.Warn("leaving out a commit that a killed writer never acknowledged, and whose content is gone", "path", path)
+			e, err = before, nil
+		}
 	}
-	e, err := engine.Open(c, engine.Options{
-		ReadOnly: o.ReadOnly, Shared: o.Shared, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
-		Logger: o.Logger, Now: o.Now, Upgraded: o.announce(path, "tables"),
-		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
-	})
 	if err != nil {
-		return nil, withOp(op, openError(path, err))
+		return nil, withOp("open", openError(path, err))
 	}
 	db := &DB{options: o, engine: e, streams: make(map[resource]struct{})}
 	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
 
-func openContainer(path string, o *Options) (*container.Container, error) {
+// openEngine opens a file. After an error, retry says that it may be whole without its last commit.
+func openEngine(path string, o *Options, withoutLastCommit bool) (e *engine.Engine, retry bool, err error) {
+	c, err := openContainer(path, o, withoutLastCommit)
+	if err != nil {
+		return nil, false, err
+	}
+	e, err = engine.Open(c, engine.Options{
+		ReadOnly: o.ReadOnly, Shared: o.Shared, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
+		Logger: o.Logger, Now: o.Now, Upgraded: o.announce(path, "tables"),
+		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
+	})
+	return e, errors.Is(err, container.ErrTruncated) && c.LastCommitInherited(), err
+}
+
+func openContainer(path string, o *Options, withoutLastCommit bool) (*container.Container, error) {
 	credentials, err := o.Encryption.credentials()
 	if err != nil {
 		return nil, err
@@ -94,7 +105,7 @@ func openContainer(path string, o *Options) (*container.Container, error) {
 		ReadOnly: o.ReadOnly, Create: create,
 		Credentials: credentials, Seal: sealing, Watch: o.watch,
 		LockTimeout: o.LockTimeout, Logger: o.Logger,
-		Tentative: true, AcceptMissingLog: o.AcceptMissingLog,
+		Tentative: true, AcceptMissingLog: o.AcceptMissingLog, WithoutLastCommit: withoutLastCommit,
 		Upgraded: o.announce(path, "file"), Hook: o.hook,
 	})
 	if err != nil {
@@ -129,12 +140,15 @@ func openError(path string, err error) error {
 		e.Status, e.Code = StatusInvalidArgument, CodeNotDatabase
 	case errors.Is(err, container.ErrNewer), errors.Is(err, catalog.ErrNewer):
 		e.Status, e.Code = StatusInvalidArgument, CodeNewerFormat
-	case errors.Is(err, container.ErrDamaged), errors.Is(err, container.ErrTruncated), errors.Is(err, container.ErrPage), payload.IsDamage(err):
+	case errors.Is(err, container.ErrTruncated):
+		e.Status = StatusEvaluationFailed
+		e.Message = "restore the file from a backup, or save all that it still has with Repair, or with stardust check --repair FILE"
+	case errors.Is(err, container.ErrDamaged), errors.Is(err, container.ErrPage), payload.IsDamage(err):
 		e.Status = StatusEvaluationFailed
 	case errors.Is(err, container.ErrLogMissing), errors.Is(err, container.ErrLogDamaged), errors.Is(err, container.ErrTornCopy):
 		e.Status, e.Code = StatusEvaluationFailed, CodeLogMissing
-		e.Message = "the latest commits are not there; put the log that belongs to the file back beside it, restore a backup, try Salvage, " +
-			"or open it as it was before them with Options.AcceptMissingLog"
+		e.Message = "the latest commits are not there; if you have the log that belongs to the file, put it back beside it; otherwise keep " +
+			"the commits that are left with Options.AcceptMissingLog, or with stardust check --repair --accept-missing-log FILE"
 	case errors.Is(err, container.ErrOccupied):
 		e.Status = StatusConflict
 	case errors.Is(err, container.ErrReadOnly):

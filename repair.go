@@ -124,7 +124,8 @@ type SalvageReport struct {
 	// Doubt says why the latest commits may be missing altogether; it is nil if none
 	// are missing.
 	Doubt error
-	// LostFiles are files without all of their content. They are left out.
+	// LostFiles are files without all of their latest content. Each has its last whole version in
+	// the new database, or is left out if there is none.
 	LostFiles []LostFile
 	// Incomplete lists payloads with missing parts, whether or not a file references
 	// them.
@@ -142,6 +143,9 @@ type LostFile struct {
 	Entity int64
 	Path   string
 	Digest Digest // zero when it is not known either
+	// Earlier is the revision of the version that the new database has in its place. It is zero
+	// if the file is left out.
+	Earlier int64
 }
 
 // Lossless reports whether the new file has everything that the old one had.

@@ -13,6 +13,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
 )
 
 // Pages that are free, or beyond the end after a compaction, once had rows that are no longer true.
@@ -88,5 +89,30 @@ func TestSalvageFindsALastChunkThatIsASmallFileToo(t *testing.T) {
 	want := treeOf(t, u.DB)
 	if got := u.salvage(zeroed(u.atRest(), "chunk")); !maps.Equal(got, want) {
 		t.Errorf("salvage finds %v", got)
+	}
+}
+
+func TestAFileWhoseLatestContentIsLostGetsItsLastWholeVersion(t *testing.T) {
+	u := newUser(t, nil)
+	versions := [][]byte{noise.Bytes(1, 5000), noise.Bytes(2, 5000), noise.Bytes(3, 5000), noise.Bytes(4, 5000)}
+	u.put("forgotten", versions[0])
+	u.put("forgotten", versions[3])
+	u.must(u.Forget(t.Context(), &ForgetOptions{KeepLast: 1}))
+	u.put("f", versions[0])
+	whole, err := u.Tree().WriteFile("f", versions[1], nil)
+	u.must(nil, err)
+	u.put("f", versions[2])
+	u.put("f", versions[3])
+	file := u.atRest()
+	for _, lost := range versions[2:] {
+		file[bytes.Index(file, lost)] ^= 1
+	}
+	files, report := u.salvageReport(file, true)
+	if len(files) != 1 || files["f"] != whole.Digest {
+		t.Errorf("the files are %v", files)
+	}
+	lost := report.LostFiles
+	if report.Lossless() || len(lost) != 2 || lost[0].Earlier != 0 || lost[1].Earlier != whole.Revision || lost[1].Digest != digestOf(versions[3]) {
+		t.Errorf("lost: %+v", lost)
 	}
 }

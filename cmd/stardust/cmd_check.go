@@ -44,7 +44,8 @@ with the command to run next, and the exit code is then 1.
 --repair first takes damaged content from COPY, which is another database, a bucket, or
 a directory with the original files. Without COPY a clone takes it from its bucket. If
 damage remains, a salvaged copy replaces the database, and the original is kept as
-FILE.damaged.
+FILE.damaged. With --accept-missing-log it also gives up the commits of a log that is
+missing or damaged, and keeps those that are left.
 
 For a bucket's URL, check is fsck: it verifies the log and that every pack exists, and
 with --read every chunk. --repair mends the bucket from COPY, a file that was pushed
@@ -106,8 +107,12 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 	})
 	unreadable := errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)
 	switch {
-	case hasCode(err, stardust.CodeLogMissing):
-		return fmt.Errorf("%s; unless you can put that log back, run stardust salvage %s rescued.stardust", diagnosis(err), ui.ShellWord(file))
+	case hasCode(err, stardust.CodeLogMissing) && !e.AcceptMissingLog:
+		return err
+	case hasCode(err, stardust.CodeLogMissing) && !c.repair:
+		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", diagnosis(err), ui.ShellWord(file))
+	case err == nil && c.repair && e.AcceptMissingLog:
+		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // a writer makes that state the file's own
 	case !damaged && !unreadable || ctx.Err() != nil:
 		return err
 	case !c.repair && hasCode(err, stardust.CodeNotDatabase):

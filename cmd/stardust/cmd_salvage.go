@@ -35,6 +35,8 @@ type lostFile struct {
 	Entity int64  `json:"entity"`
 	Path   string `json:"path"`
 	Digest string `json:"digest,omitempty"`
+	// Earlier is the revision of the version that takes its place.
+	Earlier int64 `json:"earlier,omitempty"`
 }
 
 func newSalvageCommand(e *env) *cobra.Command {
@@ -44,7 +46,8 @@ func newSalvageCommand(e *env) *cobra.Command {
 		Short: "Recover a damaged database into a new file",
 		Long: `Create the database NEW from all names, versions and content that can still be
 verified in the damaged FILE, page by page and chunk by chunk. FILE is not modified.
-Any losses are listed, and the exit code is then 1. Orphaned items go to lost+found.
+Any losses are listed, and the exit code is then 1. A file whose latest content is lost
+gets its last whole version. Orphaned items go to lost+found.
 
 --encrypt gives NEW its own keys.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
@@ -120,7 +123,7 @@ func newSalvageOutcome(r *stardust.SalvageReport) salvageOutcome {
 		o.Doubt = r.Doubt.Error()
 	}
 	for _, lost := range r.LostFiles {
-		l := lostFile{Entity: lost.Entity, Path: lost.Path}
+		l := lostFile{Entity: lost.Entity, Path: lost.Path, Earlier: lost.Earlier}
 		if lost.Digest != (stardust.Digest{}) {
 			l.Digest = lost.Digest.String()
 		}
@@ -139,6 +142,9 @@ func newSalvageOutcome(r *stardust.SalvageReport) salvageOutcome {
 func printSalvage(e *env, r *stardust.SalvageReport, to string) {
 	for _, lost := range r.LostFiles {
 		e.Println("lost: " + e.Name(lost.Path))
+		if lost.Earlier != 0 {
+			e.Printf("  It has its last whole version instead, of revision %d.\n", lost.Earlier)
+		}
 	}
 	if r.Doubt != nil {
 		e.Printf("The latest commits may be missing: %v.\n", r.Doubt)

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -58,7 +57,7 @@ func TestAFormIsStoredWholeOrNotAtAll(t *testing.T) {
 func TestService(t *testing.T) {
 	file := os.Getenv("ATTACHMENTS_FILE")
 	if file == "" {
-		t.Skip("runs as the child of the next test")
+		t.Skip("runs as the child of other tests")
 	}
 	must(t, run(file, "0"))
 }
@@ -84,13 +83,7 @@ func TestAThousandUploadsAndSlowDownloadsFitIn400MB(t *testing.T) {
 		t.Skip("moves 900 MB")
 	}
 	const clients, size = 1000, 300 << 10
-	service := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestService$", "-test.timeout=10m")
-	service.Env, service.Stderr = append(os.Environ(), "GOGC=100", "ATTACHMENTS_FILE="+filepath.Join(t.TempDir(), "db")), os.Stderr
-	out, err := service.StdoutPipe()
-	must(t, cmp.Or(err, service.Start()))
-	var address string
-	_, err = fmt.Fscanf(out, "http://%s\n", &address)
-	must(t, err)
+	service, address := startService(t, filepath.Join(t.TempDir(), "db"))
 	respond := func(conn net.Conn, want int) io.Reader {
 		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil || response.StatusCode != want {

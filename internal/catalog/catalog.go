@@ -33,6 +33,9 @@ type Options struct {
 	Stamp func() (Stamp, bool)
 	// Begin, when not nil, is called before the tables of a new file are made.
 	Begin func() error
+	// EraseFailed, when not nil, gets the writer's connection after a transaction has failed that may
+	// have reached the log. Unless it returns an error, that transaction never takes effect.
+	EraseFailed func(*sqlite3.Conn) error
 	// Upgraded, when not nil, is told when a commit has raised the tables' version.
 	Upgraded func(from, to int)
 }
@@ -245,7 +248,8 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err == nil {
 		err = t.commitTotals()
 	}
-	if err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes) {
+	commits := err == nil && (t.raisedTo != removedVersion || conn.sq.TotalChanges() != changes)
+	if commits {
 		err = c.commit(t, conn.sq.TotalChanges()-changes)
 		if err == nil && t.raisedTo != 0 && c.options.Upgraded != nil {
 			c.options.Upgraded(int(t.raisedFrom), int(t.raisedTo))
@@ -261,7 +265,21 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 			err = errors.Join(err, translate(undo))
 		}
 	}
+	if err != nil && (commits || errors.Is(err, ErrFull)) {
+		return c.eraseFailed(conn, err)
+	}
 	return err
+}
+
+// eraseFailed returns the error of a transaction, once nothing of it is left in the log.
+func (c *Catalog) eraseFailed(conn *conn, cause error) error {
+	if c.options.EraseFailed == nil {
+		return cause
+	}
+	if err := c.options.EraseFailed(conn.sq); err != nil {
+		return fmt.Errorf("%w; %w", cause, err)
+	}
+	return cause
 }
 
 // commit commits a Tx that has changed so many rows, and keeps the cache true.

@@ -67,6 +67,9 @@ func (c *Catalog) Vacuum(ctx context.Context, erase bool) (done bool, err error)
 	defer got.sq.SetInterrupt(before)
 	// Otherwise temporary tables are in memory.
 	err = errors.Join(got.exec(`PRAGMA temp_store = FILE`), got.translate(got.sq.Exec(`VACUUM`)))
+	if err != nil {
+		err = c.eraseFailed(got, err)
+	}
 	switch {
 	case ctx.Err() != nil:
 		err = ctx.Err()

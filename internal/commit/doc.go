@@ -10,6 +10,5 @@
 //     earlier writes, collects facts or refuses, and changes nothing until it
 //     is done.
 //
-// A plan that the tree's rules refuse returns a [tree.RefusedError]. [Refused] says
-// which errors mean that nothing was written and nothing will be.
+// A plan that the tree's rules refuse returns a [tree.RefusedError].
 package commit

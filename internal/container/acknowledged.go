@@ -17,6 +17,13 @@ func (c *Container) Unacknowledged() bool {
 	return c.Recovered() && c.log0.log.frames > c.side.acknowledged
 }
 
+// LastCommitInherited reports whether the notes may have the log's last commit only from a writer that found
+// it there. Writers up to release 39de5140 note such a commit although the index lacks it, and cut off its records.
+func (c *Container) LastCommitInherited() bool { return c.side.inherited }
+
+// WithoutLastCommit reports whether the option of that name has taken effect.
+func (c *Container) WithoutLastCommit() bool { return c.side.void.frames > 0 }
+
 // Acknowledged calls fn with the URI of a read-only SQLite database that has the tables as
 // they were at the last commit that the first note records. Reading a page fails where a
 // checkpoint may have replaced it with a later one. Nothing may be written meanwhile.
@@ -48,10 +55,7 @@ type pageImage struct {
 }
 
 func (c *Container) newPageImage(log *os.File) pageImage {
-	if c.keys != nil {
-		return pageImage{c: c, log: &logReader{log, c.keys}}
-	}
-	return pageImage{c: c, log: log}
+	return pageImage{c: c, log: c.plainLog(log)}
 }
 
 // newestFrames returns the newest frame of each page among the frames in [from, to).

@@ -10,8 +10,8 @@ import (
 const newMode = 0o600
 
 // Begin allows changes to the file, once the caller knows that it is good: it
-// tidies the files beside it, heals a damaged slot,
-// and notes who has the file. Without Options.Tentative, Open does this.
+// settles the fate of a commit that was under way, tidies the files beside it, heals a
+// damaged slot, and notes who has the file. Without Options.Tentative, Open does this.
 func (c *Container) Begin() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -26,6 +26,12 @@ func (c *Container) Begin() error {
 	if err := cmp.Or(c.Placed(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
 		return err
 	}
+	last, err := c.log0.log, error(nil)
+	if !c.side.closed {
+		if last, err = c.inherit(); err != nil {
+			return err
+		}
+	}
 	if err := c.setAside(); err != nil {
 		return err
 	}
@@ -35,7 +41,7 @@ func (c *Container) Begin() error {
 			return err
 		}
 	}
-	if err := c.beginNotes(); err != nil {
+	if err := c.beginNotes(last); err != nil {
 		return err
 	}
 	if err := c.checkClaimedSince(); err != nil { // whoever claims it later sees the note
@@ -43,6 +49,11 @@ func (c *Container) Begin() error {
 	}
 	if err := c.makeLog(); err != nil {
 		return err
+	}
+	if c.side.fate == logOurs {
+		if err := c.cutLog(last.frames); err != nil {
+			return err
+		}
 	}
 	if size, err := c.disk.size(); err != nil {
 		return err
@@ -63,24 +74,24 @@ func (c *Container) Begin() error {
 	return c.locks.Set(readyByte, true)
 }
 
-// beginNotes writes both notes with this process's name.
-func (c *Container) beginNotes() error {
+// beginNotes writes both notes with this process's name and the last commit.
+func (c *Container) beginNotes(last mark) error {
 	c.notes.Lock()
 	defer c.notes.Unlock()
-	c.log0.holder, c.log0.claimed = thisProcess(), c.disk.claim.isHeld()
+	c.log0.log, c.log0.holder, c.log0.claimed = last, thisProcess(), c.disk.claim.isHeld()
 	if c.keys != nil {
 		c.log0.holder.Host = "" // don't reveal the host to anyone without the key
 	}
-	if err := c.writeNote(holderOff); err != nil {
-		return err
+	var err error
+	if !c.side.closed {
+		err = c.writeNotesInOrder()
+	} else if err = c.writeNote(holderOff); err == nil {
+		err = c.writeSecondNote()
 	}
-	at := c.trailerNote.Load()
-	if at == 0 {
-		return nil
+	if err == nil && !c.isOld() {
+		c.disk.holder.Store(c.log0.holder.PID)
 	}
-	c.disk.holder.Store(c.log0.holder.PID)
-	c.behind = c.log0.log
-	return c.writeNote(at)
+	return err
 }
 
 // makeLog makes an empty log, which tells readers that there is a writer.

@@ -39,6 +39,8 @@ type Container struct {
 	mode    os.FileMode // of the file, and so of its side files
 	damaged bool        // one slot was damaged when the file was opened
 	settled bool        // see Settled
+	// voidsLast is Options.WithoutLastCommit.
+	voidsLast bool
 
 	// side is set when the file is opened, and does not change after.
 	side side
@@ -55,6 +57,11 @@ type Container struct {
 	behind      mark       // the log recorded in the trailer's note
 	notesOwed   bool       // the last attempt to write both notes failed
 	trailerNote atomic.Int64
+
+	// logged is where the log's last commit ends, in frames, whether or not the index has it.
+	logged atomic.Uint64
+	// unerased is not nil while that commit is one that has failed. It erases it.
+	unerased atomic.Pointer[func() error]
 
 	// pages is where SQLite's pages are stored. It is replaced as a whole.
 	pages atomic.Pointer[extents]

@@ -52,6 +52,10 @@ var ErrClosed = errors.New("container is closed")
 // was written before may not have reached the disk, and must be written again.
 var ErrSyncLost = errors.New("writes may have been lost by an earlier failed sync")
 
+// ErrUnerased is wrapped by the error of a write after the disk has failed twice: at a commit, and at
+// the attempt to erase it. The commit may be there after a crash.
+var ErrUnerased = errors.New("a commit that has failed is still in the write-ahead log")
+
 // LockedError says who has the file. It wraps [ErrLocked].
 type LockedError struct {
 	Path   string

@@ -53,6 +53,8 @@ const (
 	SyncErased     SyncReason = "the zeros over old copies of the key slots, before a key is removed"
 	SyncFinished   SyncReason = "the notes that a draft is one no more, before it is reported as made"
 	SyncPushes     SyncReason = "the list of places, before the file is pushed to a new one"
+	SyncInherited  SyncReason = "what a writer that died has left, before its successor builds on it"
+	SyncReconciled SyncReason = "the first note, before the second or the log follow it back"
 	SyncSize       SyncReason = "the file's size, before the superblock promises it"
 )
 

@@ -50,7 +50,11 @@ func (f *logFile) Close() error {
 func (f *logFile) ReadAt(p []byte, off int64) (int, error) {
 	n, ok := framePage(off)
 	if !ok || len(p) != PageSize || n >= f.loose {
-		return f.sideLog.ReadAt(p, off)
+		read, err := f.sideLog.ReadAt(p, off)
+		if read == len(p) {
+			f.beforeRecovery(p, off)
+		}
+		return read, err
 	}
 	var before [8]byte
 	read, err := f.sideLog.ReadAt(before[:], checksumBefore(n))
@@ -90,6 +94,12 @@ func (f *logFile) WriteAt(p []byte, off int64) (n int, err error) {
 func (f *logFile) changing(p []byte, off int64) error {
 	if err := f.c.changeable(); err != nil {
 		return err
+	}
+	if err := f.c.reconciled(); err != nil {
+		return writeError(err)
+	}
+	if off == 0 {
+		f.c.logged.Store(0) // SQLite begins a log only when all of the last one is in the file
 	}
 	if !f.placed {
 		f.c.ownIndex.look(f.c.memoryPath())
@@ -131,6 +141,7 @@ func (f *logFile) follow(p []byte, off int64) {
 func (f *logFile) commit(p []byte, frame int64) {
 	if len(p) >= frameHeader && binary.BigEndian.Uint32(p[4:]) != 0 {
 		f.last = mark{frames: uint64(frame) + 1, sum: markSum([8]byte(p[frameChecksum:]), f.c.keys)}
+		f.c.logged.Store(f.last.frames)
 	}
 }
 

@@ -17,6 +17,8 @@ type scannedLog struct {
 	// sum is the checksum of the last of them.
 	commits uint64
 	sum     [8]byte
+	// beforeLast is the number of frames up to the commit before that one.
+	beforeLast uint64
 	// sums are the checksums at the requested frame counts.
 	sums map[uint64][8]byte
 	// broken means that a frame before an acknowledged commit is corrupt, which no
@@ -111,7 +113,7 @@ func (w *logWalk) frame(n uint64, p []byte) {
 	switch {
 	case w.whole && good:
 		if commit {
-			s.commits, s.sum = n, w.before
+			s.beforeLast, s.commits, s.sum = s.commits, n, w.before
 		}
 		return
 	case w.whole:

@@ -29,7 +29,12 @@ func (c *Container) endLog() error {
 	} else if !c.notesOwed {
 		return nil
 	}
-	return c.writeBothNotes(SyncLogEnd)
+	if err := c.writeBothNotes(SyncLogEnd); err != nil {
+		return err
+	}
+	c.logged.Store(0)
+	c.unerased.Store(nil) // nothing in a log that has ended comes back
+	return nil
 }
 
 // reachLog notes that commits up to m are durable, before they are acknowledged. A note
@@ -55,6 +60,35 @@ func (c *Container) beginCheckpoint() error {
 	if c.behind == c.log0.log {
 		return nil
 	}
+	return c.writeSecondNote()
+}
+
+// writeBothNotes writes both notes and syncs them. c.notes is held.
+func (c *Container) writeBothNotes(why SyncReason) (err error) {
+	defer func() { c.notesOwed = err != nil }()
+	if err := c.writeNote(holderOff); err != nil {
+		return err
+	}
+	if err := c.writeSecondNote(); err != nil {
+		return err
+	}
+	return c.disk.sync(why)
+}
+
+// writeNotesInOrder is writeBothNotes for notes that may go back. A crash must not leave the
+// second one newer, which is how a torn copy looks. c.notes is held.
+func (c *Container) writeNotesInOrder() error {
+	if err := c.writeNote(holderOff); err != nil {
+		return err
+	}
+	if err := c.disk.sync(SyncReconciled); err != nil {
+		return err
+	}
+	return c.writeSecondNote()
+}
+
+// writeSecondNote writes the trailer's note, if the file has one. c.notes is held.
+func (c *Container) writeSecondNote() error {
 	at := c.trailerNote.Load()
 	if at == 0 {
 		return nil
@@ -64,21 +98,6 @@ func (c *Container) beginCheckpoint() error {
 	}
 	c.behind = c.log0.log
 	return nil
-}
-
-// writeBothNotes writes both notes and syncs them. c.notes is held.
-func (c *Container) writeBothNotes(why SyncReason) (err error) {
-	defer func() { c.notesOwed = err != nil }()
-	if err := c.writeNote(holderOff); err != nil {
-		return err
-	}
-	if at := c.trailerNote.Load(); at > 0 {
-		if err := c.writeNote(at); err != nil {
-			return err
-		}
-		c.behind = c.log0.log
-	}
-	return c.disk.sync(why)
 }
 
 // writeNote writes the note to one of its places. c.notes is held.

@@ -50,6 +50,11 @@ func Open(path string, o Options) (*Container, error) {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	vfs.Register(c.vfsName, &database{c})
+	if !o.Tentative && !o.ReadOnly {
+		if err := c.Begin(); err != nil {
+			return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, c.Close()))
+		}
+	}
 	return c, nil
 }
 
@@ -94,7 +99,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, log: o.logger(), upgraded: o.upgraded, mode: mode,
+		disk: &disk{file: f, hook: o.Hook, claim: claim}, hook: o.Hook, voidsLast: o.WithoutLastCommit, log: o.logger(), upgraded: o.upgraded, mode: mode,
 	}
 	defer func() {
 		if err != nil {
@@ -136,13 +141,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	}
 	c.log0.draft = c.log0.draft && o.Draft
 	c.settled = c.side.closed && size == c.super.tail
-	if err := c.recall(); err != nil {
-		return nil, err
-	}
-	if !o.Tentative {
-		err = c.Begin()
-	}
-	return c, err
+	return c, c.recall()
 }
 
 // examineAlone is examine for a writer, once no other file's process uses the side files.
@@ -200,7 +199,7 @@ func (c *Container) load() (damaged bool, size int64, err error) {
 		return false, 0, err
 	}
 	if size < s.tail {
-		return false, 0, fmt.Errorf("%w: it has %d bytes, and at least %d are missing; restore it from a backup",
+		return false, 0, fmt.Errorf("%w: it has %d bytes, and at least %d are missing",
 			ErrTruncated, size, s.tail-size)
 	}
 	c.super, c.slot = *s, slot

@@ -22,6 +22,9 @@ type Options struct {
 	// AcceptMissingLog opens a file although its write-ahead log, or a part of
 	// it, is missing: as it was before the commits in it. See Accepted.
 	AcceptMissingLog bool
+	// WithoutLastCommit opens the file as it was before the log's last commit, if that is
+	// inherited; see [Container.LastCommitInherited]. A writer erases it.
+	WithoutLastCommit bool
 	// Draft, with Create, marks a new file as one that is still being filled,
 	// until CloseAs; RemoveDraft removes only such files. Whoever writes to one
 	// without this option makes it theirs: it is no draft from then on.

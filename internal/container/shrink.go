@@ -11,8 +11,8 @@ import (
 // reports false where that cannot be done. The range reads as zeros, or as what it
 // held, until something is written to it.
 func (c *Container) Punch(off, n int64) (bool, error) {
-	if !c.begun.Load() {
-		return false, ErrReadOnly
+	if err := c.mayReuse(); err != nil {
+		return false, err
 	}
 	begin, end := align(off, PageSize), (off+n)/PageSize*PageSize
 	if begin >= end {

@@ -24,6 +24,9 @@ type side struct {
 
 	// How many frames of the file's own log its first and its second note record.
 	acknowledged, checkpointed uint64
+	beforeLast                 uint64 // how many precede its last commit
+	inherited                  bool   // see LastCommitInherited
+	void                       mark   // the commit that SQLite's recovery must not see, if any
 }
 
 func (c *Container) logPath() string    { return c.path + c.side.names.log() }
@@ -158,6 +161,10 @@ func (c *Container) examine(accept bool) error {
 	if c.side.fate == logOurs {
 		c.log0.log = mark{e.log.salts, e.log.commits, e.log.sum}
 		c.side.acknowledged, c.side.checkpointed = e.reached(&e.head), e.reached(&e.trailer)
+		c.side.beforeLast, c.side.inherited = e.log.beforeLast, err == nil && e.inherited(c.log0.log)
+		if c.side.inherited && c.voidsLast {
+			c.side.void = c.log0.log
+		}
 	}
 	if known.log.exists() && c.side.fate == logSpent {
 		known.log = mark{} // it never began: nothing was ever written to it
@@ -304,7 +311,7 @@ func (c *Container) setAside() error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.hook.run(Op{Kind: OpTruncate, WAL: true}, func() error { return f.Truncate(0) }), f.Close())
+		return errors.Join(c.truncateLog(f, 0), f.Close())
 	}
 	return nil
 }

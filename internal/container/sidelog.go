@@ -61,10 +61,7 @@ func (l *sideLog) ReadAt(p []byte, off int64) (int, error) {
 	if f == nil {
 		return 0, io.EOF
 	}
-	if l.c.keys != nil {
-		return (&logReader{f, l.c.keys}).ReadAt(p, off)
-	}
-	return f.ReadAt(p, off)
+	return l.c.plainLog(f).ReadAt(p, off)
 }
 
 // WriteAt implements vfs.File.
@@ -96,18 +93,14 @@ func (l *sideLog) write(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// flush writes what is pending, or drops it if that fails: SQLite then gives up its transaction. All
-// that goes to the disk passes the hook here.
+// flush writes what is pending, or drops it if that fails: SQLite then gives up its transaction.
 func (l *sideLog) flush() error {
 	if len(l.pending) == 0 {
 		return nil
 	}
 	p := l.pending
 	l.pending = l.pending[:0]
-	return l.c.hook.run(Op{Kind: OpWrite, WAL: true, Offset: l.pendingAt, Data: [][]byte{p}}, func() error {
-		_, err := l.file.WriteAt(p, l.pendingAt)
-		return err
-	})
+	return l.c.writeLog(l.file, p, l.pendingAt)
 }
 
 // writeSealed writes to the log of an encrypted file. SQLite writes whole
@@ -151,7 +144,7 @@ func (l *sideLog) Truncate(size int64) error {
 	if l.c.keys != nil {
 		size = sealedLogSize(size)
 	}
-	return l.c.hook.run(Op{Kind: OpTruncate, WAL: true, Offset: size}, func() error { return f.Truncate(size) })
+	return l.c.truncateLog(f, size)
 }
 
 // Sync implements vfs.File. The first one makes the log's name durable too.
@@ -207,4 +200,36 @@ func (l *sideLog) SectorSize() int { return PageSize }
 // DeviceCharacteristics implements vfs.File.
 func (l *sideLog) DeviceCharacteristics() vfs.DeviceCharacteristic {
 	return vfs.IOCAP_POWERSAFE_OVERWRITE
+}
+
+// plainLog returns the log as SQLite sees it.
+func (c *Container) plainLog(log *os.File) io.ReaderAt {
+	if c.keys != nil {
+		return &logReader{log, c.keys}
+	}
+	return log
+}
+
+// logSize returns the size in bytes of a log file with so many frames.
+func (c *Container) logSize(frames uint64) int64 {
+	size := logHeader + int64(frames)*frameSize
+	if c.keys != nil {
+		return sealedLogSize(size)
+	}
+	return size
+}
+
+func (c *Container) writeLog(log *os.File, p []byte, at int64) error {
+	return c.hook.run(Op{Kind: OpWrite, WAL: true, Offset: at, Data: [][]byte{p}}, func() error {
+		_, err := log.WriteAt(p, at)
+		return err
+	})
+}
+
+func (c *Container) truncateLog(log *os.File, size int64) error {
+	return c.hook.run(Op{Kind: OpTruncate, WAL: true, Offset: size}, func() error { return log.Truncate(size) })
+}
+
+func (c *Container) syncLog(log *os.File) error {
+	return c.hook.run(Op{Kind: OpSync, WAL: true}, func() error { return syncFile(log) })
 }

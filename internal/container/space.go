@@ -68,6 +68,13 @@ func (c *Container) SetTail(end int64) error {
 	return c.cut(end)
 }
 
+// EndsAt reports whether the file has the size that SetTail would give it. Call it before any change.
+func (c *Container) EndsAt(end int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tail == max(align(end, c.super.recordUnit()), c.super.fixedEnd())
+}
+
 // GiveBack truncates the file to from, after which nothing is in use, unless space was
 // taken since the file ended at end. The size promised to other processes is kept
 // unless all is set. It returns the new end, or end if nothing was truncated.
@@ -91,13 +98,18 @@ func (c *Container) GiveBack(from, end int64, all bool) (int64, error) {
 
 // mayChange returns why nothing in the file may be changed, if so. c.mu is held.
 func (c *Container) mayChange() error {
-	switch {
-	case c.closed:
+	if c.closed {
 		return ErrClosed
-	case c.readOnly, !c.begun.Load():
+	}
+	return c.mayReuse()
+}
+
+// mayReuse returns why free space may not be changed, if so.
+func (c *Container) mayReuse() error {
+	if !c.begun.Load() {
 		return ErrReadOnly
 	}
-	return nil
+	return c.reconciled()
 }
 
 // cut makes the file end at end. c.mu is held.
@@ -122,7 +134,7 @@ func (c *Container) CheckEnd(end int64) error {
 		return err
 	}
 	if size < end {
-		return fmt.Errorf("%w: %s has %d bytes, its records reach to %d; restore it from a backup",
+		return fmt.Errorf("%w: %s has %d bytes, its records reach to %d",
 			ErrTruncated, c.path, size, end)
 	}
 	return nil
@@ -142,10 +154,7 @@ func (c *Container) Reserved() []Extent {
 // system call where there is one for it. The range must have been taken. A
 // failed write may have written a part.
 func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
-	if !c.begun.Load() {
-		return ErrReadOnly
-	}
-	if err := c.reserve.check(); err != nil {
+	if err := cmp.Or(c.mayReuse(), c.reserve.check()); err != nil {
 		return err
 	}
 	return c.disk.write(off, pieces...)

@@ -1,12 +1,14 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
 
@@ -41,6 +43,22 @@ func Pragmas() []string {
 	}
 }
 
+// busyTimeout bounds a connection's wait for SQLite's locks, which other processes hold briefly.
+const busyTimeout = 30 * time.Second
+
+// connect returns a writer's connection that has read the database. It waits for no lock from then on.
+func (c *Container) connect() (*sqlite3.Conn, error) {
+	conn, err := addressspace.OpenSQLite(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
+	if err != nil {
+		return nil, err
+	}
+	err = cmp.Or(conn.BusyTimeout(busyTimeout), conn.Exec(strings.Join(Pragmas(), ";")), conn.BusyTimeout(0))
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
 // checkpoint writes a leftover log back into the file. SQLite does so itself when the
 // last connection to close may write and no other process reads.
 func (c *Container) checkpoint() error {
@@ -56,18 +74,14 @@ func (c *Container) checkpoint() error {
 	if err != nil || info.Size() == 0 {
 		return nil
 	}
-	conn, err := addressspace.OpenSQLite(c.DSN(), sqlite3.OPEN_READWRITE|sqlite3.OPEN_URI)
-	if err != nil {
-		return err
-	}
-	err = conn.Exec(strings.Join(Pragmas(), ";"))
+	conn, err := c.connect()
 	if err == nil {
 		// A reader elsewhere may keep the log; then the next writer does this.
 		if _, _, err = conn.WALCheckpoint("main", sqlite3.CHECKPOINT_TRUNCATE); errors.Is(err, sqlite3.BUSY) {
 			err = nil
 		}
+		err = errors.Join(err, conn.Close())
 	}
-	err = errors.Join(err, conn.Close())
 	if errors.Is(err, sqlite3.FULL) {
 		err = fmt.Errorf("%w: %w", syscall.ENOSPC, err)
 	}

@@ -66,6 +66,12 @@ func (e *evidence) reached(n *note) uint64 {
 	return 0
 }
 
+// inherited reports whether both notes were last written together, with a commit as their mark. A writer
+// does that when it begins. After a commit of its own it writes only the first.
+func (e *evidence) inherited(last mark) bool {
+	return last.frames > 0 && e.head.log == last && e.trailer.log == last && e.trailer.sequence == e.head.sequence+1
+}
+
 // judgeOld is for files of version 1, whose note says only whether somebody had
 // the file open.
 func (e *evidence) judgeOld() (logFate, error) {
@@ -98,6 +104,8 @@ func (e *evidence) compare() (mark, error) {
 		return torn("the file grew meanwhile")
 	case !head.log.exists() && tail.sequence > head.sequence && tail.spent.salts != head.spent.salts:
 		return torn("a log began and ended meanwhile")
+	case tail.log.salts == head.log.salts && head.sequence > tail.sequence:
+		return head.log, nil // the second one may mark a commit that was erased
 	case tail.log.salts == head.log.salts:
 		return further(head.log, tail.log), nil
 	case tail.sequence > head.sequence:

@@ -56,7 +56,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:  container.Pragmas(),
 		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, Placed: c.Placed, Stamp: c.Stamp, Upgraded: o.Upgraded,
+		Damage: c.Damage, Placed: c.Placed, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded,
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())

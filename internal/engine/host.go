@@ -174,8 +174,6 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Wri
 	for _, number := range w.Drafts {
 		if err == nil {
 			v.take(number).Settle()
-		} else if !notTaken(err) {
-			v.draft(number).Doubt()
 		}
 	}
 	return revision, err

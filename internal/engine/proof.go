@@ -28,6 +28,9 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 		}
 		return nil
 	}
+	if e.Container.WithoutLastCommit() {
+		return e.proofWithoutLastCommit(ctx, v)
+	}
 	if !e.Container.Unacknowledged() || e.options.AcceptMissingChunks {
 		return nil
 	}
@@ -50,6 +53,19 @@ func (e *Engine) proof(ctx context.Context, v *catalog.View) error {
 		return false
 	})
 	return errors.Join(err, missing)
+}
+
+// proofWithoutLastCommit makes sure that an earlier writer has gone on without the log's last commit. It
+// has then cut the file exactly where the state before ends, and no checkpoint has mixed the two states.
+func (e *Engine) proofWithoutLastCommit(ctx context.Context, v *catalog.View) error {
+	end, err := e.lastRecord(v)
+	if err != nil {
+		return err
+	}
+	if !e.Container.EndsAt(end) {
+		return container.ErrTruncated
+	}
+	return v.FirstProblem(ctx)
 }
 
 // lastAcknowledgedChunk returns the id of the newest chunk of the commits that the file

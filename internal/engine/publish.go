@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
@@ -22,9 +21,6 @@ func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
 		}
 		return d.Publish(p.Tx())
 	}})
-	if err != nil && !notTaken(err) {
-		d.Doubt()
-	}
 	return err
 }
 
@@ -48,18 +44,11 @@ func (e *Engine) Put(ctx context.Context, d *payload.Draft, file *commit.File) (
 	return n, err
 }
 
-// notTaken reports whether a commit that failed certainly did not happen.
-// Otherwise only the next open can tell.
-func notTaken(err error) bool { return commit.Refused(err) || errors.Is(err, payload.ErrGone) }
-
 // settle ends a draft whose commit returned err.
 func settle(d *payload.Draft, err error) {
 	if err == nil {
 		d.Settle()
 		return
-	}
-	if !notTaken(err) {
-		d.Doubt()
 	}
 	d.Abandon()
 }

@@ -31,7 +31,6 @@ type Draft struct {
 	store     *Store
 	published Published
 	surplus   []heap.Location // records that the last Publish did not need
-	doubt     bool            // only the next open will show whether it was published
 	ended     bool
 	number    uint64 // by which a holder knows it
 
@@ -252,21 +251,11 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 }
 
 // Settle ends a draft that is published. Records that turned out to be stored already
-// become free space, at the next open if an earlier commit may have referenced them.
-func (d *Draft) Settle() {
-	if d.doubt {
-		d.surplus = nil
-	}
-	d.end(d.surplus)
-}
+// become free space.
+func (d *Draft) Settle() { d.end(d.surplus) }
 
-// Doubt says that it is unknown whether a failed commit of the draft took
-// place. None of its records may be freed then.
-func (d *Draft) Doubt() { d.doubt = true }
-
-// Abandon ends a draft that is not to be published. Its records become free space: at
-// once, or after a Doubt at the next open. Free space at the file's end goes back to
-// the disk, which it may have filled.
+// Abandon ends a draft that is not to be published. Its records become free space. Free space
+// at the file's end goes back to the disk, which it may have filled.
 func (d *Draft) Abandon() {
 	if d.ended {
 		return
@@ -275,11 +264,9 @@ func (d *Draft) Abandon() {
 		d.store.holder.Abandon(d.number)
 	}
 	var records []heap.Location
-	if !d.doubt {
-		for i := range d.chunks {
-			if d.chunks[i].fresh() {
-				records = append(records, d.chunks[i].location)
-			}
+	for i := range d.chunks {
+		if d.chunks[i].fresh() {
+			records = append(records, d.chunks[i].location)
 		}
 	}
 	d.end(records)

@@ -95,7 +95,6 @@ func (p *spiller) commit(ctx context.Context) error {
 	pool := p.pool
 	if len(pool.chunks) > 0 {
 		if err := p.Commit(ctx, pool.publishChunks); err != nil {
-			pool.Doubt()
 			return err
 		}
 	}

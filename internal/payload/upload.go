@@ -201,8 +201,7 @@ func (u *Upload) flush(ctx context.Context) error {
 }
 
 // Finish stores the rest, has commit publish the payload, and ends the upload. commit
-// runs the draft's Publish within a commit, and its Doubt when that failed in a way
-// that leaves it unknown whether it took place. No memory of the upload's buffers is
+// runs the draft's Publish within a commit. No memory of the upload's buffers is
 // held meanwhile. When commit fails, Finish may be called again.
 func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Published, error) {
 	if err := u.complete(ctx); err != nil {

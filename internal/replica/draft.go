@@ -30,7 +30,6 @@ type Draft struct {
 	mu      sync.Mutex
 	records map[int64]heap.Location // by the chunk's row
 	applied bool
-	doubt   bool
 
 	partial bool             // chunks may be missing
 	places  []catalog.Places // where they are
@@ -93,19 +92,13 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) erro
 		}
 	}
 	return t.db.queued(ctx, func(ctx context.Context, q *commit.Queue) (err error) {
-		var inPlan error
-		plan := func(p *commit.Plan) error {
-			inPlan = t.plan(ctx, p, after, to, rows)
-			return inPlan
-		}
+		plan := func(p *commit.Plan) error { return t.plan(ctx, p, after, to, rows) }
 		if t.commit != nil {
 			err = t.commit(plan)
 		} else {
 			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: plan})
 		}
 		t.applied = err == nil
-		// Otherwise it may have taken place, and only the next open can tell.
-		t.doubt = err != nil && inPlan == nil && !commit.Refused(err)
 		return err
 	})
 }
@@ -186,10 +179,10 @@ func (t *Draft) replayPage(p *commit.Plan, rows *Rows) error {
 	return nil
 }
 
-// Close frees what was added, unless it was applied, or may have been. Free space at
+// Close frees what was added, unless it was applied. Free space at
 // the end of the file is returned to the disk.
 func (t *Draft) Close() {
-	if t.applied || t.doubt {
+	if t.applied {
 		return
 	}
 	for _, location := range t.records {

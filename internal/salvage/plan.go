@@ -17,6 +17,8 @@ type LostFile struct {
 	Entity int64
 	Path   string
 	Digest digest.Digest // zero when it is not known either
+	// Earlier is the revision of the version that takes its place, or zero.
+	Earlier int64
 }
 
 // Plan is the database to make from what was found.
@@ -28,7 +30,7 @@ type Plan struct {
 
 	// Files and Directories are the counts in the final tree.
 	Files, Directories int64
-	// LostFiles are left out of it.
+	// LostFiles are left out of it, or have an earlier version there.
 	LostFiles []LostFile
 	// Incomplete are payloads with missing parts, whether files reference them or not.
 	Incomplete []digest.Digest
@@ -80,6 +82,7 @@ func NewPlan(ctx context.Context, f *Found, reader Reader) (*Plan, error) {
 		slices.SortFunc(nameless, compareDigests)
 		plan.Orphans = nameless
 	}
+	plan.listLost(t)
 	plan.tidy(t, e, p)
 	plan.count(t, p)
 	plan.number(f)
@@ -132,6 +135,19 @@ func (p *payloads) hints(known []*catalog.Transaction) {
 				p.ids[f.Value.Digest], p.byID[id] = append(p.ids[f.Value.Digest], id), f.Value.Digest
 			}
 		}
+	}
+}
+
+// listLost lists the files whose latest content is lost, and gives each its last whole version.
+func (plan *Plan) listLost(t *tree) {
+	for entity, n := range t.nodes {
+		if n.file && !n.live {
+			plan.LostFiles = append(plan.LostFiles, LostFile{Entity: entity, Digest: n.digest})
+		}
+	}
+	slices.SortFunc(plan.LostFiles, func(a, b LostFile) int { return cmp.Compare(a.Entity, b.Entity) })
+	for i := range plan.LostFiles {
+		plan.LostFiles[i].Earlier = t.fallBack(plan.LostFiles[i].Entity)
 	}
 }
 
@@ -207,14 +223,14 @@ func (plan *Plan) count(t *tree, p *payloads) {
 		switch {
 		case n.file && n.live:
 			plan.Files++
-		case n.file:
-			plan.LostFiles = append(plan.LostFiles, LostFile{entity, t.path(entity), n.digest})
 		case n.live && entity != t.attic:
 			plan.Directories++
 		}
 	}
 	plan.Files += int64(len(plan.Orphans))
-	slices.SortFunc(plan.LostFiles, func(a, b LostFile) int { return cmp.Compare(a.Entity, b.Entity) })
+	for i := range plan.LostFiles {
+		plan.LostFiles[i].Path = t.path(plan.LostFiles[i].Entity)
+	}
 	for d := range p.broken {
 		if d != (digest.Digest{}) {
 			plan.Incomplete = append(plan.Incomplete, d)

@@ -28,6 +28,8 @@ type node struct {
 	live  bool // it is in the new database, too
 	// others are its attributes beyond the tree's own, as compact JSON.
 	others map[string][]byte
+	// lastWhole is the file as it was before it got content that is lost, or nil.
+	lastWhole *node
 }
 
 // tree follows the transactions, and enforces the tree's invariants where the recovered
@@ -40,6 +42,7 @@ type tree struct {
 	// transaction, and among forgotten revisions, they need not hold.
 	unsettled []int64
 	whole     func(digest.Digest) bool
+	lastKept  int64 // the latest revision so far that was not forgotten
 
 	attic     int64 // the lost and found directory, made when it is first needed
 	atticName string
@@ -125,6 +128,9 @@ func (t *tree) apply(tr *catalog.Transaction, forgotten bool) *catalog.Transacti
 	if !forgotten && !t.events.found.LogWhole {
 		t.settle()
 	}
+	if !forgotten {
+		t.lastKept = tr.ID
+	}
 	return &catalog.Transaction{ID: tr.ID, Time: tr.Time, Facts: t.said()}
 }
 
@@ -174,6 +180,9 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		if !before.live {
 			return nil
 		}
+		if before.file && before.since.content <= t.lastKept {
+			n.lastWhole = &before
+		}
 		t.vacate(entity, before.place)
 		lost := gone(entity, before.file)
 		for _, name := range slices.Sorted(maps.Keys(before.others)) {
@@ -193,6 +202,19 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		return facts // as they are
 	}
 	return n.facts(entity)
+}
+
+// fallBack gives a file whose content is lost its last whole version, and returns the revision of that.
+// It returns zero if there is none.
+func (t *tree) fallBack(entity int64) int64 {
+	n := t.nodes[entity]
+	if n.lastWhole == nil {
+		return 0
+	}
+	n.digest, n.others, n.live = n.lastWhole.digest, n.lastWhole.others, true
+	t.say(entity, n.facts(entity)...)
+	t.unsettled = append(t.unsettled, entity)
+	return n.lastWhole.revision
 }
 
 // vacate frees a node's place.

@@ -161,10 +161,22 @@ func Failure(file string, err error) error {
 	if failed == nil && info.IsDir() {
 		return fmt.Errorf("%s: is a directory; the database file comes first on the command line", ui.Quote(file))
 	}
+	if errors.As(err, &e) && e.Code == stardust.CodeLogMissing {
+		return advise(*e, "unless you can put that log back, run stardust check --repair --accept-missing-log "+ui.ShellWord(file))
+	}
+	if errors.As(err, &e) && errors.Is(e, container.ErrTruncated) {
+		return advise(*e, "unless you have a backup, run stardust check --repair "+ui.ShellWord(file))
+	}
 	if errors.As(err, &e) && e.Code == stardust.CodeReadOnly && e.Message == "" {
 		return fmt.Errorf("%s: cannot be written, or its directory is read-only; commands that only read still work", ui.Quote(file))
 	}
 	return err
+}
+
+// advise returns an error with the advice for the command line in place of the library's.
+func advise(e stardust.Error, advice string) error {
+	e.Message = advice
+	return &e
 }
 
 // closeFailure explains what happened to earlier work when a database fails to close

@@ -71,8 +71,8 @@ func explainStatus(e *stardust.Error) string {
 		text = "something else has that name already"
 	case (e.Code == stardust.CodeKeyRequired || e.Code == stardust.CodeWrongKey) && e.Err != nil:
 		text = Explain(e.Err)
-	case e.Code == stardust.CodeLogMissing && e.Err != nil:
-		text = Explain(e.Err)
+	case (e.Code == stardust.CodeLogMissing || errors.Is(e.Err, container.ErrTruncated)) && e.Err != nil && text != "":
+		text = Explain(e.Err) + "; " + text // which is the advice
 	case text == "" && e.Err != nil:
 		text = Explain(e.Err)
 		if e.Status == stardust.StatusEvaluationFailed {
@@ -107,8 +107,6 @@ func hint(e *stardust.Error) string {
 		return "--lock-timeout says how long to wait for it"
 	case e.Code == stardust.CodeNotDatabase, e.Code == stardust.CodeNewerFormat:
 		return "the file was left as it is"
-	case e.Code == stardust.CodeLogMissing:
-		return "put the log that belongs to the file back beside it, restore a backup, try stardust salvage, or open it as it was before with --accept-missing-log"
 	case e.Code == stardust.CodeNotLocal && e.Err == nil:
 		return "name the bucket with --upstream URL"
 	case e.Code == stardust.CodeKeyRequired:
