@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/logtest"
 	"github.com/stardustdb/stardust/internal/peertest"
 )
 
@@ -52,6 +53,7 @@ type server struct {
 	t    *testing.T
 	cmd  *exec.Cmd
 	base string // its address, with a slash at the end
+	log  logtest.Log
 
 	mu   sync.Mutex
 	most int64 // peak memory, in bytes
@@ -67,8 +69,12 @@ func start(t *testing.T) *server {
 
 func serve(t *testing.T, db string) *server {
 	t.Helper()
-	s := &server{t: t, stop: make(chan struct{})}
-	s.cmd = exec.Command(peertest.Program(t), "serve", db, "--listen", "127.0.0.1:0", "--max-connections", "1000")
+	return serveBy(t, exec.Command(peertest.Program(t), "serve", db, "--listen", "127.0.0.1:0", "--max-connections", "1000"))
+}
+
+func serveBy(t *testing.T, cmd *exec.Cmd) *server {
+	t.Helper()
+	s := &server{t: t, cmd: cmd, stop: make(chan struct{})}
 	s.cmd.Env = append(os.Environ(), "STARDUST_ACCESS_KEY_ID="+accessKey, "STARDUST_SECRET_ACCESS_KEY="+secretKey)
 	said, err := s.cmd.StderrPipe()
 	if err != nil {
@@ -86,7 +92,7 @@ func serve(t *testing.T, db string) *server {
 	if s.base == "" {
 		t.Fatalf("serve told no address: %v", s.cmd.Wait())
 	}
-	go func() { _, _ = io.Copy(io.Discard, said) }() // until it ends
+	go func() { _, _ = io.Copy(&s.log, said) }() // until it ends
 	s.done.Go(s.watch)
 	t.Cleanup(s.end)
 	return s

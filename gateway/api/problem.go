@@ -74,6 +74,9 @@ func problemOf(err error) *Problem {
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
 		p = newProblem(e.Status, e.Code, "", httpStatus(e))
 	}
+	if public.IsOverload(err) {
+		p = newProblem(stardust.StatusUnavailable, codeBusy, "", http.StatusServiceUnavailable)
+	}
 	p.cause = err
 	return p
 }

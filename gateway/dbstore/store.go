@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
+	"github.com/stardustdb/stardust/gateway/internal/public"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -79,7 +80,7 @@ func (s *Store) fail(op string, path objectstore.Path, err error) error {
 // classify adds the sentinel that an error of the database means.
 func classify(err error) error {
 	var own *stardust.Error
-	if errors.Is(err, stardust.StatusOutOfMemory) {
+	if errors.Is(err, stardust.StatusOutOfMemory) || public.IsOverload(err) {
 		return objectstore.Transient(fmt.Errorf("%w: %w", s3.ErrBusy, err), 0)
 	}
 	if !errors.As(err, &own) {

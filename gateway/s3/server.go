@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/stardustdb/stardust/gateway/internal/admission"
 )
 
 // ServerOptions are the options of [NewServer]. Zero fields have defaults.
@@ -25,17 +27,19 @@ type ServerOptions struct {
 	// ShutdownTimeout bounds the wait for requests in progress when Serve's context
 	// ends; the default is 30 s.
 	ShutdownTimeout time.Duration
-	// Logger gets net/http's connection errors. Nil discards.
+	// Logger gets net/http's connection errors, and warnings of overload. Nil discards.
 	Logger *slog.Logger
 }
 
 // Server runs an [http.Handler], such as a [Handler], on a listener. It sets
 // no time limit on a whole request, because bodies can be long: a Handler
-// itself ends those that stall.
+// itself ends those that stall. Requests for which the process has no file
+// descriptors get SlowDown.
 type Server struct {
 	http     *http.Server
 	tls      bool
 	shutdown time.Duration
+	gate     *admission.Gate
 }
 
 // NewServer returns a Server of handler.
@@ -47,9 +51,8 @@ func NewServer(handler http.Handler, options ServerOptions) *Server {
 	if options.Logger == nil {
 		options.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Server{
+	s := &Server{
 		http: &http.Server{
-			Handler:           handler,
 			TLSConfig:         options.TLS.Clone(),
 			ReadHeaderTimeout: options.ReadHeaderTimeout,
 			IdleTimeout:       options.IdleTimeout,
@@ -58,7 +61,30 @@ func NewServer(handler http.Handler, options ServerOptions) *Server {
 		},
 		tls:      options.TLS != nil,
 		shutdown: options.ShutdownTimeout,
+		gate:     admission.New(1, options.Logger),
 	}
+	s.http.Handler = s.admitting(handler)
+	s.gate.Watch(s.http)
+	return s
+}
+
+// admitting returns a handler that refuses the requests for which no file descriptor is left.
+func (s *Server) admitting(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		leave, reached := s.gate.Admit(r)
+		if leave != nil {
+			defer leave()
+			handler.ServeHTTP(w, r)
+			return
+		}
+		s.gate.Refuse(w, r, reached, r.RemoteAddr, func(w http.ResponseWriter) {
+			if r.Method == http.MethodGet && r.URL.Path == "/healthz" { // a supervisor would restart a server that is only busy
+				handler.ServeHTTP(w, r)
+				return
+			}
+			admission.SlowDown(w, reached)
+		})
+	})
 }
 
 // ListenAndServe listens on a TCP address, such as "127.0.0.1:9000", and serves
@@ -77,6 +103,7 @@ func (s *Server) ListenAndServe(ctx context.Context, addr string) error {
 // requests are still not done after the shutdown time-out: their connections
 // are closed then. It closes the listener. A Server serves once.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	listener = s.gate.Listener(listener, nil)
 	served := make(chan error, 1)
 	go func() {
 		if s.tls {

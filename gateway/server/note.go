@@ -59,6 +59,9 @@ func (c *counted) WriteHeader(status int) {
 // the answer: a refusal must not wait for that, and nothing may wait for ever.
 func (c *counted) begin(status int) {
 	c.status = status
+	if status == http.StatusServiceUnavailable && c.Header().Get("Retry-After") == "" {
+		c.Header().Set("Retry-After", "1")
+	}
 	switch {
 	case status < http.StatusOK || c.body == nil || c.body.ended.Load():
 	case status >= http.StatusMultipleChoices:

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/gateway/internal/admission"
 	"github.com/stardustdb/stardust/gateway/internal/hostname"
 )
 
@@ -61,6 +62,7 @@ type Server struct {
 	sites    []*Site
 	options  ServerOptions
 	metrics  *metrics
+	gate     *admission.Gate
 	requests chan struct{}
 	proxied  *quota // of the requests that proxies pass on
 	open     bool   // without accounts
@@ -68,7 +70,8 @@ type Server struct {
 }
 
 // NewServer returns a server for the sites. If there are several, their names must
-// differ.
+// differ. The server shares out the file descriptors that the process has free now, and
+// answers what exceeds them with 503.
 func NewServer(sites []*Site, options *ServerOptions) *Server {
 	s := &Server{sites: sites, metrics: newMetrics()}
 	if options != nil {
@@ -93,6 +96,7 @@ func NewServer(sites []*Site, options *ServerOptions) *Server {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	s.gate = admission.New(len(sites), o.Logger)
 	s.requests = make(chan struct{}, o.MaxRequests)
 	s.proxied = newQuota(o.MaxConnections)
 	s.open = slices.ContainsFunc(sites, func(site *Site) bool { return site.options.Accounts == nil })
@@ -108,12 +112,13 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		ReadHeaderTimeout: s.options.HeaderTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 32 << 10,
 		ErrorLog: slog.NewLogLogger(s.options.Logger.Handler(), slog.LevelWarn),
 	}
+	s.gate.Watch(server)
 	for _, site := range s.sites {
 		defer site.KeepLinked()()
 	}
 	serving, ended := errgroup.WithContext(ctx)
 	for _, listener := range listeners {
-		bounded := &door{listener, newQuota(s.options.MaxConnections), s.options.TrustedProxies}
+		bounded := s.gate.Listener(listener, s.connectionShare())
 		serving.Go(func() error {
 			err := s.serve(server, bounded)
 			if errors.Is(err, http.ErrServerClosed) {
@@ -188,34 +193,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.metrics.end(n.service, c, took)
 		logRequest(s.options.Logger, r, n, c, took)
 	}()
-	if forwarded {
-		release := s.proxied.take(from)
-		if release == nil {
-			c.Header().Set("Retry-After", "1")
-			s.sites[0].refuse(c, r, http.StatusServiceUnavailable, "busy", "too many requests from this address are under way: try again in a second")
-			return
-		}
-		defer release()
+	reached := s.serveAdmitted(c, r, n, forwarded)
+	if reached != admission.None {
+		s.refuseBusy(c, r, n, reached)
 	}
-	select {
-	case s.requests <- struct{}{}:
-		defer func() { <-s.requests }()
-	default:
-		if s.ownPath(r) == healthPath && !s.sites[0].isS3(r) {
-			break // a supervisor would restart a server that is only busy
-		}
-		c.Header().Set("Retry-After", "1")
-		s.sites[0].refuse(c, r, http.StatusServiceUnavailable, "busy", "too many requests are under way: try again in a second")
-		return
-	}
-	if s.open && !s.knows(r) {
-		s.sites[0].refuse(c, r, http.StatusForbidden, "host", "requests for the name "+r.Host+" are refused: add it with --host if it is this server's")
-		return
-	}
-	if s.options.TLS != nil {
-		c.Header().Set("Strict-Transport-Security", "max-age=31536000")
-	}
-	s.route(c, r, n)
 }
 
 // knows reports whether a request names this server by a name that no stranger
@@ -235,6 +216,13 @@ func (s *Server) ownPath(r *http.Request) string {
 }
 
 func (s *Server) route(w http.ResponseWriter, r *http.Request, n *note) {
+	if s.open && !s.knows(r) {
+		s.sites[0].refuse(w, r, http.StatusForbidden, "host", "requests for the name "+r.Host+" are refused: add it with --host if it is this server's")
+		return
+	}
+	if s.options.TLS != nil {
+		w.Header().Set("Strict-Transport-Security", "max-age=31536000")
+	}
 	if s.sites[0].isS3(r) { // a bucket may be called "metrics"
 		// Going through the bucket's own site counts the request against that database's memory.
 		cmp.Or(s.site(r.URL.Path), s.sites[0]).ServeHTTP(w, r)

@@ -315,9 +315,17 @@ func TestAClientGetsSoManyConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = third.Close() }()
-	if _, err := third.Read(make([]byte, 1)); err == nil {
-		t.Error("a third connection stays open")
+	if _, err := io.WriteString(third, "GET /v1/info HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+		t.Fatal(err)
 	}
+	answer, _ := io.ReadAll(third) // until the server closes it
+	if !strings.HasPrefix(string(answer), "HTTP/1.1 503") || !strings.Contains(string(answer), "Retry-After: 1") {
+		t.Errorf("a third connection is told %q", answer)
+	}
+	if !strings.Contains(w.log.String(), "--max-connections") {
+		t.Errorf("the log does not name the limit: %s", w.log)
+	}
+	w.want(200, "GET", "/healthz", "")
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -326,8 +334,8 @@ func TestAClientGetsSoManyConnections(t *testing.T) {
 	}
 	// The server may take a while to notice the closed connection.
 	for range 1000 {
-		if resp, err := http.Get(w.base + "/healthz"); err == nil {
-			_ = resp.Body.Close()
+		resp, _ := w.do("GET", "/v1/info", "")
+		if resp.StatusCode == http.StatusOK {
 			return
 		}
 	}

@@ -60,7 +60,7 @@ func (f *files) fail(op, name string, err error) error {
 		f.failed = http.StatusConflict
 	case errors.Is(err, stardust.StatusUnavailable) && !isCode(err, stardust.CodeNotLocal):
 		f.failed = http.StatusForbidden
-	case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusOutOfMemory):
+	case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusOutOfMemory), public.IsOverload(err):
 		f.failed = http.StatusServiceUnavailable
 	case errors.Is(err, stardust.StatusCanceled):
 		f.failed = http.StatusBadRequest

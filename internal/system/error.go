@@ -17,5 +17,8 @@ func Is(err, target error) bool {
 // IsFull reports whether an error says that a disk or a quota has no room.
 func IsFull(err error) bool { return Is(err, syscall.ENOSPC) || Is(err, syscall.EDQUOT) }
 
+// IsOutOfDescriptors reports whether an error says that the process or the system has too many open files.
+func IsOutOfDescriptors(err error) bool { return Is(err, syscall.EMFILE) || Is(err, syscall.ENFILE) }
+
 // IsReadOnly reports whether an error says that permissions or the medium forbid a write.
 func IsReadOnly(err error) bool { return Is(err, fs.ErrPermission) || Is(err, syscall.EROFS) }

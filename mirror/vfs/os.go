@@ -183,3 +183,6 @@ func (l *osLock) SetContents(data []byte) error {
 }
 
 func (l *osLock) Close() error { return l.f.Close() }
+
+// OpenFileLimit returns how many files this process may have open.
+func OpenFileLimit() int { return system.OpenFileLimit() }

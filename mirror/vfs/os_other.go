@@ -5,8 +5,6 @@ package vfs
 import (
 	"io/fs"
 	"os"
-
-	"github.com/stardustdb/stardust/internal/system"
 )
 
 func newStatter(*os.File) func(fs.DirEntry) (Info, error) {
@@ -17,12 +15,4 @@ func newStatter(*os.File) func(fs.DirEntry) (Info, error) {
 		}
 		return Info{Size: info.Size(), ModTime: info.ModTime()}, nil
 	}
-}
-
-// OpenFileLimit returns how many files this process may have open.
-func OpenFileLimit() int {
-	if system.Windows {
-		return 1 << 14
-	}
-	return 256
 }

@@ -29,12 +29,3 @@ func newStatter(dir *os.File) func(fs.DirEntry) (Info, error) {
 		}
 	}
 }
-
-// OpenFileLimit returns how many files this process may have open.
-func OpenFileLimit() int {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return 1024
-	}
-	return int(min(limit.Cur, 1<<20))
-}

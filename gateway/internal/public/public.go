@@ -9,13 +9,24 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const seeLog = "; the server's log has the cause"
 
+// IsOverload reports whether a request failed only because the server has too many open files, so
+// that its client should try again.
+func IsOverload(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return system.IsOutOfDescriptors(err) && (!ok || e.Code != stardust.CodeUnknownOutcome)
+}
+
 // Message returns what the holder of a grant is told of an error. withheld reports that
 // the cause was left out, so the caller must log it.
 func Message(g *grant.Grant, err error) (message string, withheld bool) {
+	if IsOverload(err) {
+		return "the server has too many open files: try again in a second", true
+	}
 	cause, ok := errors.AsType[*stardust.Error](err)
 	if !ok {
 		return "the request failed" + seeLog, true

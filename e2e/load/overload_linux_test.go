@@ -1,0 +1,194 @@
+package load
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"golang.org/x/sys/unix"
+
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/internal/peertest"
+)
+
+// The size of an upload, and where it pauses: late enough for its bytes to wait in a file.
+const (
+	uploadSize = 60_000
+	pauseAt    = 40_000
+)
+
+func protocols() []string { return []string{"api", "webdav", "s3", "tus"} }
+
+// upload is a request on a connection of its own, whose body is sent in two parts.
+type upload struct {
+	protocol, name string
+	conn           net.Conn
+}
+
+func (s *server) dial() net.Conn {
+	s.t.Helper()
+	conn, err := (&net.Dialer{}).DialContext(s.t.Context(), "tcp", strings.Trim(strings.TrimPrefix(s.base, "http:"), "/"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// begin sends an upload up to its pause. Its file is /bucket/NAME.
+func (s *server) begin(conn net.Conn, protocol, name string, content []byte) upload {
+	s.t.Helper()
+	path := map[string]string{"api": "v1/files/bucket/" + name, "webdav": "dav/bucket/" + name, "s3": "bucket/" + name, "tus": "v1/uploads"}[protocol]
+	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPut, s.base+path, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	switch protocol {
+	case "tus":
+		r.Method = http.MethodPost
+		r.Header.Set("Tus-Resumable", "1.0.0")
+		r.Header.Set("Content-Type", "application/offset+octet-stream")
+		r.Header.Set("Upload-Length", fmt.Sprint(len(content)))
+		r.Header.Set("Upload-Metadata", "path "+base64.StdEncoding.EncodeToString([]byte("bucket/"+name)))
+	case "s3":
+		r.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD")
+		key := aws.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey}
+		if err := v4.NewSigner().SignHTTP(s.t.Context(), key, r, "UNSIGNED-PAYLOAD", "s3", "us-east-1", time.Now()); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	var head bytes.Buffer
+	fmt.Fprintf(&head, "%s /%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", r.Method, path, r.Host, len(content))
+	_ = r.Header.Write(&head)
+	head.WriteString("\r\n")
+	_, _ = conn.Write(append(head.Bytes(), content[:pauseAt]...)) // a refusal may come first
+	return upload{protocol, name, conn}
+}
+
+// finish sends the rest of an upload, and reports whether it is stored. Otherwise it must be told to try again.
+func (u upload) finish(t *testing.T, content []byte) bool {
+	t.Helper()
+	defer u.conn.Close()
+	_, _ = u.conn.Write(content[pauseAt:])
+	answer, err := http.ReadResponse(bufio.NewReader(u.conn), nil)
+	if err != nil {
+		t.Fatalf("%s got no answer: %v", u.name, err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode < http.StatusMultipleChoices {
+		return true
+	}
+	text, _ := io.ReadAll(answer.Body)
+	slowDown := strings.Contains(string(text), "<Code>SlowDown</Code>")
+	if answer.StatusCode != http.StatusServiceUnavailable || answer.Header.Get("Retry-After") == "" || slowDown != (u.protocol == "s3") {
+		t.Errorf("%s: %s, Retry-After %q: %s", u.name, answer.Status, answer.Header.Get("Retry-After"), text)
+	}
+	return false
+}
+
+// ask makes a request without a body on a connection.
+func ask(t *testing.T, conn net.Conn, method, path string) (status int, body []byte) {
+	t.Helper()
+	fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: localhost\r\n\r\n", method, path)
+	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatalf("%s %s: %v", method, path, err)
+	}
+	defer answer.Body.Close()
+	body, _ = io.ReadAll(answer.Body)
+	return answer.StatusCode, body
+}
+
+func serveWithFewFiles(t *testing.T, program string) *server {
+	t.Helper()
+	s := serveBy(t, exec.Command("sh", "-c", `ulimit -n 200 && exec "$@"`, "sh",
+		program, "serve", filepath.Join(t.TempDir(), "db"), "--listen", "127.0.0.1:0", "--max-connections", "1000"))
+	status, body := ask(t, s.dial(), http.MethodPut, "/v1/directories/bucket")
+	if status >= http.StatusMultipleChoices {
+		t.Fatalf("%d: %s", status, body)
+	}
+	return s
+}
+
+func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
+	program := peertest.Program(t)
+	content := noise.Bytes(1, uploadSize)
+
+	t.Run("more uploads than it has descriptors for", func(t *testing.T) {
+		s := serveWithFewFiles(t, program)
+		var uploads []upload
+		for i := range 400 {
+			protocol := protocols()[i%4]
+			uploads = append(uploads, s.begin(s.dial(), protocol, fmt.Sprint(protocol, i), content))
+		}
+		status, _ := ask(t, s.dial(), http.MethodGet, "/healthz")
+		if status != http.StatusOK {
+			t.Errorf("/healthz answers %d", status)
+		}
+		stored := map[string]bool{}
+		outcomes := map[string]int{}
+		for _, u := range uploads {
+			stored[u.name] = u.finish(t, content)
+			outcomes[fmt.Sprint(u.protocol, " ", stored[u.name])]++
+		}
+		if len(outcomes) != 2*len(protocols()) {
+			t.Errorf("not every protocol had uploads stored and refused: %v", outcomes)
+		}
+		conn := s.dial()
+		for name, acknowledged := range stored {
+			_, body := ask(t, conn, http.MethodGet, "/v1/files/bucket/"+name)
+			if bytes.Equal(body, content) != acknowledged {
+				t.Errorf("%s was acknowledged: %v; it reads as %.100q", name, acknowledged, body)
+			}
+		}
+		log := s.log.String()
+		if !strings.Contains(log, "ulimit -n") || strings.Contains(log, "too many open files") {
+			t.Errorf("the log does not name the limit, or the reserve was used up:\n%s", log)
+		}
+	})
+
+	t.Run("something else has taken them", func(t *testing.T) {
+		s := serveWithFewFiles(t, program)
+		var conns []net.Conn
+		for range 40 {
+			conn := s.dial()
+			ask(t, conn, http.MethodGet, "/healthz")
+			conns = append(conns, conn)
+		}
+		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 200}, nil); err != nil {
+			t.Fatal(err)
+		}
+		var uploads []upload
+		for i, conn := range conns {
+			protocol := protocols()[i%4]
+			uploads = append(uploads, s.begin(conn, protocol, fmt.Sprint(protocol, i), content))
+		}
+		refused := map[string]bool{}
+		for _, u := range slices.Backward(uploads) { // the first keep the memory, so the last need files
+			if !u.finish(t, content) {
+				refused[u.protocol] = true
+			}
+		}
+		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 200, Max: 200}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if len(refused) != len(protocols()) {
+			t.Errorf("only these were refused: %v", refused)
+		}
+		if !s.begin(s.dial(), "api", "later", content).finish(t, content) {
+			t.Error("the server does not recover")
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"net"
+	"net/http"
+
+	"github.com/stardustdb/stardust/gateway/internal/admission"
+)
+
+// connectionShare bounds the connections of one address to one listener, unless that is a proxy's.
+func (s *Server) connectionShare() admission.Share {
+	open := newQuota(s.options.MaxConnections)
+	return func(client net.Addr) func() {
+		tcp, ok := client.(*net.TCPAddr) // a Unix socket's clients have no address
+		if !ok || proxies(s.options.TrustedProxies).has(tcp.AddrPort().Addr()) {
+			return func() {}
+		}
+		return open.take(tcp.IP.String())
+	}
+}
+
+// serveAdmitted serves a request if no limit is reached. Otherwise it returns that limit, and has not answered.
+func (s *Server) serveAdmitted(w http.ResponseWriter, r *http.Request, n *note, forwarded bool) admission.Limit {
+	leave, reached := s.gate.Admit(r)
+	if leave == nil {
+		return reached
+	}
+	defer leave()
+	if forwarded {
+		release := s.proxied.take(n.client)
+		if release == nil {
+			return admission.Connections
+		}
+		defer release()
+	}
+	select {
+	case s.requests <- struct{}{}:
+		defer func() { <-s.requests }()
+	default:
+		return admission.Requests
+	}
+	s.route(w, r, n)
+	return admission.None
+}
+
+// refuseBusy answers a request for which there is no room, in its protocol.
+func (s *Server) refuseBusy(w http.ResponseWriter, r *http.Request, n *note, reached admission.Limit) {
+	s.gate.Refuse(w, r, reached, n.client, func(w http.ResponseWriter) {
+		switch {
+		case s.sites[0].isS3(r):
+			admission.SlowDown(w, reached)
+		case s.ownPath(r) == healthPath: // a supervisor would restart a server that is only busy
+			s.route(w, r, n)
+		default:
+			s.sites[0].refuse(w, r, http.StatusServiceUnavailable, "busy", reached.Message())
+		}
+	})
+}
