@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/replica"
 	"github.com/stardustdb/stardust/internal/seal"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -114,7 +115,7 @@ func runReplay(ctx context.Context, path string, source replaySource, options *R
 			r.database = *options.Database
 		}
 	}
-	if resolved, err := filepath.EvalSymlinks(path); err == nil { // or else opening says what is wrong
+	if resolved, err := system.Resolve(path); err == nil { // or else opening says what is wrong
 		r.path = resolved
 	}
 	r.work, r.pull.At = r.path+".replaying", 0

@@ -16,5 +16,7 @@ import (
 
 func main() {
 	setLocalZone(os.Stderr)
-	os.Exit(run(context.Background(), newEnv(), os.Args[1:]))
+	e := newEnv()
+	ctx, exit := e.StopOnBrokenPipe(context.Background())
+	exit(run(ctx, e, os.Args[1:]))
 }

@@ -53,7 +53,7 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *u
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Stdin, cmd.Stderr = e.In, e.Err
+	cmd.Stdin, cmd.Stderr = e.In, e.ErrForChild()
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = commandGrace
 	out, err := cmd.StdoutPipe()

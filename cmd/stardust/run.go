@@ -37,6 +37,9 @@ func run(ctx context.Context, e *env, args []string) int {
 		return ui.ExitOK
 	}
 	code := ui.ExitCode(ctx, err)
+	if ui.PipeBroke(ctx) {
+		return code
+	}
 	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(ui.Complaint(code, err)))))
 	if code == ui.ExitUsage {
 		fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())

@@ -57,3 +57,23 @@ func TestADeadMachinesClaimCanBeLifted(t *testing.T) {
 	must(t, os.Remove(dir+"/b/db-stardust-claim"))
 	must(t, visit(t, "stored", command(t, dir, "visitor", "b/db", "2", "1")).close())
 }
+
+func TestAContainerTakesOverFromOneOfItsName(t *testing.T) {
+	need.Ask(t, need.Mount)
+	dir := share(t)
+	container := func(name string, args ...string) *exec.Cmd {
+		cmd := command(t, dir, "visitor", args...)
+		cmd.Env = append(os.Environ(), "STARDUST_MACHINE="+name)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
+		return cmd
+	}
+	first := visit(t, "stored", container("files", "a/encrypted", "1"))
+	// A namespace's number is used again once it is free, and would then pass for the same container.
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", first.cmd.Process.Pid))
+	must(t, err)
+	defer namespace.Close()
+	first.kill()
+	visit(t, "STARDUST_MACHINE", container("", "b/encrypted", "2")).kill()
+	visit(t, "STARDUST_MACHINE", container("photos", "b/encrypted", "2")).kill()
+	must(t, visit(t, "stored", container("files", "b/encrypted", "2", "1")).close())
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -65,7 +64,7 @@ type File struct {
 // the first change makes it.
 func Open(path string, create bool) (*File, error) {
 	// Resolve symlinks, so that a link stays a link and its users share the same lock.
-	if linked, err := filepath.EvalSymlinks(path); err == nil {
+	if linked, err := system.Resolve(path); err == nil {
 		path = linked
 	}
 	f := &File{path: path, content: &content{}}

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"path/filepath"
 	"slices"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Bookmark is the last state that a file is known to have shared with a place. It outlasts the
@@ -36,7 +38,7 @@ func PlaceOfFile(path string) uint64 {
 	if err == nil {
 		path = absolute
 	}
-	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	dir, err := system.Resolve(filepath.Dir(path))
 	if err == nil {
 		path = filepath.Join(dir, filepath.Base(path))
 	}

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,10 +24,10 @@ import (
 //   - It is taken before the file is opened, and removed after the file is closed. Shares promise fresh
 //     bytes only from a close to an open.
 //   - Another's claim is taken over only if its processes are known to be dead. No clock decides
-//     that, since a machine may be asleep. Otherwise a person lifts it, by removing it.
+//     that, since a machine may be asleep. Otherwise a person lifts it, by removing it, or has
+//     promised by system.MachineVariable that only one machine of a name runs at a time.
 //   - On a local disk no claim is made, but one that is there counts: the disk may be a share's.
-//   - A reader that meets the claim of other readers is a bystander. It reads the file at rest, touches
-//     nothing beside it, and fails once it sees that a writer came.
+//   - Some readers go on without the claim: see bystander.go.
 
 const claimSuffix = "-stardust-claim"
 
@@ -41,7 +42,10 @@ type claim struct {
 	held    bool
 
 	bystander bool
-	sequence  uint64 // of the note that a bystander found
+	byWriter  bool   // the claim that it stands by may be a living writer's
+	sequence  uint64 // of the note that a bystander found; before that, of the first that was seen
+	looked    bool   // sequence is set
+	waited    bool   // the timeout is over
 
 	checked atomic.Int64 // when, in units of claimCheckEvery
 	lifted  atomic.Bool
@@ -59,6 +63,7 @@ func takeClaim(path string, o Options) (*claim, error) {
 		return nil, err
 	}
 	k.own = claimant{Site: site, Holder: thisProcess(), Path: path, Writes: !o.ReadOnly}
+	k.own.Holder.Host = cmp.Or(system.MachineName(), k.own.Holder.Host)
 	_ = retry(o.LockTimeout, nil, func() error {
 		err = k.try(o.ReadOnly)
 		if errors.Is(err, ErrLocked) {
@@ -66,6 +71,10 @@ func takeClaim(path string, o Options) (*claim, error) {
 		}
 		return nil
 	})
+	if o.ReadOnly && errors.Is(err, ErrLocked) {
+		k.waited = true
+		err = k.try(true)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +119,7 @@ func lockClaim(path string) (*locks, error) {
 		err = l.wait(claimingByte, false, time.Minute, nil)
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.Close())
+		return nil, errors.Join(unsupported(err), l.Close())
 	}
 	return l, nil
 }
@@ -159,7 +168,10 @@ func (k *claim) takeOver(other claimant) error {
 	case other.Mount == k.own.Mount: // acquire saw no lock
 	case other.Machine == k.own.Machine && other.Boot != k.own.Boot: // this machine has restarted
 	case other.Paths != k.own.Paths:
-		return refusal
+		if !k.succeeds(other) {
+			return refusal
+		}
+		defer time.Sleep(2 * claimCheckEvery) //nolint:forbidigo // should it live after all, it notices meanwhile
 	case other.Path != k.own.Path && isRegular(other.Path): // a second mount here, whose locks tell
 		theirs, err := openLocks(other.Path)
 		if err != nil {
@@ -178,6 +190,13 @@ func (k *claim) takeOver(other claimant) error {
 		return err
 	}
 	return k.create()
+}
+
+// succeeds reports whether this machine was given the name of the one that made a claim, and sees no sign of it.
+func (k *claim) succeeds(other claimant) bool {
+	name := system.MachineName()
+	same := other.Name == k.own.Name || other.Name == "" && other.Holder.Host == name // release 39de5140 records no Name
+	return name != "" && same && k.locks.free(claimedByte, 1) == nil
 }
 
 // write makes the claim's file, which must be new.
@@ -226,39 +245,14 @@ func (k *claim) checkUnclaimedWriter() error {
 	memory := k.own.Path + n.names.memory()
 	system.Refresh(memory)
 	seen, err := k.locks.taken(writerByte)
-	dead := n.holder.Host == k.own.Holder.Host && !system.Runs(int(n.holder.PID))
+	dead := n.holder.Host == thisProcess().Host && !system.Runs(int(n.holder.PID))
 	if err != nil || seen || dead || !isThere(memory) {
 		return err
 	}
-	return &LockedError{Path: k.own.Path, Holder: n.holder, Claim: memory}
-}
-
-// readWithout decides whether a reader goes on that did not get the claim.
-func (k *claim) readWithout(cause error) error {
-	refused := errors.Is(cause, ErrLocked)
-	if !refused && !system.IsReadOnly(cause) && !system.IsFull(cause) {
-		return cause
-	}
-	n := k.note()
-	other, err := readClaimant(k.path())
-	if refused && (err != nil || other == claimant{} || other.Writes || n.holder.PID != 0) {
-		return cause
-	}
-	k.bystander, k.sequence = refused || !n.log.exists(), n.sequence
-	return nil
+	return &LockedError{Path: k.own.Path, Holder: n.holder, Claim: memory, unclaimed: true}
 }
 
 func (k *claim) isHeld() bool { return k != nil && k.held }
-
-func (k *claim) standsBy() bool { return k != nil && k.bystander }
-
-// overtaken returns an error once a bystander sees that the file was written.
-func (k *claim) overtaken() error {
-	if !k.standsBy() || peekNote(k.locks.File()).sequence == k.sequence {
-		return nil
-	}
-	return fmt.Errorf("%w: another machine wrote %s while this one read it; open it again", ErrLocked, k.own.Path)
-}
 
 // check returns ErrMoved once the claim is known to be lifted.
 func (k *claim) check() error {

@@ -21,7 +21,8 @@ type Container struct {
 	path      string
 	vfsName   string
 	readOnly  bool
-	immutable bool // at rest and pinned: no locks, log or shared memory of SQLite's
+	immutable bool        // at rest and pinned: no locks, log or shared memory of SQLite's
+	resting   *restingLog // the log of an immutable file, if it has one
 	disk      *disk
 	locks     *locks
 	pins      pins
@@ -138,7 +139,7 @@ func (c *Container) close(atRest func() error) error {
 		err = atRest()
 	}
 	c.pins.end()
-	return errors.Join(err, c.disk.file.Close(), c.locks.Close(), c.disk.claim.release())
+	return errors.Join(err, c.resting.close(), c.disk.file.Close(), c.locks.Close(), c.disk.claim.release())
 }
 
 // settle brings the file to rest. c.mu is held.

@@ -3,6 +3,7 @@ package container
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -38,6 +39,10 @@ func create(path string, o *Options) (err error) {
 			_ = system.Remove(temp) // what matters is why it failed
 		}
 	}()
+	// Where there are no locks, the new file could never be opened.
+	if _, err := newLocks(f).taken(writerByte); errors.Is(err, errors.ErrUnsupported) {
+		return unsupported(err)
+	}
 	if err := writeEmpty(&disk{file: f, hook: o.Hook}, o); err != nil {
 		return err
 	}

@@ -2,7 +2,9 @@ package container
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -75,7 +77,11 @@ func readAround(file io.ReaderAt, p []byte, off int64) (n int, err error) {
 // write writes the pieces one after the other. A failed write may have written
 // some of them.
 func (d *disk) write(off int64, pieces ...[]byte) error {
-	return d.change(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error { return writePieces(d.file, off, pieces) })
+	err := d.change(Op{Kind: OpWrite, Offset: off, Data: pieces}, func() error { return writePieces(d.file, off, pieces) })
+	if errors.Is(err, fs.ErrPermission) && system.HasMandatoryLocks(d.file.Name()) {
+		return fmt.Errorf("%s: %w", system.MandatoryLocksAdvice, err)
+	}
+	return err
 }
 
 // change runs an operation, unless the file has become another one.

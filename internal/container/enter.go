@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -34,6 +35,9 @@ func (c *Container) enterWriter(timeout time.Duration) error {
 	if !writableDir(c.dir()) {
 		return fmt.Errorf("%w: SQLite needs a log beside it, but the directory %s cannot be written; open it read-only",
 			ErrReadOnly, c.dir())
+	}
+	if system.HasMandatoryLocks(c.path) {
+		c.log.Warn(system.MandatoryLocksAdvice, "path", c.path)
 	}
 	if err := c.locks.wait(writerByte, true, timeout, nil); err != nil {
 		return c.lockError(err)
@@ -71,14 +75,11 @@ func (c *Container) enterReader(o Options) error {
 			if busy, _ := c.locks.taken(writerByte); busy {
 				continue // it may be the writer's doing
 			}
-			return err
+			return cmp.Or(c.disk.claim.overtaken(), err)
 		}
 		fate := c.side.fate
 		pinned := fate == logForeign || fate == logSpent || fate == logAbsent && c.side.names != usualNames
 		if c.disk.claim.standsBy() {
-			if fate == logOurs {
-				return &LockedError{Path: c.path, Claim: c.disk.claim.path()}
-			}
 			pinned = true
 		}
 		if err := c.waitForSide(0); err != nil {
@@ -92,18 +93,21 @@ func (c *Container) enterReader(o Options) error {
 		if system.Windows { // where the driver cannot use shared memory that it may only read
 			there = there && writableFile(c.memoryPath())
 		}
-		// A log on a full disk is left to SQLite, which may yet find room. A reader that may not
-		// write the file could not remove its shared memory, nor could the file's owner use it.
-		if !pinned && (there || writable && (fate == logOurs || !fullDisk(c.dir()) && writableFile(c.path))) {
+		// A reader that may not write the file could not remove its shared memory, nor could the
+		// file's owner use it.
+		if !pinned && (there || writable && !fullDisk(c.dir()) && (fate == logOurs || writableFile(c.path))) {
 			return nil
 		}
-		if fate == logOurs {
+		if fate == logOurs && !pinned && !writable {
 			return fmt.Errorf("%w: it was not closed cleanly, and its directory %s cannot be written; open it once where it can be written",
 				ErrNotRecovered, c.dir())
 		}
 		switch err := c.locks.Set(pinByte, false); {
 		case err == nil && c.immutable:
-			return nil
+			if fate == logOurs {
+				c.resting, err = c.openRestingLog()
+			}
+			return err
 		case err == nil:
 			c.immutable = true // check again, now that no writer can open the file
 		case errors.Is(err, errLockTaken) && time.Now().Before(over): //nolint:forbidigo // as above
@@ -112,6 +116,13 @@ func (c *Container) enterReader(o Options) error {
 			return c.lockError(err)
 		}
 	}
+}
+
+// fullDisk reports whether a directory's file system has no room for SQLite's shared memory.
+func fullDisk(dir string) bool {
+	const memory = 64 << 10 // the file starts at half this size
+	free, known := system.FreeSpace(dir)
+	return known && free < memory
 }
 
 // beside reports whether a writer is active. It waits until the writer knows which log
@@ -148,11 +159,8 @@ func (c *Container) beside(over time.Time) (bool, error) {
 
 // lockError turns errLockTaken into an error that names the holder.
 func (c *Container) lockError(err error) error {
-	if errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("%w: %w", ErrUnsupported, err)
-	}
 	if !errors.Is(err, errLockTaken) {
-		return err
+		return unsupported(err)
 	}
 	locked := &LockedError{Path: c.path}
 	if n, _, err := c.readNote(holderOff); err == nil {

@@ -3,6 +3,8 @@ package container
 import (
 	"errors"
 	"fmt"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // The reasons why a file is refused. Open wraps them with the path and what to
@@ -36,7 +38,7 @@ var (
 	ErrNotRecovered = errors.New("the file needs recovery")
 	// ErrMoved: the open file was moved, removed or replaced by another.
 	ErrMoved = errors.New("the database's file is not at its path any more")
-	// ErrUnsupported: this platform lacks the locks that keep writers apart.
+	// ErrUnsupported: this platform, or the file system, lacks the locks that keep writers apart.
 	ErrUnsupported = errors.New("platform not supported")
 )
 
@@ -64,6 +66,8 @@ type LockedError struct {
 	Claim string
 	// ByReader says that nobody writes, but a reader needs the file to stay as it is.
 	ByReader bool
+
+	unclaimed bool // Claim is the shared memory of a writer that made no claim
 }
 
 // Error implements error.
@@ -73,8 +77,12 @@ func (e *LockedError) Error() string {
 		if e.Holder.Host != "" {
 			who = fmt.Sprintf("host %q (process %d)", e.Holder.Host, e.Holder.PID)
 		}
-		return fmt.Sprintf("%s: %v: %s has it open, and a share serves one machine or mount at a time; close it there or wait longer; "+
-			"if nothing there has it open any more, remove %s", e.Path, ErrLocked, who, e.Claim)
+		text := fmt.Sprintf("%s: %v: %s has it open, and a share serves one machine or mount at a time; close it there or wait longer; "+
+			"if nothing there has it open any more, or if this file is a copy, remove %s", e.Path, ErrLocked, who, e.Claim)
+		if e.unclaimed {
+			return text
+		}
+		return text + "; so that a machine takes over from one that it replaces, as a new container does, give both the same name in " + system.MachineVariable
 	}
 	if e.ByReader {
 		return fmt.Sprintf("%s: %v: another process has it open and keeps writers out, as a repair does, or a reader that cannot write "+
@@ -103,6 +111,14 @@ func (e *atOnceError) Unwrap() error { return e.error }
 func RefusedAtOnce(err error) bool {
 	_, ok := errors.AsType[*atOnceError](err)
 	return ok
+}
+
+// unsupported adds ErrUnsupported to the error of a lock that the system or the share does not have.
+func unsupported(err error) error {
+	if errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%w: %w", ErrUnsupported, err)
+	}
+	return err
 }
 
 // worse returns the error that says more about why a file is refused.

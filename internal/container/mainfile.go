@@ -66,6 +66,10 @@ func (f *mainFile) ReadAt(p []byte, off int64) (n int, err error) {
 // readPage fills p with a whole page and checks it. It returns io.EOF for a
 // page after the end of the database.
 func (f *mainFile) readPage(p []byte, off int64) error {
+	logged, err := f.c.resting.read(p, off)
+	if logged {
+		return vfs.SystemError(err, sqlite3.IOERR_READ)
+	}
 	at, err := f.locate(off)
 	if err != nil {
 		return err
@@ -210,6 +214,13 @@ func (f *mainFile) size() (int64, error) {
 // databaseSize reads how large SQLite's database is from its first page, which it
 // leaves in p.
 func (c *Container) databaseSize(p []byte) (int64, error) {
+	logged, err := c.resting.read(p, 0)
+	if err != nil {
+		return 0, err
+	}
+	if logged {
+		return sqliteSize(p)
+	}
 	at, _ := c.pages.Load().locate(0) // there is always an extent
 	for range readTries {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {

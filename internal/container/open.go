@@ -64,13 +64,13 @@ func resolve(path string) (string, error) {
 	if path == "" {
 		return "", fmt.Errorf("open: %w: the path is empty", fs.ErrInvalid)
 	}
-	real, err := filepath.EvalSymlinks(path)
+	real, err := system.Resolve(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, lerr := os.Lstat(path); lerr == nil {
 			return "", fmt.Errorf("open %s: the symbolic link leads nowhere: %w", path, err)
 		}
 		var dir string
-		dir, err = filepath.EvalSymlinks(filepath.Dir(path))
+		dir, err = system.Resolve(filepath.Dir(path))
 		real = filepath.Join(dir, filepath.Base(path))
 	}
 	if err == nil {
@@ -106,7 +106,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 			if c.locks != nil {
 				err = errors.Join(err, c.locks.Close())
 			}
-			err = errors.Join(err, f.Close(), claim.release())
+			err = errors.Join(err, c.resting.close(), f.Close(), claim.release())
 		}
 	}()
 	// Look first, so that no lock is taken on a file that is not ours.

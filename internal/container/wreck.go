@@ -24,13 +24,26 @@ type Wreck struct {
 // OpenWreck opens what is left of a file. The error wraps ErrNotDatabase for a
 // file that has no trace of one, is a *LockedError while somebody has the file
 // open, or is of package fs.
-func OpenWreck(path string, with *seal.Credentials) (_ *Wreck, err error) {
+func OpenWreck(path string, with *seal.Credentials) (*Wreck, error) {
+	return openWreck(path, with, true)
+}
+
+// ReadWreck is [OpenWreck] for a caller that will not replace the file. It may be a bystander, and
+// then must ask [Wreck.Overtaken] after its last read.
+func ReadWreck(path string, with *seal.Credentials) (*Wreck, error) {
+	return openWreck(path, with, false)
+}
+
+// Overtaken returns an error that wraps ErrLocked if another machine has written the file since it was opened.
+func (w *Wreck) Overtaken() error { return w.c.disk.claim.overtaken() }
+
+func openWreck(path string, with *seal.Credentials, replaces bool) (_ *Wreck, err error) {
 	resolved, err := resolve(path)
 	if err != nil {
 		return nil, err
 	}
 	// Whoever could replace the file needs the claim as a writer does.
-	claim, err := takeClaim(resolved, Options{ReadOnly: !writableDir(filepath.Dir(resolved))})
+	claim, err := takeClaim(resolved, Options{ReadOnly: !replaces || !writableDir(filepath.Dir(resolved))})
 	if err != nil {
 		return nil, &atOnceError{err}
 	}

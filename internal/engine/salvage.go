@@ -34,7 +34,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	if err := checkNew(to, "a salvage"); err != nil {
 		return nil, nil, err
 	}
-	wreck, err := container.OpenWreck(from, o.Credentials)
+	wreck, err := container.ReadWreck(from, o.Credentials)
 	if err != nil {
 		return nil, nil, &OpenError{from, err}
 	}
@@ -43,7 +43,10 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	if err != nil {
 		return nil, nil, err
 	}
-	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error { return b.fill(ctx, target) })
+	err = writeDraft(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
+		err := b.fill(ctx, target)
+		return cmp.Or(wreck.Overtaken(), err)
+	})
 	return b.found, b.plan, err
 }
 

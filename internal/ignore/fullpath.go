@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // FullPath is a pattern that names paths from the top of the disk, such as /var/tmp or
@@ -29,7 +31,7 @@ func ParseFullPath(line, home string) *FullPath {
 		return nil
 	}
 	f.spellings = [][]string{names}
-	if dir, err := filepath.EvalSymlinks(path.Dir(full)); err == nil {
+	if dir, err := system.Resolve(path.Dir(full)); err == nil {
 		f.spellings = append(f.spellings, splitPath(path.Join(filepath.ToSlash(dir), path.Base(full))))
 	}
 	if filepath.Separator != '/' {
@@ -44,7 +46,7 @@ func withDrive(names []string) []string {
 	for i := len(names) - 1; i > 0; i-- {
 		dir, err := filepath.Abs(strings.Join(names[:i], "/") + "/")
 		if err == nil {
-			dir, err = filepath.EvalSymlinks(dir)
+			dir, err = system.Resolve(dir)
 		}
 		if err == nil {
 			return append(splitPath(filepath.ToSlash(dir)), names[i:]...)

@@ -41,11 +41,25 @@ func (l *byteLocks) releaseAll() { _ = l.fcntl(setLock, &unix.Flock_t{Type: unix
 func (l *byteLocks) fcntl(command int, lock *unix.Flock_t) error {
 	for {
 		err := unix.FcntlFlock(l.file.Fd(), command, lock)
+		// Each of these says that the file system has no such locks: the arguments are always valid.
+		if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOLCK) {
+			return &noLocksError{err}
+		}
 		if !errors.Is(err, unix.EINTR) {
 			return err
 		}
 	}
 }
+
+// noLocksError is the refusal of a file system to lock at all.
+type noLocksError struct{ cause error }
+
+func (e *noLocksError) Error() string {
+	return "this file system cannot lock files as a database needs (" + e.cause.Error() + "), which is so on SMB shares under macOS, " +
+		"and on NFS without its lock service; keep the database on a local disk"
+}
+
+func (e *noLocksError) Unwrap() []error { return []error{e.cause, errors.ErrUnsupported} }
 
 func lockType(exclusive bool) int16 {
 	if exclusive {

@@ -8,12 +8,26 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 )
 
 // IsShare reports whether other machines may reach a path without seeing this one's locks.
 func IsShare(path string) bool { return isShare(path) }
+
+// HasMandatoryLocks reports whether a file is on a share where the lock of a byte stops writes to it,
+// although the system's other locks do not. SQLite locks bytes at 1 GiB, where a database has content.
+func HasMandatoryLocks(path string) bool { return hasMandatoryLocks(path) }
+
+// MandatoryLocksAdvice tells the user of such a share what follows, and what to do.
+const MandatoryLocksAdvice = "a database cannot grow past 1 GiB on this SMB share, whose locks stop writes; mount it with the option nobrl"
+
+// MachineVariable is the environment variable that names this machine in place of its host name.
+const MachineVariable = "STARDUST_MACHINE"
+
+// MachineName returns the value of [MachineVariable], which may be empty.
+func MachineName() string { return strings.TrimSpace(os.Getenv(MachineVariable)) }
 
 // Site says from where a process reaches a file. Its members are hashes, good only for comparing.
 type Site struct {
@@ -24,6 +38,8 @@ type Site struct {
 	// Machine outlasts a restart, and Boot does not. Only Linux tells two boots apart.
 	Machine string `json:"machine"`
 	Boot    string `json:"boot"`
+	// Name stands for the [MachineName], or else the host name.
+	Name string `json:"name"`
 }
 
 // SiteOf returns from where this process reaches the files of a directory.
@@ -32,6 +48,7 @@ func SiteOf(dir string) (Site, error) {
 	if err != nil {
 		return Site{}, err
 	}
+	host = cmp.Or(MachineName(), host)
 	id, err := FileID(dir)
 	// Only Linux has these three. Without them, the host's name tells machines apart.
 	machine, _ := os.ReadFile("/etc/machine-id")
@@ -42,6 +59,7 @@ func SiteOf(dir string) (Site, error) {
 		Paths:   hash(host, boot, namespace),
 		Machine: hash(host, machine),
 		Boot:    hash(boot),
+		Name:    hash(host),
 	}, err
 }
 

@@ -15,5 +15,7 @@ func isShare(path string) bool {
 	return s.Flags&unix.MNT_LOCAL == 0 || strings.Contains(unix.ByteSliceToString(s.Fstypename[:]), "fuse")
 }
 
+func hasMandatoryLocks(string) bool { return false }
+
 // dropCaches has nothing to add to the open.
 func dropCaches(*os.File) {}

@@ -22,3 +22,18 @@ func TestAMountsOptionsSayWhereItsLocksAre(t *testing.T) {
 func TestADirectoryThatCannotBeSyncedIsNoError(t *testing.T) {
 	want(t, SyncDir("/proc"), nil) // which answers EINVAL
 }
+
+func TestAMountsOptionsSayWhetherItsLocksStopWrites(t *testing.T) {
+	for mount, stop := range map[string]bool{
+		"cifs //nas/x rw,nounix":         true,
+		"smb3 //nas/x rw":                true,
+		"cifs //nas/x rw,nounix,nobrl":   false,
+		"cifs //nas/x rw,unix":           false,
+		"cifs //nas/x rw,unix,forcemand": true,
+		"nfs4 nas:/x rw":                 false,
+	} {
+		if locksStopWrites("2 1 0:44 / /mnt rw - "+mount+"\n", "0:44") != stop {
+			t.Errorf("%s: want %v", mount, stop)
+		}
+	}
+}

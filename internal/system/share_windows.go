@@ -12,5 +12,7 @@ func isShare(path string) bool {
 	return err == nil && windows.GetDriveType(root) == windows.DRIVE_REMOTE
 }
 
+func hasMandatoryLocks(string) bool { return false }
+
 // dropCaches has nothing to add to the open.
 func dropCaches(*os.File) {}

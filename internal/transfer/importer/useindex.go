@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
@@ -43,7 +44,7 @@ func (im *importer) findIndexDir() {
 	}
 	path, err := filepath.Abs(im.o.IndexDir)
 	if err == nil {
-		path, err = filepath.EvalSymlinks(path)
+		path, err = system.Resolve(path)
 	}
 	if err == nil {
 		im.index.dirName = filepath.Base(path)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/stardustdb/stardust/internal/fileurl"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // Resolved returns the absolute path without symbolic links, as far as it exists.
@@ -13,7 +14,7 @@ func Resolved(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
-	if target, err := filepath.EvalSymlinks(path); err == nil {
+	if target, err := system.Resolve(path); err == nil {
 		return target
 	}
 	if dir := filepath.Dir(path); dir != path {

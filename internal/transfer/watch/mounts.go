@@ -2,8 +2,9 @@ package watch
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // mounts are the file systems that are mounted beneath a directory. Only Linux tells.
@@ -13,7 +14,7 @@ type mounts struct {
 }
 
 func newMounts(dir string) *mounts {
-	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+	if resolved, err := system.Resolve(dir); err == nil {
 		dir = resolved
 	}
 	m := &mounts{prefix: strings.TrimSuffix(dir, "/") + "/"}

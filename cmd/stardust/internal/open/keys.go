@@ -104,7 +104,7 @@ func (o *Opener) newFromGivenKeys(ctx context.Context) (*stardust.Encryption, er
 // Encryption returns the keys for existing databases, encrypted or not.
 func (o *Opener) Encryption(ctx context.Context) (*stardust.Encryption, error) {
 	k := &o.Keys
-	if err := k.read(ctx, o.Err); err != nil {
+	if err := k.read(ctx, o.ErrForChild()); err != nil {
 		return nil, err
 	}
 	with := &stardust.Encryption{Optional: true, Identities: k.identities, Opened: k.opened}

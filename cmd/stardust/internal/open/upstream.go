@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
@@ -219,6 +221,9 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 	isNew := !options.MustExist && !Exists(file)
 	if err := cmp.Or(CheckNewPath(file), o.MayCreate(file)); isNew && err != nil {
 		return nil, err
+	}
+	if system.HasMandatoryLocks(filepath.Dir(file)) {
+		o.Warn("%s: %s", ui.Quote(file), system.MandatoryLocksAdvice)
 	}
 	options.MustExist = options.MustExist || o.NoCreate
 	if o.Upstream == "" {
