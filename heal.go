@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // HealOptions say where [DB.Heal] looks for intact content: in a database, a directory or both.
@@ -163,7 +165,7 @@ func (h *healer) fromDirectory(ctx context.Context, dir string, skipped func(err
 		if ctx.Err() != nil || path == dir {
 			return errors.Join(err, ctx.Err())
 		}
-		if err != nil || !entry.Type().IsRegular() {
+		if err != nil || !system.IsRegularEntry(entry) {
 			return skip(err)
 		}
 		info, err := entry.Info()

@@ -3,10 +3,15 @@ package stardust
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // ImportSource is a local file or directory, and where [Tree.ImportSources] puts it.
@@ -21,6 +26,9 @@ type ImportSource struct {
 	Exclude []string
 	// Excluded leaves out the source itself, as a pattern would.
 	Excluded bool
+	// Under is the directory that [SourcesUnder] has put the source beneath, and otherwise empty. On
+	// Windows, it lets the import choose whether Path has the source's drive in it.
+	Under string
 }
 
 // SourceInto returns the source that puts a local directory's contents into a directory of the tree,
@@ -33,6 +41,10 @@ func SourceInto(directory, local string) (ImportSource, error) {
 // SourcesUnder returns the sources that put each local path beneath a directory of the tree, as tar
 // does: /etc under /laptop becomes /laptop/etc. It returns StatusInvalidArgument if two would share
 // a path. If none can be imported, the error wraps that of the first.
+//
+// On Windows, C:\Users under /pc becomes /pc/Users. If that overlaps the path of another drive's source,
+// of this import or an earlier one, it becomes /pc/C/Users. A source stays where it was last imported.
+// So only [TransferReport.Destinations] has the final paths.
 func SourcesUnder(directory string, locals ...string) (sources []ImportSource, _ error) {
 	found, err := importer.Under(directory, locals)
 	for _, source := range found {
@@ -55,7 +67,12 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	for i := range sources {
 		given[i] = importer.Source(sources[i])
 	}
-	from, err := importer.OpenSources(given, o.Exclude, o.Guards.OwnDirs)
+	past, err := v.WithContext(ctx).pastOfDrives(given, &o)
+	if err != nil {
+		return new(TransferReport), withOp(opImport, err)
+	}
+	layout := importer.PlaceDrives(given, past)
+	from, err := importer.OpenSources(given, layout, o.Exclude, o.Guards.OwnDirs)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
@@ -63,6 +80,7 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	o.Source = cmp.Or(o.Source, from.IndexName())
 	run := RunOptions{Command: "import", Host: o.Host, Series: o.Series, Time: o.Time}
 	report, err := v.runImport(ctx, catalog.Root, &o, func(v Tree, inner *importer.Options, guard *importer.Guard) (*transfer.Report, error) {
+		inner.Spared = append(inner.Spared, layout.Spared...)
 		if guard != nil {
 			if err := guard.CheckSources(from); err != nil {
 				return nil, err
@@ -77,4 +95,32 @@ func (v Tree) ImportSources(ctx context.Context, sources []ImportSource, options
 	})
 	report.Destinations = run.Destinations
 	return report, err
+}
+
+// pastOfDrives returns the earlier imports, if they may decide where sources go or what is removed.
+func (v Tree) pastOfDrives(sources []importer.Source, o *ImportOptions) (past importer.Past, _ error) {
+	deletes := (o.Delete || o.DeleteExcluded) && (o.Only == nil || slices.Contains(o.Only, "."))
+	mayMove := slices.ContainsFunc(sources, func(s importer.Source) bool { return s.Under != "" })
+	if !system.Windows || !deletes && !mayMove {
+		return past, nil
+	}
+	var rows []tree.RunRow
+	err := v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) (err error) {
+		rows, err = tree.RunRows(view)
+		return err
+	})
+	slices.SortFunc(rows, func(a, b tree.RunRow) int { return cmp.Compare(b.Revision, a.Revision) })
+	seen := make(map[string]bool) // most runs repeat another
+	for _, row := range rows {
+		key := strings.Join(slices.Concat(row.Sources, row.Destinations), "\x00")
+		if !seen[key] {
+			past.Runs = append(past.Runs, importer.PastRun{Sources: row.Sources, Destinations: row.Destinations})
+		}
+		seen[key] = true
+	}
+	past.Look = func(path string) (exists, isFile bool) {
+		r, err := v.Resolve(path)
+		return !errors.Is(err, StatusNotFound), err == nil && r.Kind == KindFile
+	}
+	return past, err
 }

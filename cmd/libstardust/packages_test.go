@@ -2,6 +2,7 @@ package main_test
 
 import (
 	"debug/elf"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -152,6 +153,33 @@ func TestEachVersionIsAnUpgradeOfTheOneBefore(t *testing.T) {
 	}
 	const ascending = "import sys; from pip._vendor.packaging.version import Version; assert sys.argv[1:] == sorted(sys.argv[1:], key=Version)"
 	run(t, python, append([]string{"-c", ascending}, wheels...)...)
+}
+
+// The PATH has only git and a stand-in for Go, which copies its arguments into the library.
+func TestPipNeedsNeitherAShellNorMake(t *testing.T) {
+	python := strings.TrimSpace(run(t, need.Program(t, need.Pip), "-c", "import sys; print(sys.executable)"))
+	dir, programs := t.TempDir(), t.TempDir()
+	standIn := "#!" + python + "\nimport sys\nopen(sys.argv[sys.argv.index('-o') + 1], 'w').write(' '.join(sys.argv[1:]))\n"
+	err := os.WriteFile(filepath.Join(programs, "go"), []byte(standIn), 0o755)
+	if err := errors.Join(err, os.Symlink(need.Program(t, need.Git), filepath.Join(programs, "git"))); err != nil {
+		t.Fatal(err)
+	}
+	source, err := filepath.Abs(filepath.Join("..", "..", "bindings", "python"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := append(os.Environ(), "PATH="+programs, "GO=go", "STARDUST_LIBRARY=", "STARDUST_VERSION=", "PYTHONDONTWRITEBYTECODE=1")
+	runIn(t, dir, env, python, "-m", "pip", "install", "--no-index", "--target", "site", source)
+	built := read(t, filepath.Join(dir, "site", "stardust", "libstardust.so.1"))
+	if !strings.HasPrefix(built, "build -buildmode=c-shared") {
+		t.Errorf("Go was called with %q", built)
+	}
+	// Both packages take the checkout's version from git, each by itself.
+	forNpm := strings.TrimSpace(run(t, filepath.Join("..", "..", "tools", "version.sh")))
+	forPython := runIn(t, source, env, python, "-c", "import backend; print(backend._checkout_version(), end='')")
+	if forPython != forNpm {
+		t.Errorf("the checkout is %q for Python, and %q for npm", forPython, forNpm)
+	}
 }
 
 // testDataTools runs fsspec's own tests, pandas, pyarrow, DuckDB, zarr, xarray and gunicorn on the installed wheel.

@@ -144,7 +144,7 @@ func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attrib
 		old = nil
 	case err != nil:
 		return err
-	case !old.Mode().IsRegular() && old.Mode().Type() != fs.ModeSymlink:
+	case !system.IsRegular(old) && old.Mode().Type() != fs.ModeSymlink:
 		return ui.About(ui.Quote(place), errors.New("something that is not a file is in the way"))
 	case !replace:
 		return ui.About(ui.Quote(place), errors.New("already exists; --replace overwrites it"))
@@ -152,7 +152,7 @@ func saveLocal(from io.WriterTo, b *ui.Bar, directory, name string, kept *attrib
 	if err := localfs.RemoveTemporaries(root); err != nil {
 		return ui.About(ui.Quote(directory), err)
 	}
-	if old != nil && !old.Mode().IsRegular() {
+	if old != nil && !system.IsRegular(old) {
 		old = nil // a link has no permissions to take over
 	}
 	if kept.Type == attributes.Symlink {

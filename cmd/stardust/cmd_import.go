@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/parse"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -191,7 +192,7 @@ func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 	running.Go(func() {
 		total := int64(0)
 		count := func(_ string, entry fs.DirEntry, err error) error {
-			if err == nil && entry.Type().IsRegular() {
+			if err == nil && system.IsRegularEntry(entry) {
 				if info, err := entry.Info(); err == nil {
 					total += info.Size()
 					b.SetTotal(total)

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/localname"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -235,7 +236,7 @@ func (p *putting) putSymlink(e *env, s *open.Session, d destination, local strin
 // knownOf returns the file system metadata of a regular file. The error says which
 // metadata cannot be kept.
 func (p *putting) knownOf(local string) (*attributes.File, error) {
-	if info, err := os.Stat(local); local == "-" || err != nil || !info.Mode().IsRegular() {
+	if info, err := os.Stat(local); local == "-" || err != nil || !system.IsRegular(info) {
 		return nil, nil // its content is stored all the same
 	}
 	file, err := os.Open(local)
@@ -274,7 +275,7 @@ func localSize(local string) (int64, error) {
 		return 0, err
 	case info.IsDir():
 		return 0, ui.About(ui.Quote(local), errors.New("is a directory; stardust import stores what is in it"))
-	case !info.Mode().IsRegular():
+	case !system.IsRegular(info):
 		return 0, nil
 	}
 	return info.Size(), nil
@@ -317,5 +318,5 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 
 func isRegular(f *os.File) bool {
 	info, err := f.Stat()
-	return err == nil && info.Mode().IsRegular()
+	return err == nil && system.IsRegular(info)
 }

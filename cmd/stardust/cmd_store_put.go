@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -57,7 +58,7 @@ func uploadObject(ctx context.Context, e *env, local, rawURL string, create bool
 	}
 	defer file.Close()
 	info, err := file.Stat()
-	if err == nil && !info.Mode().IsRegular() {
+	if err == nil && !system.IsRegular(info) {
 		err = ui.About(ui.Quote(local), errors.New("is not a regular file; - takes standard input"))
 	}
 	if err != nil {

@@ -94,8 +94,9 @@ func (w *watching) turn(args int) {
 	if args != 2 || err != nil || !one.IsDir() || missing == nil && two.IsDir() {
 		return
 	}
-	file, path, _ := strings.Cut(w.from, ":/")
-	w.file, w.from, w.into = file, w.file, cleanPath(path)
+	drive := filepath.VolumeName(w.from)
+	file, path, _ := strings.Cut(w.from[len(drive):], ":/")
+	w.file, w.from, w.into = drive+file, w.file, cleanPath(path)
 }
 
 func (w *watching) watch(ctx context.Context, e *env) error {

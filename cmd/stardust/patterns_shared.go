@@ -86,7 +86,7 @@ func (l *sourceList) fullPaths(s *stardust.ImportSource) []string {
 	own := cleanPath(strings.TrimPrefix(s.Path, absolute(l.into)))
 	paths := []string{
 		filepath.ToSlash(full), filepath.ToSlash(localfs.Resolved(s.Local)),
-		localname.Unescape(absolute(own)), localname.Unescape(s.Path),
+		filepath.ToSlash(full[len(filepath.VolumeName(full)):]), localname.Unescape(absolute(own)), localname.Unescape(s.Path),
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)

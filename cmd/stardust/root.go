@@ -162,7 +162,10 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			}
 			outage, err := outageOf(e, cmd)
 			e.Outage = outage
-			return cmp.Or(err, checkNewPaths(cmd, args))
+			if err := cmp.Or(err, checkNewPaths(cmd, args)); err != nil {
+				return err
+			}
+			return takeBackslashes(e, cmd, args)
 		}
 		checkBeforeRunning(e, cmd)
 	}

@@ -42,7 +42,7 @@ func readClaimant(path string) (c claimant, err error) {
 	if err != nil {
 		return c, err
 	}
-	if !info.Mode().IsRegular() || info.Size() > claimSize {
+	if !system.IsRegular(info) || info.Size() > claimSize {
 		return c, fmt.Errorf("%w: %s is an unrelated file; move it away", ErrOccupied, path)
 	}
 	f, err := system.Open(path)

@@ -65,7 +65,7 @@ func RemoveDraft(path string) error {
 		return nil
 	case err != nil:
 		return err
-	case !info.Mode().IsRegular():
+	case !system.IsRegular(info):
 		return fmt.Errorf("%s: %w", path, ErrNotDraft)
 	}
 	claim, err := takeClaim(path, Options{})

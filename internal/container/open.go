@@ -159,7 +159,7 @@ func (c *Container) examineAlone(o Options) error {
 // openFile opens the database's file. It checks the type first: opening a pipe may wait
 // forever, and a device may do anything.
 func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Stat(path); err == nil && !system.IsRegular(info) {
 		return nil, 0, fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)
 	}
 	flag := os.O_RDWR
@@ -174,7 +174,7 @@ func openFile(path string, readOnly bool) (*os.File, os.FileMode, error) {
 		return nil, 0, err
 	}
 	info, err := f.Stat()
-	if err == nil && !info.Mode().IsRegular() {
+	if err == nil && !system.IsRegular(info) {
 		err = fmt.Errorf("%w: it is not a regular file", ErrNotDatabase)
 	}
 	if err != nil {

@@ -71,7 +71,7 @@ var processStart = time.Now() //nolint:forbidigo // the origin of a monotonic cl
 // isGone reports whether a path is known not to lead to a file.
 func isGone(file fs.FileInfo, path string) bool {
 	at, err := os.Lstat(path)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(at, file)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && !system.MayBeSame(file, at)
 }
 
 // openLog opens the log by its name. A writer keeps to the first one that it opens.

@@ -91,7 +91,7 @@ func nameIsFree(path string, ours func([]byte) bool) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if !info.Mode().IsRegular() {
+	if !system.IsRegular(info) {
 		return false, nil
 	}
 	f, err := system.Open(path)

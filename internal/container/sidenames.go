@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // logNames says what the log and the shared memory are called.
@@ -35,5 +37,5 @@ func isThere(path string) bool {
 
 func isRegular(path string) bool {
 	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
+	return err == nil && system.IsRegular(info)
 }

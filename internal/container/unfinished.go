@@ -41,7 +41,7 @@ func removeUnfinished(path string) {
 	for _, entry := range entries {
 		name, ours := strings.CutPrefix(entry.Name(), filepath.Base(prefix))
 		random, complete := strings.CutSuffix(name, unfinishedSuffix)
-		if !ours || !complete || len(random) != 16 || !entry.Type().IsRegular() {
+		if !ours || !complete || len(random) != 16 || !system.IsRegularEntry(entry) {
 			continue
 		}
 		if full := filepath.Join(filepath.Dir(path), entry.Name()); isUnfinished(full) {

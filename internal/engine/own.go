@@ -32,7 +32,7 @@ func (f *File) ownFiles() (own ownFiles) {
 }
 
 func (o ownFiles) has(info fs.FileInfo) bool {
-	if !info.Mode().IsRegular() {
+	if !system.IsRegular(info) {
 		return false
 	}
 	for _, own := range o.there {

@@ -15,6 +15,16 @@ func IsPath(text string) bool {
 	return text != "" && (first == "" || first == "." || first == ".." || hasDrive(text))
 }
 
+// Slashed returns a file: URL with slashes where a user of Windows has typed backslashes, as in
+// file://C:\dir. It leaves any other text as it is.
+func Slashed(text string) string {
+	if !strings.HasPrefix(strings.ToLower(text), "file:") {
+		return text
+	}
+	end := strings.IndexByte(text+"?", '?')
+	return filepath.ToSlash(text[:end]) + text[end:]
+}
+
 // Of returns the URL of an absolute path, with a query that may be empty.
 func Of(path, query string) *url.URL {
 	if hasDrive(path) {

@@ -22,3 +22,7 @@ func IsOutOfDescriptors(err error) bool { return Is(err, syscall.EMFILE) || Is(e
 
 // IsReadOnly reports whether an error says that permissions or the medium forbid a write.
 func IsReadOnly(err error) bool { return Is(err, fs.ErrPermission) || Is(err, syscall.EROFS) }
+
+// HasNoFilter reports whether Windows refused to open a reparse point because nothing supplies its content.
+// That is so for the alias of an app and for a link of WSL, which have none.
+func HasNoFilter(err error) bool { return hasNoFilter(err) }

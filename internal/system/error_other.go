@@ -3,3 +3,5 @@
 package system
 
 func equivalents(error) []error { return nil }
+
+func hasNoFilter(error) bool { return false }

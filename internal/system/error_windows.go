@@ -1,6 +1,7 @@
 package system
 
 import (
+	"errors"
 	"syscall"
 
 	"golang.org/x/sys/windows"
@@ -46,3 +47,5 @@ func equivalents(posix error) []error {
 	}
 	return nil
 }
+
+func hasNoFilter(err error) bool { return errors.Is(err, windows.ERROR_CANT_ACCESS_FILE) }

@@ -60,3 +60,5 @@ func displace(from, to string) error { return os.Rename(from, to) }
 func patiently(change func() error) error { return change() }
 
 func storedName(string) (name string, found bool) { return "", false }
+
+func hasDirectoryAttribute(fs.FileInfo) bool { return false }

@@ -3,6 +3,7 @@ package system
 import (
 	"io/fs"
 	"os"
+	"syscall"
 	"time"
 	"unsafe"
 
@@ -103,4 +104,9 @@ func storedName(path string) (name string, found bool) {
 	}
 	_ = windows.FindClose(search) // only read from
 	return windows.UTF16ToString(entry.FileName[:]), true
+}
+
+func hasDirectoryAttribute(info fs.FileInfo) bool {
+	data, ok := info.Sys().(*syscall.Win32FileAttributeData)
+	return ok && data.FileAttributes&windows.FILE_ATTRIBUTE_DIRECTORY != 0
 }

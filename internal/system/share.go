@@ -74,7 +74,7 @@ func Refresh(path string) {
 	gone := func(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 	_ = repeat(5*time.Second, gone, func() error { // whoever uses the file meets the error again
 		info, err := os.Lstat(path)
-		if err != nil || !info.Mode().IsRegular() {
+		if err != nil || !IsRegular(info) {
 			return nil
 		}
 		f, err := Open(path)

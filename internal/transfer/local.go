@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -12,7 +13,7 @@ import (
 // itself. The error says which metadata can't be kept; the rest is still returned.
 func Describe(file *os.File, p Preserve) (attributes.File, error) {
 	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() {
+	if err != nil || !system.IsRegular(info) {
 		return attributes.File{}, err
 	}
 	s := localfs.StatOf(info)

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"slices"
 	"syscall"
+
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // batchSize is how many names of a directory are kept in memory. A larger
@@ -83,7 +85,7 @@ func (s *Store) newEntry(dir string, e fs.DirEntry) (entry, bool, error) {
 		if err != nil && !s.isMissing(err) && !errors.Is(err, syscall.ENAMETOOLONG) {
 			return entry{}, false, err
 		}
-		if err != nil || !info.Mode().IsRegular() {
+		if err != nil || !system.IsRegular(info) {
 			return entry{}, false, nil
 		}
 		kind = 0
@@ -91,7 +93,7 @@ func (s *Store) newEntry(dir string, e fs.DirEntry) (entry, bool, error) {
 	switch {
 	case kind.IsDir():
 		return entry{name + "/", true}, true, nil
-	case kind.IsRegular():
+	case kind.IsRegular(), system.IsRegularEntry(e):
 		return entry{name, false}, true, nil
 	default:
 		return entry{}, false, nil

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -55,7 +56,7 @@ func (s *Store) tryGet(path objectstore.Path, options *objectstore.GetOptions) (
 			_ = file.Close()
 		}
 	}()
-	if s.isMissing(err) || err == nil && !info.Mode().IsRegular() {
+	if s.isMissing(err) || err == nil && !system.IsRegular(info) {
 		return nil, false, objectstore.ErrNotFound
 	}
 	if err != nil {

@@ -142,7 +142,7 @@ func (s *Store) stat(path objectstore.Path) (*objectstore.ObjectMeta, error) {
 	}
 	info, err := s.root.Stat(fileName(path))
 	switch {
-	case s.isMissing(err), err == nil && !info.Mode().IsRegular():
+	case s.isMissing(err), err == nil && !system.IsRegular(info):
 		return nil, nil
 	case err != nil:
 		return nil, err

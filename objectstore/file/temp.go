@@ -77,7 +77,7 @@ func (s *Store) writeTemp(path objectstore.Path, detailed bool, write func(*os.F
 // replaced returns the file that a write of path would replace, or nil.
 func (s *Store) replaced(path objectstore.Path) fs.FileInfo {
 	if path != "" {
-		if info, err := s.root.Stat(fileName(path)); err == nil && info.Mode().IsRegular() {
+		if info, err := s.root.Stat(fileName(path)); err == nil && system.IsRegular(info) {
 			return info
 		}
 	}

@@ -125,7 +125,7 @@ func parse(rawURL string) (*url.URL, error) {
 	if fileurl.IsPath(rawURL) {
 		return &url.URL{Scheme: "file", Path: rawURL, OmitHost: true}, nil
 	}
-	u, err := redact.ParseURL(rawURL)
+	u, err := redact.ParseURL(fileurl.Slashed(rawURL))
 	if err != nil {
 		return nil, fmt.Errorf("%w: not a URL: %w", objectstore.ErrInvalidOption, err)
 	}

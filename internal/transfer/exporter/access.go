@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -50,7 +51,7 @@ func (a *access) revokeOthers(file *os.File) error {
 
 // grantsMore reports whether a local regular file grants rights that are to be taken away.
 func (ex *exporter) grantsMore(root *os.Root, node *Node, info fs.FileInfo) bool {
-	if node.access == nil || !info.Mode().IsRegular() {
+	if node.access == nil || !system.IsRegular(info) {
 		return false
 	}
 	more := info.Mode()&setID&^node.access.setID != 0

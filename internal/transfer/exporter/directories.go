@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -94,7 +95,7 @@ func (ex *exporter) givesWay(path string, info fs.FileInfo) bool {
 	if !ex.deleteExcluded && ex.rules.Match(path, false) || ex.spared.has(info) {
 		return false
 	}
-	return ex.delete && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeSymlink)
+	return ex.delete && (system.IsRegular(info) || info.Mode().Type() == fs.ModeSymlink)
 }
 
 // makeDirectory makes a directory, or prepares the one that info describes.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -153,7 +154,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 		return transfer.Unchanged, nil
 	case node.Attributes.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink:
 		err = ex.mayReplace(info)
-	case !info.Mode().IsRegular():
+	case !system.IsRegular(info):
 		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
 			err = &blockedError{err}
 		}
@@ -189,7 +190,7 @@ func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs
 	if kept.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink {
 		return info, info.Mode().Perm(), nil
 	}
-	perm, regular := info.Mode().Perm(), info.Mode().IsRegular()
+	perm, regular := info.Mode().Perm(), system.IsRegular(info)
 	unwritten := ex.Options.DryRun && group.outcome == transfer.Updated
 	switch {
 	case unwritten && !regular:

@@ -18,7 +18,7 @@ import (
 // that the export does not restore are not compared.
 func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
 	if system.Windows { // where a file is read-only or not, and that is all
-		return kept.HasMode && info.Mode().IsRegular() && (info.Mode()^kept.FileMode())&0o200 != 0
+		return kept.HasMode && system.IsRegular(info) && (info.Mode()^kept.FileMode())&0o200 != 0
 	}
 	compared := fs.ModePerm
 	if info.IsDir() {

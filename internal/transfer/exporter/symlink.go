@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -53,7 +54,7 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 // nil if it can.
 func (ex *exporter) mayReplace(info fs.FileInfo) error {
 	switch {
-	case !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeSymlink:
+	case !system.IsRegular(info) && info.Mode().Type() != fs.ModeSymlink:
 		return fmt.Errorf("a %s of that name is in the way", localfs.KindOf(info.Mode()))
 	case ex.from.Owns(info):
 		return errors.New("the database being exported has that name, and is not overwritten")
@@ -61,7 +62,7 @@ func (ex *exporter) mayReplace(info fs.FileInfo) error {
 		return errSpared
 	case ex.replace:
 		return nil
-	case info.Mode().IsRegular():
+	case system.IsRegular(info):
 		return errors.New("a file with different content already exists; use the replace option to overwrite it")
 	default:
 		return errors.New("a symbolic link of that name is in the way; use the replace option to overwrite it")

@@ -57,7 +57,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 			}
 		}
 		outcome = transfer.Updated
-		if !ex.replaceMetadata && info.Mode().IsRegular() && ex.otherMode(info, &node.Attributes) {
+		if !ex.replaceMetadata && system.IsRegular(info) && ex.otherMode(info, &node.Attributes) {
 			ex.keepMetadata()
 		}
 	}
@@ -73,7 +73,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 			return transfer.Failed, err
 		}
 	}
-	if info != nil && !info.Mode().IsRegular() {
+	if info != nil && !system.IsRegular(info) {
 		info = nil // a link has no permissions to take over
 	}
 	var written int64
@@ -136,7 +136,7 @@ func (ex *exporter) saveUnnamed(in *openDir, node *Node) error {
 
 // sameContent reports whether a file has the node's content already.
 func sameContent(ctx context.Context, root *os.Root, n *Node, info fs.FileInfo) (bool, error) {
-	if !info.Mode().IsRegular() || info.Size() != n.Size {
+	if !system.IsRegular(info) || info.Size() != n.Size {
 		return false, nil
 	}
 	file, err := localfs.OpenRegular(root, n.Name, info)

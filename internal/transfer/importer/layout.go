@@ -23,11 +23,12 @@ type Source struct {
 	Levels   int
 	Exclude  []string
 	Excluded bool
+	Under    string
 }
 
 // Into puts a local directory's contents into a directory of the tree, or a file under its name.
 func Into(directory, local string) (Source, error) {
-	s := Source{Local: local, Path: path.Join("/", directory)}
+	s := Source{Local: local, Path: path.Join("/", filepath.ToSlash(directory))}
 	info, err := localfs.StatSource(local)
 	if err == nil && !info.IsDir() {
 		s.Path = path.Join(s.Path, localname.Escape(filepath.Base(local)))
@@ -36,15 +37,17 @@ func Into(directory, local string) (Source, error) {
 }
 
 // Under puts each local path beneath a directory of the tree, as tar does: without the slash or
-// the .. that it begins with.
+// the .. that it begins with. PlaceDrives says what becomes of a drive.
 func Under(directory string, locals []string) ([]Source, error) {
+	directory = path.Join("/", filepath.ToSlash(directory))
 	sources, failures := make([]Source, len(locals)), make([]error, len(locals))
 	for i, local := range locals {
-		own := transfer.StoredForm(filepath.ToSlash(local[len(filepath.VolumeName(local)):]))
-		sources[i] = Source{Local: local, Path: path.Join("/", directory, own), Levels: strings.Count(own, "/") - 1}
+		own := splitDrive(local).rest
+		sources[i] = Source{Local: local, Path: path.Join(directory, own), Levels: strings.Count(own, "/") - 1, Under: directory}
 		_, failures[i] = localfs.StatSource(local)
 	}
-	return sources, cmp.Or(checkLayout(sources), checkAny(failures))
+	layout := PlaceDrives(sources, Past{})
+	return sources, cmp.Or(checkLayout(sources, layout), checkAny(failures))
 }
 
 // checkAny takes the failure of each source, and returns an error if all have one.
@@ -61,7 +64,7 @@ func checkAny(failures []error) error {
 }
 
 // checkLayout refuses sources of which each would undo the import of another.
-func checkLayout(sources []Source) error {
+func checkLayout(sources []Source, layout DriveLayout) error {
 	byPlace := make(map[string]*Source, len(sources))
 	for i := range sources {
 		s := &sources[i]
@@ -74,11 +77,20 @@ func checkLayout(sources []Source) error {
 	for i := range sources {
 		s := &sources[i]
 		outer := s.enclosing(byPlace)
-		if outer != nil && !outer.holds(s) {
+		if outer != nil && !layout.separates(outer, s) && !outer.holds(s) {
 			return sharedPlace(outer, s)
 		}
 	}
 	return nil
+}
+
+// separates reports whether a drive's directory lies between a source and one beneath it in the tree.
+func (l DriveLayout) separates(outer, inner *Source) bool {
+	return slices.ContainsFunc(l.directories, func(directory string) bool {
+		_, inside := transfer.Beneath(directory, inner.place())
+		_, around := transfer.Beneath(directory, outer.place())
+		return inside && !around
+	})
 }
 
 func sharedPlace(one, other *Source) error {
@@ -88,7 +100,7 @@ func sharedPlace(one, other *Source) error {
 	}
 }
 
-func (s *Source) place() string { return transfer.LocalForm(s.Path) }
+func (s *Source) place() string { return transfer.LocalForm(filepath.ToSlash(s.Path)) }
 
 // enclosing returns the nearest source whose place lies above this one's, or nil.
 func (s *Source) enclosing(byPlace map[string]*Source) (outer *Source) {

@@ -21,7 +21,7 @@ func (im *importer) visitPlaces(ctx context.Context, in *pending, k *knowledge) 
 		k.see(name) // so it stays, whatever becomes of it
 		e := listed{name: name}
 		e.stat, e.err = im.lookAtPlace(path)
-		if !p.usable && (p.source != nil || in.partial || e.err != nil) {
+		if !p.usable && (p.source != nil || p.ofDrive || in.partial || e.err != nil) {
 			continue // its sources are reported already
 		}
 		if p.source != nil && p.source.Excluded && im.o.DeleteExcluded {

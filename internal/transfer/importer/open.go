@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -34,7 +35,7 @@ func (im *importer) openKind(path string, kind fs.FileMode) (fs.File, fs.FileInf
 		return nil, nil, err
 	}
 	info, err := f.Stat()
-	if err == nil && info.Mode().Type() != kind {
+	if err == nil && system.ModeOf(info).Type() != kind {
 		err = hasBecome(info.Mode())
 	}
 	if err != nil {

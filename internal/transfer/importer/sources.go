@@ -58,6 +58,7 @@ type place struct {
 	local    string      // empty for a level that stands for no local directory
 	children []string    // the names of the places in it
 	usable   bool        // a source at or beneath it has no Err
+	ofDrive  bool        // it is a drive's directory, and no part of a source around it
 
 	info fs.FileInfo // of a source, when it was opened
 	root *os.Root    // of a source that is kept open
@@ -71,13 +72,14 @@ const maxOpenSources = 64
 
 var (
 	errNoSource   = errors.New("lies in no source")
+	errOtherDrive = errors.New("is not imported, since another drive has its path in the database; import it by itself, to another path")
 	errSourceGone = errors.New("its source was removed or replaced during the import")
 )
 
 // OpenSources opens sources. One that cannot be opened fails alone, unless all do. The patterns hold
 // in each, before its own. The directories in own are left out. The caller closes the result.
-func OpenSources(sources []Source, patterns, own []string) (*Sources, error) {
-	if err := checkLayout(sources); err != nil {
+func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (*Sources, error) {
+	if err := checkLayout(sources, layout); err != nil {
 		return nil, err
 	}
 	s := &Sources{places: map[string]*place{".": {}}}
@@ -102,6 +104,9 @@ func OpenSources(sources []Source, patterns, own []string) (*Sources, error) {
 		if source.isFile && source.Place == "." {
 			source.Err = &status.Error{Status: status.InvalidArgument, Message: source.Local + ": is a file, so its path in the tree needs a name"}
 		}
+	}
+	for _, directory := range layout.directories {
+		s.add(directory).ofDrive = true
 	}
 	return s, s.checkAny()
 }

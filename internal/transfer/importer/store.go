@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -47,6 +48,8 @@ func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ err
 		im.later(item)
 	case errors.Is(err, errOwn):
 		im.skip(item.path, errOwn)
+	case item.stat.Size == 0 && system.HasNoFilter(err):
+		im.skip(item.path, errors.New("is the alias of an app or a link of WSL, which is not imported"))
 	case errors.As(err, &source):
 		if im.unreadable(item.path, source.Err) {
 			im.Done(transfer.Failed)

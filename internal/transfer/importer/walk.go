@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -82,6 +83,7 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 	hasPlaces := im.sources.at(dir.path) != nil
 	whole, err := im.list(ctx, dir.path, func(e *listed) error {
 		if hasPlaces && im.sources.at(transfer.Join(dir.path, e.name)) != nil {
+			im.checkNotShadowed(dir.path, e)
 			return nil // it was dispatched above
 		}
 		found, err := im.visitEntry(ctx, dir, k, e)
@@ -95,6 +97,15 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 	}
 	im.listed(dir, k, whole && !dir.cache)
 	return below, nil
+}
+
+// checkNotShadowed fails an entry of a source that has the name of another drive's directory.
+func (im *importer) checkNotShadowed(directory string, e *listed) {
+	path := transfer.Join(directory, e.name)
+	top, rest := im.sources.within(directory)
+	if im.sources.at(path).ofDrive && top != nil && !top.source.Exclude.Match(transfer.Join(rest, e.name), e.stat.Mode.IsDir()) {
+		im.fail(path, fmt.Errorf("%s %w", filepath.Join(top.local, rest, e.name), errOtherDrive))
+	}
 }
 
 // visitEntry is found for an entry of a listing, which it also notes as seen.
@@ -157,6 +168,10 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 		}
 		return nil, send(ctx, im.files, item)
 	}
+	if mode.Type() == fs.ModeIrregular {
+		im.skip(item.path, errors.New("is a junction or a mounted volume, which is not followed; to import it, name it as a source"))
+		return nil, nil
+	}
 	im.skip(item.path, fmt.Errorf("is a %s, which is not imported", localfs.KindOf(mode)))
 	return nil, nil
 }
@@ -174,7 +189,7 @@ func (im *importer) foundDirectory(ctx context.Context, in *pending, k *knowledg
 	mountPoint := im.o.OneDevice && item.stat.Device != below.device
 	if p != nil {
 		leftOut := im.sources.outside(item.path) || im.excluded(item.path, true)
-		below.partial = leftOut || p.isLevel() && (in.partial || in.cache || mountPoint)
+		below.partial = leftOut || p.isLevel() && (p.ofDrive || in.partial || in.cache || mountPoint)
 		item.given = p.source != nil || in.partial
 		item.Replace = item.Replace && !below.partial
 	}

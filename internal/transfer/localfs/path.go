@@ -26,7 +26,7 @@ func Resolved(path string) string {
 // DirOf returns the directory that a path or a file: URL names, without links. It returns nothing
 // for any other place.
 func DirOf(place string) string {
-	u, err := url.Parse(place)
+	u, err := url.Parse(fileurl.Slashed(place))
 	if err == nil && u.Scheme == "file" {
 		place = fileurl.Path(u)
 	}

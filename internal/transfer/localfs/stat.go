@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
 )
 
@@ -119,7 +120,7 @@ func IsAbsent(err error) bool {
 // StatSource describes a local file or directory, or says why it cannot be a source.
 func StatSource(local string) (fs.FileInfo, error) {
 	info, err := os.Stat(local)
-	if err == nil && !info.IsDir() && !info.Mode().IsRegular() {
+	if err == nil && !info.IsDir() && !system.IsRegular(info) {
 		err = &fs.PathError{Op: "import", Path: local, Err: fmt.Errorf("is a %s; stardust put stores what comes from it", KindOf(info.Mode()))}
 	}
 	return info, err

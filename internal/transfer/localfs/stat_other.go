@@ -15,7 +15,7 @@ const KnowsInodes = false
 
 // StatOf converts a FileInfo to a stat.
 func StatOf(info fs.FileInfo) Stat {
-	mode := info.Mode()
+	mode := system.ModeOf(info)
 	if system.Windows && info.Sys() != nil {
 		mode &^= 0o022 // Go reports 0666 for what is not read-only, which would let everybody write after an export elsewhere
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 // KnowsInodes says that owners, hard links and extended attributes can be read here.
@@ -18,7 +19,7 @@ const KnowsInodes = true
 
 // StatOf converts a FileInfo to a stat.
 func StatOf(info fs.FileInfo) Stat {
-	s := Stat{Mode: info.Mode(), Size: info.Size(), MTime: info.ModTime()}
+	s := Stat{Mode: system.ModeOf(info), Size: info.Size(), MTime: info.ModTime()}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		s.Exact, s.CTime, s.Inode, s.Device = true, changeTime(st), st.Ino, uint64(st.Dev) //nolint:unconvert // differs by system
 		s.UID, s.GID = st.Uid, st.Gid

@@ -66,7 +66,7 @@ func removeLeftover(root *os.Root, name string) error {
 	if err == nil && info.Mode().Type() == fs.ModeSymlink {
 		return removeIfOurs(root, name) // it cannot be locked; whoever was about to rename it makes another
 	}
-	if err != nil || !info.Mode().IsRegular() {
+	if err != nil || !system.IsRegular(info) {
 		return nil // gone meanwhile, or not ours
 	}
 	file, err := OpenRegular(root, name, info)

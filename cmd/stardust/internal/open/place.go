@@ -24,6 +24,7 @@ type Place struct {
 // FindPlace tells files from stores: a URL is a store and so is a directory; every
 // other path is a file.
 func FindPlace(text string) (Place, error) {
+	text = fileurl.Slashed(text)
 	if !fileurl.IsPath(text) {
 		if u, err := url.Parse(text); err == nil && len(u.Scheme) > 1 { // one letter is a drive
 			return Place{Text: text}, nil

@@ -32,7 +32,7 @@ func Locate(rawURL string, object bool) (Location, error) {
 	if fileurl.IsPath(rawURL) {
 		return locateFile(rawURL, rawURL, "", object)
 	}
-	u, err := redact.ParseURL(rawURL)
+	u, err := redact.ParseURL(fileurl.Slashed(rawURL))
 	if err != nil {
 		return Location{}, ui.Usagef("not a URL: %w", err)
 	}

@@ -1,0 +1,285 @@
+package importer
+
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/internal/transfer"
+)
+
+// Windows has a tree for each drive, and Under puts them all into one.
+//
+// The problem: C:\Users goes to /pc/Users, and jobs rely on that. But D:\Users would go there too, and
+// Q:\ to /pc itself. Each import with Delete would then remove the other's files.
+//
+// Invariants:
+//
+//   - A source stays where its drive's last import has put it.
+//   - No import removes anything from a place that another drive holds.
+//
+// Steps:
+//
+//  1. The recorded runs say which drive holds which place in the tree: the one that imported there last.
+//  2. A source whose drive holds one of its possible places goes there.
+//  3. Any other goes to its path without the drive, unless that overlaps another drive's place.
+//  4. Then it goes beneath its drive's directory, as in /pc/D/Users. If that name is taken, it is /pc/D-drive.
+//  5. The places of other drives that lie within a source are spared.
+
+// PastRun is what an import has recorded: the full local paths of its sources, and its directories in the tree.
+type PastRun struct{ Sources, Destinations []string }
+
+// Past is what a database says of earlier imports. The zero value is that of a new one.
+type Past struct {
+	Runs []PastRun // the newest first
+	// Look says what the tree has at a path.
+	Look func(path string) (exists, isFile bool)
+}
+
+// maxRecorded is how many sources a run records.
+const maxRecorded = 64
+
+// driveSuffix ends the name of a drive's directory if its letter alone is taken.
+const driveSuffix = "-drive"
+
+// drivePath is a full local path.
+type drivePath struct {
+	drive string // C, or SERVER/SHARE; empty on other systems
+	rest  string // in the form of the tree
+}
+
+func splitDrive(local string) drivePath {
+	local = system.PlainPath(local)
+	volume := filepath.VolumeName(local)
+	drive := strings.Trim(filepath.ToSlash(volume), "/?.:")
+	return drivePath{strings.ToUpper(drive), transfer.StoredForm(filepath.ToSlash(local[len(volume):]))}
+}
+
+// directories returns the names that the drive's directory may have.
+func (p drivePath) directories() []string { return []string{p.drive, p.drive + driveSuffix} }
+
+// driveOf returns the drive that a local path lies on.
+func driveOf(local string) string {
+	full, _ := filepath.Abs(local) // the import says what is wrong
+	return splitDrive(full).drive
+}
+
+// holdings are the drives that hold places, by their paths in the tree.
+type holdings map[string]string
+
+// holdingsOf is step 1. sources are those of the import at hand.
+func holdingsOf(past Past, sources []Source) holdings {
+	held := make(holdings)
+	for _, run := range past.Runs {
+		// The destinations of so long a list are only roughly known, and must not turn its own job away.
+		isOwn := func(s Source) bool {
+			full, _ := filepath.Abs(s.Local)
+			return full == run.Sources[0]
+		}
+		guess := len(run.Sources) < maxRecorded || !slices.ContainsFunc(sources, isOwn)
+		for place, drive := range run.holdings(past, guess) {
+			exists, _ := past.Look(place)
+			if held[place] == "" && exists {
+				held[place] = drive
+			}
+		}
+	}
+	return held
+}
+
+// holdings pairs a run's destinations with its sources, by how their paths end. With guess, a
+// destination that resembles none gets the drive of the first source that is left over.
+func (r PastRun) holdings(past Past, guess bool) holdings {
+	held := make(holdings)
+	paired := make(map[string]bool) // destinations
+	pair := func(ending, drive string) bool {
+		place, destination := r.endingIn(ending, past, held)
+		if place != "" {
+			held[place] = drive
+			paired[destination] = true
+		}
+		return place != ""
+	}
+	var all, driveless, leftOver []drivePath
+	for _, local := range r.Sources {
+		source := splitDrive(local)
+		if source.drive == "" {
+			return nil // another system has made the run
+		}
+		all = append(all, source)
+		beneathDrive := func(directory string) bool { return pair(path.Join("/", directory, source.rest), source.drive) }
+		if !slices.ContainsFunc(source.directories(), beneathDrive) {
+			driveless = append(driveless, source)
+		}
+	}
+	// The longest first, since /a also ends /b/a.
+	slices.SortStableFunc(driveless, func(a, b drivePath) int { return cmp.Compare(len(b.rest), len(a.rest)) })
+	for _, source := range driveless {
+		if source.rest == "/" || !pair(source.rest, source.drive) {
+			leftOver = append(leftOver, source)
+		}
+	}
+	leftOver = append(leftOver, all...)
+	for _, destination := range r.Destinations {
+		if guess && !paired[destination] && len(leftOver) > 0 {
+			held[destination] = leftOver[0].drive
+		}
+	}
+	return held
+}
+
+// endingIn returns a place that is not held yet and whose path has an ending, with its destination.
+// It is that destination itself, or a file in it. Both are empty if there is none.
+func (r PastRun) endingIn(ending string, past Past, held holdings) (place, destination string) {
+	for _, destination := range r.Destinations {
+		if strings.HasSuffix(destination, ending) && held[destination] == "" {
+			return destination, destination
+		}
+		file := path.Join(destination, path.Base(ending))
+		if strings.HasSuffix(file, ending) && held[file] == "" && past.isFile(file) {
+			return file, destination
+		}
+	}
+	return "", ""
+}
+
+func (p Past) isFile(path string) bool {
+	_, isFile := p.Look(path)
+	return isFile
+}
+
+// overlap reports whether one of two paths in the tree is the other, or lies beneath it.
+func overlap(a, b string) bool { return encloses(a, b) || encloses(b, a) }
+
+func encloses(outer, inner string) bool {
+	return outer == inner || outer == "/" || strings.HasPrefix(inner, outer+"/")
+}
+
+// any reports whether some holding meets a condition.
+func (h holdings) any(meets func(place, drive string) bool) bool {
+	for place, drive := range h {
+		if meets(place, drive) {
+			return true
+		}
+	}
+	return false
+}
+
+// DriveLayout is what [PlaceDrives] has decided beside the sources' paths. Its paths are places.
+type DriveLayout struct {
+	// Spared are the places of other drives within the sources.
+	Spared []string
+	// directories are those of drives, in the directory that the sources go under.
+	directories []string
+}
+
+// PlaceDrives sets the Path of each source that [Under] has made of a full path.
+func PlaceDrives(sources []Source, past Past) (layout DriveLayout) {
+	if !system.Windows {
+		return layout
+	}
+	if past.Look == nil {
+		past.Look = func(string) (bool, bool) { return false, false }
+	}
+	held := holdingsOf(past, sources)
+	wanted := make(map[string]holdings) // by the sources of each drive
+	var open []*Source
+	for i := range sources {
+		s := &sources[i]
+		drive := driveOf(s.Local)
+		if s.isMovable() && !s.goHome(held, drive) {
+			s.Path = s.places()[0]
+			open = append(open, s)
+		}
+		if wanted[drive] == nil {
+			wanted[drive] = make(holdings)
+		}
+		wanted[drive][s.Path] = drive
+	}
+	for _, s := range open {
+		drive := driveOf(s.Local)
+		inTheWay := func(place, holder string) bool { return holder != drive && overlap(place, s.Path) }
+		blocked := held.any(inTheWay)
+		for other, places := range wanted {
+			blocked = blocked || other != drive && places.any(inTheWay)
+		}
+		if blocked {
+			s.Path = path.Join(s.driveDirectory(held, past), splitDrive(s.Local).rest)
+		}
+	}
+	return layoutOf(sources, held)
+}
+
+// isMovable reports whether a source is as Under has made it of a path that begins at a drive's top.
+func (s *Source) isMovable() bool {
+	rest := s.Local[len(filepath.VolumeName(s.Local)):]
+	fromTop := strings.HasPrefix(filepath.ToSlash(rest), "/") || filepath.IsAbs(s.Local)
+	return s.Under != "" && fromTop && slices.Contains(s.places(), s.Path)
+}
+
+// places returns where a movable source may go: first without its drive, then beneath each of its directories.
+func (s *Source) places() []string {
+	p := drivePath{driveOf(s.Local), splitDrive(s.Local).rest}
+	places := []string{path.Join(s.Under, p.rest)}
+	for _, directory := range p.directories() {
+		places = append(places, path.Join(s.Under, directory, p.rest))
+	}
+	return places
+}
+
+// goHome is step 2. It reports whether the source has such a place.
+func (s *Source) goHome(held holdings, drive string) bool {
+	for _, place := range slices.Backward(s.places()) {
+		if held[place] == drive {
+			s.Path = place
+			return true
+		}
+	}
+	return false
+}
+
+// driveDirectory returns the directory of step 4.
+func (s *Source) driveDirectory(held holdings, past Past) string {
+	drive := driveOf(s.Local)
+	directory := path.Join(s.Under, drive)
+	exists, _ := past.Look(directory)
+	isOwn := held.any(func(place, holder string) bool { return holder == drive && encloses(directory, place) })
+	if exists && !isOwn {
+		return directory + driveSuffix
+	}
+	return directory
+}
+
+// layoutOf is step 5, and finds the directories of drives.
+func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
+	drives := make(holdings, len(sources))
+	addDirectory := func(under, place, drive string) {
+		for _, directory := range (drivePath{drive: drive}).directories() {
+			top, _, _ := strings.Cut(directory, "/")
+			if encloses(path.Join(under, directory), place) {
+				layout.directories = append(layout.directories, transfer.LocalForm(path.Join(under, top)))
+			}
+		}
+	}
+	for i := range sources {
+		s := &sources[i]
+		drives[s.Path] = driveOf(s.Local)
+		if s.isMovable() && s.Path != s.places()[0] {
+			addDirectory(s.Under, s.Path, drives[s.Path])
+		}
+	}
+	for place, holder := range held {
+		around := place
+		for drives[around] == "" && around != "/" {
+			around = path.Dir(around)
+		}
+		if around != place && drives[around] != "" && drives[around] != holder {
+			layout.Spared = append(layout.Spared, transfer.LocalForm(place))
+			addDirectory(around, place, holder)
+		}
+	}
+	return layout
+}
