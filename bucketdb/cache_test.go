@@ -30,7 +30,7 @@ type cachedBucket struct {
 }
 
 func newCachedBucket(t *testing.T, names ...string) *cachedBucket {
-	b := &cachedBucket{T: t, store: newStore(), cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
+	b := &cachedBucket{T: t, store: storeFor(t), cache: &Cache{Dir: need.FastDir(t), URL: "memory:"}}
 	mustPush(t, newDB(t), b.store)
 	for _, name := range names {
 		b.write(name)

@@ -48,7 +48,7 @@ func TestCheckComparesBundlesWithTheLog(t *testing.T) {
 // turn. A check that reads objects names it; one that does not still names missing objects
 // and wrong sizes. Unreferenced packs are counted, but not as damage.
 func TestCheckFindsWhateverIsWrong(t *testing.T) {
-	store := newStore()
+	store := storeFor(t)
 	db := newDB(t)
 	fill(t, db)
 	mustPush(t, db, store)

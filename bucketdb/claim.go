@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/commit"
@@ -31,14 +32,16 @@ type race struct {
 	claims int           // that it has tried
 	began  time.Time     // its last attempt
 	took   time.Duration // the last that was lost
+
+	restarts batchlog.Restarts
 }
 
 // errStarved fails a group whose claims others do not wait for.
 var errStarved = errors.New("other writers came first every time, although they were asked to wait; " +
 	"try again while they are idle, and upgrade those of an earlier release")
 
-// settle takes note of how an attempt has ended, and returns its error.
-func (r *race) settle(err error) error {
+// settle takes note of how an attempt to follow batch n has ended, and returns its error.
+func (r *race) settle(n int64, err error) error {
 	if !errors.Is(err, bucket.ErrTaken) {
 		*r = race{}
 		return err
@@ -46,6 +49,11 @@ func (r *race) settle(err error) error {
 	if r.claims == maxClaims {
 		*r = race{}
 		return errStarved
+	}
+	if !r.restarts.Allow(n) {
+		err = r.restarts.GaveUp(err)
+		*r = race{}
+		return err
 	}
 	r.lost++
 	r.took = time.Since(r.began)

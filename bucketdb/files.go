@@ -63,7 +63,7 @@ func (c *copier) runPinned(ctx context.Context) error {
 }
 
 func (c *copier) run(ctx context.Context) error {
-	for {
+	return untilAlone(func() int64 { return c.tally.report.Chunks }, func() error {
 		began, err := c.from.Position(ctx)
 		if err != nil {
 			return err
@@ -75,10 +75,8 @@ func (c *copier) run(ctx context.Context) error {
 		if err == nil {
 			c.bookmark(ctx)
 		}
-		if !errors.Is(err, errOvertaken) {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // attempt copies the source up to its position, unless it forgets in between.

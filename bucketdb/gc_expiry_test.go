@@ -40,7 +40,7 @@ func forgotten(t *testing.T) (*stardust.DB, objectstore.Store) {
 
 func copyOf(t *testing.T, store objectstore.Store) objectstore.Store {
 	t.Helper()
-	other := memory.New(nil)
+	other := storeFor(t)
 	for path, data := range objectsOf(t, store, "") {
 		overwrite(t, other, path, data)
 	}

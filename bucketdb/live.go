@@ -254,7 +254,8 @@ func newLive(file committing, o *LiveOptions) *live {
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
 func (l *live) attach(ctx context.Context, store objectstore.Store) error {
-	for {
+	var restarts batchlog.Restarts
+	for restarts.Allow(l.number()) {
 		pull := newPuller(l.file, l.pull)
 		pulled := advise(pull.run(ctx, store), pullRights)
 		if err := l.mayBegin(ctx, pulled); err != nil {
@@ -289,6 +290,7 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		}
 		return l.file.Follow(ctx)
 	}
+	return restarts.GaveUp(errBetween)
 }
 
 // fetch lets reads of the database go to its bucket.

@@ -90,9 +90,9 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 	p.log = b.NewWriter(p.options.Now, p.options.random)
 	p.report.Identity = b.Identity.String()
 	// When somebody else's batch is there, comparing it will show what that means.
-	for err = bucket.ErrTaken; errors.Is(err, bucket.ErrTaken) || errors.Is(err, errOvertaken); {
-		err = b.BesideGC(func() error { return p.attempt(ctx) })
-	}
+	err = untilAlone(b.Known, func() error {
+		return b.BesideGC(func() error { return p.attempt(ctx) })
+	})
 	if err != nil {
 		return err
 	}
@@ -100,6 +100,21 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 		setBookmark(p.db, b, p.log.Last, p.seen, p.options.Place)
 	}
 	return p.bundles(ctx)
+}
+
+// untilAlone repeats an attempt during which another writer has appended to the log, or the file has
+// forgotten. reached says how far the work has come, as for [batchlog.Restarts].
+func untilAlone(reached func() int64, attempt func() error) error {
+	var restarts batchlog.Restarts
+	for {
+		err := attempt()
+		if !errors.Is(err, bucket.ErrTaken) && !errors.Is(err, errOvertaken) {
+			return err
+		}
+		if !restarts.Allow(reached()) {
+			return restarts.GaveUp(err)
+		}
+	}
 }
 
 // bundles writes bundles, which shorten the log for readers, once its length has passed

@@ -21,6 +21,7 @@ type relation struct {
 // relate compares a file with the bucket. It returns [DivergedError] if they have diverged.
 func relate(ctx context.Context, db database, b *bucket.Bucket) (*relation, error) {
 	b.Near(lineage.BookmarkOf(db, placeOf(b)).Batch)
+	var restarts batchlog.Restarts
 	for {
 		head, err := b.Head(ctx)
 		if err != nil {
@@ -34,6 +35,9 @@ func relate(ctx context.Context, db database, b *bucket.Bucket) (*relation, erro
 		// Another process may have forgotten the rows that were being compared.
 		if other := checkForgets(ctx, db, r.Local); !errors.Is(other, errOvertaken) {
 			return r, cmp.Or(err, other, divergence(r.Relation))
+		}
+		if !restarts.Allow(r.Local.Forgets) {
+			return nil, restarts.GaveUp(errOvertaken)
 		}
 	}
 }

@@ -81,8 +81,8 @@ type repairer struct {
 	done  *RepairReport
 }
 
-func (r *repairer) run(ctx context.Context, store objectstore.Store, options *CheckOptions) (err error) {
-	for err = bucket.ErrTaken; errors.Is(err, bucket.ErrTaken) || errors.Is(err, errOvertaken); {
+func (r *repairer) run(ctx context.Context, store objectstore.Store, options *CheckOptions) error {
+	return untilAlone(func() int64 { return r.check.LastNumber }, func() (err error) {
 		if r.check, err = runCheck(ctx, store, options); err != nil {
 			return err
 		}
@@ -101,8 +101,8 @@ func (r *repairer) run(ctx context.Context, store objectstore.Store, options *Ch
 		if err == nil {
 			err = r.mend(ctx)
 		}
-	}
-	return err
+		return err
+	})
 }
 
 func (r *repairer) mend(ctx context.Context) error {

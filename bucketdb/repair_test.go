@@ -22,7 +22,7 @@ import (
 // expire, the first nights are behind a base.
 func nights(t *testing.T, expire bool) (*stardust.DB, objectstore.Store) {
 	t.Helper()
-	db, store := newDB(t), newStore()
+	db, store := newDB(t), storeFor(t)
 	for night := range 6 {
 		data := bytes.NewReader(noise.Bytes(uint64(night), 40_000))
 		if _, err := db.Tree().Put(fmt.Sprint("d/f", night), data, &stardust.PutOptions{Parents: true}); err != nil {

@@ -37,14 +37,14 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 		return err
 	}
 	if p.goal == before {
-		return outcome(l.race.settle(l.confirmLatest(ctx)))
+		return outcome(l.race.settle(l.number(), l.confirmLatest(ctx)))
 	}
 	began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 	p.wrote = func(b *batchlog.Batch) {
 		l.content.Pushed(tx, b)
 		ctx.Reset()
 	}
-	if err := l.race.settle(p.send(ctx, before, p.beginBatch)); err != nil {
+	if err := l.race.settle(l.number(), p.send(ctx, before, p.beginBatch)); err != nil {
 		return outcome(err)
 	}
 	l.trip = (3*l.trip + min(time.Since(began), longestTrip)) / 4

@@ -2,12 +2,16 @@ package azure
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptrace"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -47,14 +51,15 @@ type notedCredential struct {
 
 // GetToken implements azcore.TokenCredential.
 func (c notedCredential) GetToken(ctx context.Context, options policy.TokenRequestOptions) (azcore.AccessToken, error) {
-	token, err := c.inner.GetToken(ctx, options)
+	var unanswered atomic.Bool
+	token, err := c.inner.GetToken(traceAnswers(ctx, &unanswered), options)
 	c.secrets.Add(token.Token)
 	if err == nil || ctx.Err() != nil {
 		return token, err
 	}
 	told := &tokenError{err}
 	failed, ok := errors.AsType[*azidentity.AuthenticationFailedError](err)
-	if wire.IsBroken(err) || ok && (failed.RawResponse == nil && unreachable(err) || failed.RawResponse != nil && busy(failed.RawResponse.StatusCode)) {
+	if wire.IsBroken(err) || ok && (failed.RawResponse == nil && unanswered.Load() || failed.RawResponse != nil && busy(failed.RawResponse.StatusCode)) {
 		return token, objectstore.Transient(told, 0)
 	}
 	return token, fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, told)
@@ -64,9 +69,16 @@ func busy(status int) bool {
 	return status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
 }
 
-// unreachable goes by the text, since azidentity keeps nothing else of a request's failure.
-func unreachable(err error) bool {
-	return strings.Contains(err.Error(), "dial tcp") || strings.Contains(err.Error(), "the server was silent")
+// traceAnswers returns a context that notes whether its last request is without an answer that a
+// retry might bring. azidentity keeps only the text of such a failure.
+func traceAnswers(ctx context.Context, unanswered *atomic.Bool) context.Context {
+	note := func(err error) { unanswered.Store(err == nil || errors.Is(err, io.EOF) || wire.IsBroken(err)) }
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn:              func(string) { unanswered.Store(true) },
+		DNSDone:              func(info httptrace.DNSDoneInfo) { note(info.Err) },
+		TLSHandshakeDone:     func(_ tls.ConnectionState, err error) { note(err) },
+		GotFirstResponseByte: func() { unanswered.Store(false) },
+	})
 }
 
 // tokenError says in a line what azidentity's error says in many.

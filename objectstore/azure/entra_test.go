@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
 )
@@ -21,6 +22,8 @@ func entra(t *testing.T, secret string) *azure.Store {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		base := "https://" + r.Host + "/tenant"
 		switch {
+		case r.FormValue("client_secret") == "meets-an-outage":
+			panic(http.ErrAbortHandler)
 		case strings.HasSuffix(r.URL.Path, "/openid-configuration"):
 			fmt.Fprintf(w, `{"token_endpoint":%q,"authorization_endpoint":%q,"issuer":%q}`, base+"/token", base+"/authorize", base+"/v2.0")
 		case r.URL.Path != "/tenant/token":
@@ -71,5 +74,12 @@ func TestARefusalByEntraIsOneLineWithoutTheSecret(t *testing.T) {
 	}
 	if text := err.Error(); !strings.Contains(text, "invalid_client") || strings.Contains(text, "a-wrong-secret") || strings.Contains(text, "\n") {
 		t.Error(text)
+	}
+}
+
+func TestAnAuthorityThatDoesNotAnswerIsAnOutage(t *testing.T) {
+	need.NoRace(t) // azidentity repeats the request for ten seconds
+	if err := entra(t, "meets-an-outage").Delete(t.Context(), "k"); !objectstore.IsTransient(err) {
+		t.Error(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os/exec"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/stardustdb/stardust/internal/redact"
@@ -151,6 +153,7 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 	client := o.HTTPClient
 	if client == nil {
 		client = awshttp.NewBuildableClient().WithDialerOptions(wire.Unbuffer).WithTransportOptions(func(t *http.Transport) {
+			t.OnProxyConnectResponse = wire.CheckProxyAnswer
 			t.MaxIdleConnsPerHost = 128
 			t.MaxIdleConns = 256
 			t.ReadBufferSize = 64 << 10
@@ -195,13 +198,26 @@ type provider struct {
 	secrets *redact.Secrets
 }
 
-// badProcessOutput is how the SDK begins an error that quotes what a credential_process printed.
-const badProcessOutput = "parse failed of process output"
+// quotesOutput reports whether an error may quote what a credential_process printed. The SDK does
+// that when it cannot decode it. Its other errors have no cause, or that of running the process.
+func quotesOutput(err error) bool {
+	failure, ok := errors.AsType[*processcreds.ProviderError](err)
+	if !ok || errors.Unwrap(failure.Err) == nil {
+		return false
+	}
+	_, exited := errors.AsType[*exec.ExitError](err)
+	_, notStarted := errors.AsType[*exec.Error](err)
+	return !exited && !notStarted
+}
 
 func (p *provider) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	value, err := p.CredentialsProvider.Retrieve(ctx)
 	p.secrets.Add(value.SecretAccessKey, value.SessionToken)
-	if err != nil && strings.Contains(err.Error(), badProcessOutput) {
+	if wire.HasControl(value.AccessKeyID + value.SessionToken) {
+		return aws.Credentials{}, fmt.Errorf("%w: the access key or session token has a line break or another control character; "+
+			"if it comes from a file, save that with Unix line ends", objectstore.ErrInvalidOption)
+	}
+	if quotesOutput(err) {
 		err = errors.New("the output of the profile's credential_process is not the JSON of credentials")
 	}
 	if err != nil && ctx.Err() == nil && !objectstore.IsTransient(err) {

@@ -65,7 +65,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	})
 	group.Go(func() (err error) {
 		if last, err = l.read(inner, Path(s.Last), nil); errors.Is(err, objectstore.ErrNotFound) {
-			err = damage.Errorf("%q in %s is missing: somebody deleted it", Path(s.Last), l.store)
+			err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(s.Last), l.store)
 		}
 		return err
 	})
@@ -80,7 +80,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 		return nil, fmt.Errorf("%w; %w", err, ErrFallback)
 	}
 	wrong := func(what string) error {
-		return fmt.Errorf("%w; %w", damage.Errorf("%q in %s %s", s.Path(), l.store, what), ErrFallback)
+		return fmt.Errorf("%w; %w", damage.Objectf("%q in %s %s", s.Path(), l.store, what), ErrFallback)
 	}
 	if !bytes.Equal(u.Batches[len(u.Batches)-1], last) {
 		return nil, wrong(fmt.Sprintf("ends with another batch than %q", Path(s.Last)))
@@ -117,7 +117,7 @@ func (l *Log) decodeBundle(s *Span, data []byte) (*batch.Bundle, error) {
 	case err != nil:
 		return nil, DecodeError(l.store, s.Path(), err)
 	case u.Identity != l.identity, u.First != s.First, int64(len(u.Batches)) != s.Last-s.First+1:
-		return nil, damage.Errorf("%q in %s is not the bundle of its name", s.Path(), l.store)
+		return nil, damage.Objectf("%q in %s is not the bundle of its name", s.Path(), l.store)
 	}
 	return u, nil
 }
@@ -178,7 +178,7 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 			return err
 		}
 		if len(u.Batches) > 0 && got.Previous != sum {
-			return damage.Errorf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
+			return damage.Objectf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
 		}
 		if size += len(got.Data) + 10; size > batch.MaxBundle {
 			return nil

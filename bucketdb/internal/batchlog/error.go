@@ -27,5 +27,5 @@ func DecodeError(store objectstore.Store, path objectstore.Path, err error) erro
 	if errors.Is(err, batch.ErrNewer) {
 		return fmt.Errorf("%q in %s: %w", path, store, err)
 	}
-	return damage.Errorf("%q in %s: %w", path, store, err)
+	return damage.Objectf("%q in %s: %w", path, store, err)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/objectstore"
@@ -14,6 +15,7 @@ func (l *Log) Head(ctx context.Context) (*Batch, error) { return l.HeadFrom(ctx,
 
 // HeadFrom is Head when the log is known to have at least the given number of batches.
 func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
+	var restarts Restarts
 	for {
 		n, err := l.headNumber(ctx, known)
 		if err != nil {
@@ -23,10 +25,12 @@ func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
 		switch {
 		case err != nil:
 			return nil, err
-		case next == n+1:
+		case next == n+1 && restarts.Allow(n):
 			continue // it has just been written
+		case next == n+1:
+			return nil, restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
 		case next != 0:
-			return nil, damage.Errorf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
+			return nil, damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
 		case n == 0:
 			return nil, nil
 		}
@@ -36,7 +40,7 @@ func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
 		}
 		// A base has been committed since, unless the tombstone is forged.
 		if more, err := l.Has(ctx, n+1); err != nil || !more {
-			return nil, cmp.Or(err, damage.Errorf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
+			return nil, cmp.Or(err, damage.Objectf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
 		}
 		known = n + 1
 	}
@@ -103,7 +107,7 @@ func (l *Log) after(ctx context.Context, n int64) (int64, error) {
 	return 0, nil
 }
 
-// CheckBetween returns objectstore.ErrNotFound if a batch between two numbers is missing.
+// CheckBetween returns damage.Err if a batch between two numbers is missing.
 func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 	n := after + 1
 	if n >= before {
@@ -119,8 +123,12 @@ func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 		n++
 	}
 	for ; n < before; n++ { // the listing may be stale
-		if _, err := objectstore.Head(ctx, l.store, Path(n)); err != nil {
+		there, err := l.Has(ctx, n)
+		if err != nil {
 			return err
+		}
+		if !there {
+			return damage.Objectf("the log has a gap: %q in %s is missing", Path(n), l.store)
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func TestAGapIsNotTakenForTheEnd(t *testing.T) {
 	if _, err := l.Head(t.Context()); !errors.Is(err, damage.Err) {
 		t.Errorf("Head: %v", err)
 	}
-	if err := l.CheckBetween(t.Context(), 1, 7); !errors.Is(err, objectstore.ErrNotFound) {
+	if err := l.CheckBetween(t.Context(), 1, 7); !errors.Is(err, damage.Err) || damage.Object(err) != string(Path(4)) {
 		t.Errorf("across the gap: %v", err)
 	}
 	if err := l.CheckBetween(t.Context(), 4, 7); err != nil {

@@ -81,7 +81,7 @@ func (l *Log) Confirm(ctx context.Context, n int64, sum digest.Digest) error {
 	}
 	there, err := l.MustGet(ctx, n)
 	if err == nil && there.Sum != sum {
-		return damage.Errorf("%q is not the batch that this file has", Path(n))
+		return damage.Objectf("%q is not the batch that this file has", Path(n))
 	}
 	return err
 }
@@ -94,7 +94,7 @@ func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
 func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
 	got, err := l.get(ctx, n, near)
 	if errors.Is(err, objectstore.ErrNotFound) {
-		err = damage.Errorf("%q in %s is missing: somebody deleted it", Path(n), l.store)
+		err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(n), l.store)
 	}
 	return got, err
 }
@@ -108,9 +108,9 @@ func (l *Log) decode(n int64, data []byte) (*Batch, error) {
 	case err != nil:
 		return nil, DecodeError(l.store, Path(n), err)
 	case got.Identity != l.identity:
-		return nil, damage.Errorf("%q in %s belongs to the database %s, not to %s", Path(n), l.store, got.Identity, l.identity)
+		return nil, damage.Objectf("%q in %s belongs to the database %s, not to %s", Path(n), l.store, got.Identity, l.identity)
 	case got.Number != n:
-		return nil, damage.Errorf("%q in %s is batch %d under another name", Path(n), l.store, got.Number)
+		return nil, damage.Objectf("%q in %s is batch %d under another name", Path(n), l.store, got.Number)
 	}
 	return NewBatch(got, data), nil
 }
@@ -133,7 +133,7 @@ func (l *Log) read(ctx context.Context, path objectstore.Path, near <-chan struc
 	}
 	defer result.Body.Close()
 	if result.Meta.Size > batch.MaxSize {
-		return nil, damage.Errorf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
+		return nil, damage.Objectf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
 	}
 	data := make([]byte, result.Meta.Size)
 	if _, err := io.ReadFull(result.Body, data); err != nil {

@@ -25,7 +25,7 @@ func (l *Log) decodeTombstone(n int64, data []byte) (*Batch, error) {
 		return nil, DecodeError(l.store, Path(n), err)
 	}
 	if t.Number != n {
-		return nil, damage.Errorf("%q in %s is the tombstone of batch %d under another name", Path(n), l.store, t.Number)
+		return nil, damage.Objectf("%q in %s is the tombstone of batch %d under another name", Path(n), l.store, t.Number)
 	}
 	return &Batch{Batch: &batch.Batch{Number: n, After: t.After}, Data: data, Sum: t.Sum, Expired: t}, nil
 }

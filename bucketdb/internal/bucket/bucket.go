@@ -97,33 +97,40 @@ func (b *Bucket) Head(ctx context.Context) (*batchlog.Batch, error) {
 
 // Missing returns the damage of an object that is not there.
 func (b *Bucket) Missing(path objectstore.Path) error {
-	return damage.Errorf("%q in %s is missing, although the log refers to it: somebody deleted it", path, b.Store)
+	return damage.Objectf("%q in %s is missing, although the log refers to it: somebody deleted it", path, b.Store)
 }
 
 // WrongSize returns the damage of an object that has another size than was written.
 func (b *Bucket) WrongSize(path objectstore.Path, size, written int64) error {
-	return damage.Errorf("%q in %s has %d bytes, %d were written", path, b.Store, size, written)
+	return damage.Objectf("%q in %s has %d bytes, %d were written", path, b.Store, size, written)
 }
 
 // AsDamage returns the error of a tombstone that was not expected as damage, and others as they are.
 func (b *Bucket) AsDamage(err error) error {
-	if batchlog.IsExpired(err) {
-		return damage.Errorf("%s in %s, but no base stands for it", err.Error(), b.Store)
+	expired, ok := errors.AsType[*batchlog.ExpiredError](err)
+	if ok {
+		return damage.Objectf("%q is a tombstone in %s, but no base stands for it", batchlog.Path(expired.Number), b.Store)
 	}
 	return err
 }
 
 // BesideGC calls fn again after an error that a GC causes when it deletes or overwrites what fn
-// was about to read. The same error twice is damage.
+// was about to read. An object that fails twice is damaged.
 func (b *Bucket) BesideGC(fn func() error) error {
-	for seen := make(map[string]bool); ; {
+	var restarts batchlog.Restarts
+	failed := make(map[string]bool)
+	for {
 		err := b.AsDamage(fn())
-		if !errors.Is(err, damage.Err) || seen[err.Error()] {
+		object := damage.Object(err)
+		if !errors.Is(err, damage.Err) || failed[object] || !restarts.Allow(b.Known()) {
 			return err
 		}
-		seen[err.Error()] = true
+		failed[object] = true
 	}
 }
+
+// Known returns the number of the newest batch that was seen lately.
+func (b *Bucket) Known() int64 { return b.known.Load() }
 
 // Sizes lists the objects under a prefix.
 func (b *Bucket) Sizes(ctx context.Context, prefix string) (map[objectstore.Path]int64, error) {

@@ -140,7 +140,7 @@ func (b *Bucket) Follows(last, l *batchlog.Batch) error {
 		last = &batchlog.Batch{Batch: new(batch.Batch)}
 	}
 	wrong := func(format string, args ...any) error {
-		return damage.Errorf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))
+		return damage.Objectf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))
 	}
 	end, known := last.After, last.Number == 0 || last.Sum != digest.Digest{}
 	if l.Abandons {

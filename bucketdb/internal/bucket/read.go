@@ -149,7 +149,7 @@ func (b *Bucket) Read(ctx context.Context, r *Request, compressor *batch.Compres
 	case errors.Is(err, objectstore.ErrNotFound):
 		return b.MissingPack(r.Pack.Name, r.Number)
 	case errors.Is(err, objectstore.ErrInvalidRange):
-		return damage.Errorf("%q in %s is cut short", path, b.Store)
+		return damage.Objectf("%q in %s is cut short", path, b.Store)
 	case err != nil:
 		return err
 	}
@@ -166,14 +166,14 @@ func (b *Bucket) MissingPack(name batch.Name, number int64) error {
 	if number == 0 || name.InLog() {
 		return b.Missing(PackPath(name))
 	}
-	return damage.Errorf("%q in %s is missing, although %q refers to it: somebody deleted it", PackPath(name), b.Store, batchlog.Path(number))
+	return damage.Objectf("%q in %s is missing, although %q refers to it: somebody deleted it", PackPath(name), b.Store, batchlog.Path(number))
 }
 
 // CheckPackSize returns damage unless an object of a size can be, or hold, a pack.
 func (b *Bucket) CheckPackSize(p batch.PackRef, size int64) error {
 	switch {
 	case p.Name.InLog() && size <= max(p.Size, batch.TombstoneSize):
-		return damage.Errorf("%q in %s no longer has its pack", PackPath(p.Name), b.Store)
+		return damage.Objectf("%q in %s no longer has its pack", PackPath(p.Name), b.Store)
 	case !p.Name.InLog() && size != p.Size:
 		return b.WrongSize(PackPath(p.Name), size, p.Size)
 	}
@@ -212,5 +212,5 @@ func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *batch.Compre
 
 // BadChunk returns the damage of a chunk in its pack.
 func (b *Bucket) BadChunk(c *batch.Chunk, cause error) error {
-	return damage.Errorf("chunk %v in %q of %s: %w", c.Digest, PackPath(c.Pack), b.Store, cause)
+	return damage.Objectf("%q in %s: chunk %v: %w", PackPath(c.Pack), b.Store, c.Digest, cause)
 }

@@ -69,7 +69,7 @@ func (b *Bucket) CheckEnd(ctx context.Context, head *batchlog.Batch, snapshots [
 
 // EndsBefore returns the damage of a log that does not reach a snapshot.
 func (b *Bucket) EndsBefore(s Snapshot) error {
-	return damage.Errorf("the log ends before %q in %s, so its last batches are lost", s.Path(), b.Store)
+	return damage.Objectf("the log ends before %q in %s, so its last batches are lost", s.Path(), b.Store)
 }
 
 func (b *Bucket) spareEnd(ctx context.Context, s Snapshot) (replica.Position, error) {

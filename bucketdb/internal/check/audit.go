@@ -8,7 +8,6 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -47,9 +46,7 @@ func Audit(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, mark rep
 		return now, nil
 	}
 	// A clone looks for the head from the base's own batch on.
-	if err := b.Log.CheckBetween(ctx, max(0, head.Base.Number-1), head.Number); errors.Is(err, objectstore.ErrNotFound) {
-		return now, damage.Errorf("the log has a gap: %s", err.Error())
-	} else if err != nil {
+	if err := b.Log.CheckBetween(ctx, max(0, head.Base.Number-1), head.Number); err != nil {
 		return now, err
 	}
 	listed, err := b.Sizes(ctx, bucket.PackPrefix)

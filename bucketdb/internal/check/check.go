@@ -119,6 +119,7 @@ func Run(ctx context.Context, store objectstore.Store, options Options) (*Result
 	if options.Workers <= 0 {
 		options.Workers = min(runtime.GOMAXPROCS(0), maxWorkers)
 	}
+	var restarts batchlog.Restarts
 	for {
 		c := &checker{
 			Result:  &Result{LostChunks: make(map[int64]bool), Spoiled: make(map[batch.Name]bool), Bundled: make(map[int64][]byte)},
@@ -126,6 +127,9 @@ func Run(ctx context.Context, store objectstore.Store, options Options) (*Result
 		}
 		if err := c.run(ctx, store); !errors.Is(err, errCollected) {
 			return c.Result, err
+		}
+		if !restarts.Allow(c.LastNumber) {
+			return c.Result, restarts.GaveUp(errCollected)
 		}
 	}
 }

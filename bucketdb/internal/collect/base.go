@@ -155,7 +155,7 @@ func (c *collection) takeBase(ctx context.Context, n int64, own batch.Base) (err
 	if n == own.Number {
 		sum, err := c.state.WriteSnapshot(ctx, nil, c.bucket.Identity, n)
 		if err == nil && sum != own.Snapshot {
-			return damage.Errorf("%q in %s is not the state that the log has at that batch", bucket.SnapshotOf(own).Path(), c.bucket.Store)
+			return damage.Objectf("%q in %s is not the state that the log has at that batch", bucket.SnapshotOf(own).Path(), c.bucket.Store)
 		}
 		c.base = own
 		return err

@@ -88,6 +88,7 @@ var errOtherGC = errors.New("another GC came in between")
 
 // Run collects, and adds what it does to a report.
 func Run(ctx context.Context, b *bucket.Bucket, options *Options, report *Report) error {
+	var restarts batchlog.Restarts
 	for {
 		err := b.BesideGC(func() error {
 			c := &collection{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report}
@@ -95,6 +96,9 @@ func Run(ctx context.Context, b *bucket.Bucket, options *Options, report *Report
 		})
 		if !errors.Is(err, errOtherGC) {
 			return err
+		}
+		if !restarts.Allow(b.Known()) {
+			return restarts.GaveUp(err)
 		}
 	}
 }
@@ -106,7 +110,8 @@ type collection struct {
 	log    *bucket.Writer
 	plan   Report
 	report *Report
-	time   time.Time // the store's; zero until it is needed
+	time   time.Time         // the store's; zero until it is needed
+	races  batchlog.Restarts // those that its next batch has lost
 
 	// state is that after the last batch read, with the chunks of every state from the base on.
 	state     *bucket.State
@@ -313,10 +318,14 @@ func (c *collection) horizon() (horizon int64) {
 func (c *collection) append(ctx context.Context, b *batch.Batch) (written bool, err error) {
 	err = c.log.Append(ctx, b)
 	if err == nil {
+		c.races = batchlog.Restarts{}
 		return true, c.state.Take(ctx, c.log.Last)
 	}
 	if !errors.Is(err, bucket.ErrTaken) {
 		return false, err
+	}
+	if !c.races.Allow(b.Number) {
+		return false, c.races.GaveUp(err)
 	}
 	head, err := c.bucket.Head(ctx)
 	if err != nil || head == nil {

@@ -77,7 +77,7 @@ func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *obj
 }
 
 func (s *Store) authenticationError(path objectstore.Path) error {
-	return damage.Errorf("%q in %s failed authentication", path, s.store)
+	return damage.Objectf("%q in %s failed authentication", path, s.store)
 }
 
 // decrypter decrypts blocks as they come.

@@ -16,6 +16,28 @@ func Errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{Err}, args...)...)
 }
 
+// Objectf is Errorf for the damage of one object, whose path is the format's first operand.
+func Objectf[Path ~string](format string, object Path, args ...any) error {
+	return &objectError{string(object), Errorf(format, append([]any{object}, args...)...)}
+}
+
+// Object returns the path in an error of Objectf, or else the empty string.
+func Object(err error) string {
+	damaged, ok := errors.AsType[*objectError](err)
+	if !ok {
+		return ""
+	}
+	return damaged.path
+}
+
+type objectError struct {
+	path string
+	err  error
+}
+
+func (e *objectError) Error() string { return e.err.Error() }
+func (e *objectError) Unwrap() error { return e.err }
+
 type tolerateKey struct{}
 
 // Tolerate returns a context in which a read returns what is left of a damaged object, and does

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -30,7 +31,7 @@ func IsBroken(err error) bool {
 		request     *url.Error
 	)
 	switch {
-	case err == nil, errors.Is(err, context.Canceled), objectstore.IsNonRetryable(err):
+	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, http.ErrSchemeMismatch), objectstore.IsNonRetryable(err):
 		return false
 	case errors.As(err, &dns):
 		return !dns.IsNotFound

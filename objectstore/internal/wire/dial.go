@@ -14,12 +14,13 @@ func Transport() *http.Transport {
 	dialer := &net.Dialer{Timeout: dialTimeout}
 	Unbuffer(dialer)
 	return &http.Transport{
-		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           dialer.DialContext,
-		TLSHandshakeTimeout:   dialTimeout,
-		ExpectContinueTimeout: time.Second,
-		IdleConnTimeout:       90 * time.Second,
-		MaxIdleConnsPerHost:   64,
-		DisableCompression:    true,
+		Proxy:                  http.ProxyFromEnvironment,
+		OnProxyConnectResponse: CheckProxyAnswer,
+		DialContext:            dialer.DialContext,
+		TLSHandshakeTimeout:    dialTimeout,
+		ExpectContinueTimeout:  time.Second,
+		IdleConnTimeout:        90 * time.Second,
+		MaxIdleConnsPerHost:    64,
+		DisableCompression:     true,
 	}
 }

@@ -3,10 +3,13 @@ package wire
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/silence"
@@ -24,11 +27,13 @@ type Watched struct {
 	Limit time.Duration // zero or less means Silence
 	// Up and Down slow the bodies; nil means no limit.
 	Up, Down *pace.Line
+
+	spoke *atomic.Bool // the server has answered in HTTP
 }
 
 // NewWatched returns a Watched whose requests share a bandwidth.
 func NewWatched(send func(*http.Request) (*http.Response, error), limit time.Duration, bandwidth objectstore.Bandwidth) Watched {
-	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down)}
+	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down), new(atomic.Bool)}
 }
 
 // Watch returns a copy of a client that is Watched.
@@ -44,8 +49,34 @@ func Watch(client *http.Client, limit time.Duration, bandwidth objectstore.Bandw
 // Do is RoundTrip, under the name that SDKs use.
 func (c Watched) Do(r *http.Request) (*http.Response, error) { return c.RoundTrip(r) }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. It marks mistakes in the settings as not to be retried.
 func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := checkRequest(r); err != nil {
+		if r.Body != nil {
+			_ = r.Body.Close() // as a RoundTripper must
+		}
+		return nil, err
+	}
+	if c.spoke.Load() {
+		return c.watch(r)
+	}
+	// Nonsense from a server that has spoken HTTP before was damaged on its way, and may pass.
+	var heard atomic.Bool
+	trace := &httptrace.ClientTrace{GotFirstResponseByte: func() { heard.Store(true) }}
+	response, err := c.watch(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	_, withoutTLS := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case err == nil:
+		c.spoke.Store(true)
+	case withoutTLS, errors.Is(err, http.ErrSchemeMismatch):
+		err = mistake("%s does not speak HTTPS; check the endpoint's port, or write http://", r.URL.Host)
+	case r.URL.Scheme == "http" && heard.Load() && isGarbage(err):
+		err = mistake("%s does not speak HTTP; check the endpoint's port, or write https://", r.URL.Host)
+	}
+	return response, err
+}
+
+func (c Watched) watch(r *http.Request) (*http.Response, error) {
 	if c.Limit <= 0 {
 		c.Limit = Silence
 	}

@@ -120,6 +120,11 @@ func serverReason(err error) string {
 	case errors.As(err, &network):
 		return network.Error()
 	}
+	for ; err != nil; err = errors.Unwrap(err) {
+		if errors.Unwrap(err) == objectstore.ErrInvalidOption { // a mistake that the driver has noticed
+			return strings.TrimPrefix(err.Error(), objectstore.ErrInvalidOption.Error()+": ")
+		}
+	}
 	return ""
 }
 

@@ -55,13 +55,23 @@ func Explain(err error) string {
 	case *os.SyscallError:
 		return Explain(e.Err)
 	case interface{ Unwrap() []error }:
-		var parts []string
-		for _, one := range e.Unwrap() {
-			parts = append(parts, Explain(one))
-		}
-		return strings.Join(parts, "; ")
+		return explainParts(err.Error(), e.Unwrap())
 	}
 	return err.Error()
+}
+
+// explainParts explains each error that a text quotes, and keeps the words around them. The lines of
+// errors.Join become clauses.
+func explainParts(text string, parts []error) string {
+	var out strings.Builder
+	for _, part := range parts {
+		before, after, found := strings.Cut(text, part.Error())
+		if found {
+			out.WriteString(strings.ReplaceAll(before, "\n", "; ") + Explain(part))
+			text = after
+		}
+	}
+	return out.String() + text
 }
 
 func explainStatus(e *stardust.Error) string {
