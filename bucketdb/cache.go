@@ -11,10 +11,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/newfile"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 	"github.com/stardustdb/stardust/objectstore"
@@ -32,11 +34,24 @@ const (
 //
 // The replica has all tables and up to 64 MiB of content. Every write to it is live, so it is made again
 // if anything is wrong with it. But one with commits that the bucket has lost may be their last copy. It
-// is set aside until [Cache.Resend] or [Cache.GiveUp].
+// is set aside until [Cache.Resend] or [Cache.GiveUp], or until the bucket comes back to it, as when disks take turns.
 type Cache struct {
 	// Dir is the directory for all URLs. It is made if it is missing. If it is empty, nothing is remembered.
 	Dir string
 	URL string
+	// Endpoint tells apart the servers that one URL leads to in different environments; see [EndpointOf].
+	Endpoint string
+}
+
+// EndpointOf returns what a store's name says about its server. That is nothing for a directory, or a
+// provider's default server. It makes no request.
+func EndpointOf(store objectstore.Store) string {
+	name := store.String()
+	if strings.HasPrefix(name, "file:") {
+		return ""
+	}
+	_, parameters, _ := strings.Cut(name, "?")
+	return parameters
 }
 
 func nameOf(url string) string {
@@ -44,7 +59,39 @@ func nameOf(url string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-func (c *Cache) dir() string { return filepath.Join(c.Dir, nameOf(c.URL)) }
+// dir returns the cache's directory. The first endpoint of a URL has the one that is named after the URL
+// alone, which is where earlier releases look. Each other endpoint has one of its own.
+func (c *Cache) dir() string {
+	owner, err := os.ReadFile(c.ownerPath())
+	if exists(c.ownDir()) || err == nil && string(owner) != nameOf(c.Endpoint) {
+		return c.ownDir()
+	}
+	return filepath.Dir(c.ownerPath())
+}
+
+func (c *Cache) ownDir() string    { return filepath.Join(c.Dir, nameOf(c.URL+"\x00"+c.Endpoint)) }
+func (c *Cache) ownerPath() string { return filepath.Join(c.Dir, nameOf(c.URL), "endpoint") }
+
+// claim settles which directory is this endpoint's. It leaves a replica from an earlier release to
+// the endpoint that has its database. If that fails, endpoints share a directory, which only costs time.
+func (c *Cache) claim(ctx context.Context, store objectstore.Store) {
+	if c.dir() == c.ownDir() || exists(c.ownerPath()) {
+		return
+	}
+	_, err := standingOf(ctx, store, c.tables())
+	if errors.Is(err, ErrOtherDatabase) {
+		_ = os.Mkdir(c.ownDir(), 0o700)
+		return
+	}
+	if err != nil && !provesNothing(err) {
+		return
+	}
+	draft := c.ownerPath() + rand.Text()
+	defer os.Remove(draft)
+	if os.WriteFile(draft, []byte(nameOf(c.Endpoint)), 0o600) == nil {
+		_ = newfile.Name(draft, c.ownerPath()) // unless another endpoint was first
+	}
+}
 
 // tables is the directory of the replica and its side files.
 func (c *Cache) tables() string { return filepath.Join(c.dir(), "tables") }
@@ -111,21 +158,10 @@ func (c *Cache) remake(ctx context.Context, store objectstore.Store, o *ReplicaO
 		return err
 	}
 	defer os.RemoveAll(next)
-	report, err := Clone(ctx, store, replicaIn(next), &PullOptions{URL: c.URL, Keep: cachedContent, Problem: o.Problem})
-	if err != nil {
+	if _, err := Clone(ctx, store, replicaIn(next), &PullOptions{URL: c.URL, Keep: cachedContent, Problem: o.Problem, cached: true}); err != nil {
 		return err
 	}
-	err = compareCached(ctx, store, c.tables())
-	switch {
-	case errors.Is(err, ErrLostCommits):
-		err = os.Rename(c.tables(), filepath.Join(c.dir(), lostPrefix+report.Identity+"-"+rand.Text()))
-	case errors.Is(err, ErrOtherDatabase):
-		o.Warning(errors.New("the URL holds another database than when this machine last used it"))
-		err = os.RemoveAll(c.tables())
-	case err == nil, errors.Is(err, errUnusable):
-		err = os.RemoveAll(c.tables())
-	}
-	if err != nil {
+	if err := c.retire(ctx, store, lostPrefix, o.Warning); err != nil {
 		return err
 	}
 	return os.Rename(next, c.tables())

@@ -2,16 +2,16 @@ package bucketdb
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
-	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -21,18 +21,33 @@ var ErrLostCommits = errors.New("the bucket lacks commits that it had before, as
 // errUnusable says that a cached replica is missing or damaged, or does not end where the log does.
 var errUnusable = errors.New("the replica in the cache cannot be used")
 
-// lostPrefix, followed by the database's identity, begins the directory of a replica that was set aside.
-const lostPrefix = "lost-"
+// These, followed by the database's identity, begin the directory of a replica that was set aside.
+const (
+	// lostPrefix is for one with commits that the bucket has lost.
+	lostPrefix = "lost-"
+	// copyPrefix is for that of another copy of the bucket, as when disks take turns at one path. The two
+	// cannot be told apart until the bucket comes back to a replica that was set aside.
+	copyPrefix = "copy-"
+)
 
-// setAside returns those directories. An empty identity means every database.
-func (c *Cache) setAside(identity string) (dirs []string) {
+// setAside returns the directories whose names have a prefix.
+func (c *Cache) setAside(prefix string) (dirs []string) {
 	entries, _ := os.ReadDir(c.dir()) // what is missing has none
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), lostPrefix+identity) {
+		if strings.HasPrefix(entry.Name(), prefix) {
 			dirs = append(dirs, filepath.Join(c.dir(), entry.Name()))
 		}
 	}
 	return dirs
+}
+
+func (c *Cache) allAside() []string { return append(c.setAside(lostPrefix), c.setAside(copyPrefix)...) }
+
+func isOtherCopy(dir string) bool { return strings.HasPrefix(filepath.Base(dir), copyPrefix) }
+
+// putAside renames the replica in use. The caller holds the lock.
+func (c *Cache) putAside(prefix, identity string) error {
+	return os.Rename(c.tables(), filepath.Join(c.dir(), prefix+identity+"-"+rand.Text()))
 }
 
 // replicas returns the directories of all replicas. c may be nil.
@@ -41,124 +56,164 @@ func (c *Cache) replicas() []string {
 		return nil
 	}
 	if c.File() == "" {
-		return c.setAside("")
+		return c.allAside()
 	}
-	return append([]string{c.tables()}, c.setAside("")...)
+	return append([]string{c.tables()}, c.allAside()...)
 }
 
-// compareCached returns nil if a bucket has all commits of the replica in a directory. Otherwise it
-// returns ErrLostCommits, ErrOtherDatabase, errUnusable, or the bucket's error.
-func compareCached(ctx context.Context, store objectstore.Store, dir string) error {
+// HasReplicas reports whether there is a replica, in use or set aside. c may be nil.
+func (c *Cache) HasReplicas() bool { return len(c.replicas()) > 0 }
+
+// standing is how a cached replica stands to its bucket.
+type standing struct {
+	identity string
+	// common is the last revision that both have, and last the replica's own.
+	common, last int64
+	// ahead says that the bucket has nothing newer, and forgot that the replica has then forgotten more than it.
+	ahead, forgot bool
+}
+
+// lost reports whether the replica has commits that the bucket lacks.
+func (s standing) lost() bool { return s.common < s.last }
+
+func (s standing) lostError() error {
+	return fmt.Errorf("%w: the cache has those after revision %d, up to %d", ErrLostCommits, s.common, s.last)
+}
+
+// standingOf compares the replica in a directory with a bucket. It returns ErrOtherDatabase, errUnusable, or the bucket's error.
+func standingOf(ctx context.Context, store objectstore.Store, dir string) (standing, error) {
 	db, err := stardust.Open(replicaIn(dir), cachedOptions(stardust.Options{ReadOnly: true}, store))
 	if isKeyError(err) || hasCode(err, stardust.CodeNotEncrypted) {
-		return ErrOtherDatabase
+		return standing{}, ErrOtherDatabase
 	}
 	if err != nil {
-		return errUnusable
+		return standing{}, errUnusable
 	}
 	defer db.Close()
-	err = findLost(ctx, store, rowsOfFile(db))
+	s, err := compareLive(ctx, store, rowsOfFile(db))
 	if errors.Is(err, stardust.StatusEvaluationFailed) {
-		return errUnusable
+		return standing{}, errUnusable
 	}
-	return err
+	return s, err
 }
 
 func isKeyError(err error) bool {
 	return hasCode(err, stardust.CodeKeyRequired) || hasCode(err, stardust.CodeWrongKey)
 }
 
-// findLost returns ErrLostCommits if a live replica has a commit that its bucket lacks.
-func findLost(ctx context.Context, store objectstore.Store, file database) error {
+// compareLive is standingOf for a replica whose commits were all in the bucket.
+func compareLive(ctx context.Context, store objectstore.Store, file database) (standing, error) {
 	had, err := file.Position(ctx) // before the log's end, since a writer may move both
 	if err != nil {
-		return err
+		return standing{}, err
 	}
 	b, err := bucket.Open(ctx, store)
 	if err == nil {
 		err = b.CheckOrigin(ctx, file)
 	}
 	if err != nil {
-		return err
+		return standing{}, err
 	}
 	var r *relation
 	err = b.BesideGC(func() (err error) {
 		r, err = relate(ctx, file, b)
 		return err
 	})
+	s := standing{identity: b.Identity.String(), last: had.Transaction}
 	diverged, isDiverged := errors.AsType[*DivergedError](err)
-	switch {
-	case isDiverged && diverged.Revision < had.Transaction:
-		return lostBetween(diverged.Revision, had.Transaction)
-	case isDiverged:
-		return nil // only in content without a name
-	case err == nil && r.End.Transaction < had.Transaction:
-		return lostBetween(r.End.Transaction, had.Transaction)
+	if isDiverged {
+		s.common = diverged.Revision // or else they differ only in content without a name
+		return s, nil
 	}
-	return err
+	if err != nil {
+		return standing{}, err
+	}
+	s.common = min(r.End.Transaction, had.Transaction)
+	s.ahead = r.Order == lineage.Ahead
+	s.forgot = s.ahead && had.Forgets > r.End.Forgets
+	return s, nil
 }
 
-func lostBetween(common, last int64) error {
-	return fmt.Errorf("%w: this machine's cache has those after revision %d, up to %d", ErrLostCommits, common, last)
-}
-
-// provesNothing reports whether an error of compareCached says that the two cannot be compared.
+// provesNothing reports whether an error of standingOf says that the two cannot be compared.
 func provesNothing(err error) bool {
 	return errors.Is(err, errUnusable) || errors.Is(err, ErrOtherDatabase) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoDatabase)
 }
 
-// lost returns an ErrLostCommits for each replica that has some. c may be nil.
-func (c *Cache) lost(ctx context.Context, store objectstore.Store) (found []error, _ error) {
+// lostReplica is a replica with commits that the bucket has lost.
+type lostReplica struct {
+	dir string
+	standing
+}
+
+// lost returns all such replicas, but not those of other copies. c may be nil.
+func (c *Cache) lost(ctx context.Context, store objectstore.Store) (found []lostReplica, _ error) {
 	for _, dir := range c.replicas() {
-		err := compareCached(ctx, store, dir)
-		if errors.Is(err, ErrLostCommits) {
-			found = append(found, err)
-		} else if err != nil && !provesNothing(err) {
+		if isOtherCopy(dir) {
+			continue
+		}
+		s, err := standingOf(ctx, store, dir)
+		if err != nil && !provesNothing(err) {
 			return nil, err
+		}
+		if s.lost() {
+			found = append(found, lostReplica{dir, s})
 		}
 	}
 	return found, nil
 }
 
-// ResendReport says what a [Cache.Resend] did.
-type ResendReport struct {
-	// Commits is how many were sent.
-	Commits int64
-	// Replayed says that they were repeated after newer ones, as by [Replay], with these conflicts.
-	Replayed  bool
-	Conflicts []replay.Conflict
+// reuse puts a replica that was set aside in the place of the one in use, if the bucket has come back to
+// it. It reports whether it did. The caller holds the lock.
+func (c *Cache) reuse(ctx context.Context, store objectstore.Store, warn func(error)) (bool, error) {
+	for _, dir := range c.allAside() {
+		s, err := standingOf(ctx, store, dir)
+		if err != nil || s.lost() || s.forgot {
+			continue // making a new replica meets any error of the bucket
+		}
+		if !isOtherCopy(dir) {
+			warn(errors.New("copies of the bucket seem to take turns at this URL, so this machine now keeps a replica for each"))
+		}
+		if err := c.retire(ctx, store, copyPrefix, warn); err != nil {
+			return false, err
+		}
+		return true, os.Rename(dir, c.tables())
+	}
+	return false, nil
 }
 
-// Resend sends the commits that the cache has and the bucket has lost. Their content comes from the
-// cache, or from packs that outlasted their batches. A log that is damaged needs a [Repair] first.
-//
-// If a lost purge would erase newer files, it reports those conflicts with an error, and the next call
-// goes ahead.
-//
-// It returns the errors of [Push] and [Replay]; the commits then stay in the cache. The report is never nil.
-func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
-	report := new(ResendReport)
-	return report, c.eachReplica(ctx, func(dir string) error {
-		err := compareCached(ctx, store, dir)
-		if errors.Is(err, ErrLostCommits) {
-			err = report.resend(ctx, store, replicaIn(dir))
-		} else if provesNothing(err) {
-			return nil
+// retire removes the replica in use, or sets it aside if it has commits that the bucket lacks. The caller holds the lock.
+func (c *Cache) retire(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
+	s, err := standingOf(ctx, store, c.tables())
+	switch {
+	case s.lost():
+		return c.putAside(prefix, s.identity)
+	case errors.Is(err, ErrOtherDatabase):
+		warn(errors.New("the URL holds another database than when this machine last used it"))
+	case err != nil && !errors.Is(err, errUnusable):
+		return err
+	}
+	return os.RemoveAll(c.tables())
+}
+
+// hasLost reports whether commits of a database are still set aside as lost. It removes the replicas whose commits the
+// bucket has again, as after another machine's repair. The caller holds the lock.
+func (c *Cache) hasLost(ctx context.Context, store objectstore.Store, identity string) (lost bool) {
+	for _, dir := range c.setAside(lostPrefix + identity) {
+		s, err := standingOf(ctx, store, dir)
+		if err != nil || s.lost() || os.RemoveAll(dir) != nil {
+			lost = true
 		}
-		if err != nil || dir == c.tables() {
-			return err
-		}
-		return os.RemoveAll(dir)
-	})
+	}
+	return lost
 }
 
 // GiveUp discards the commits that the cache has and the bucket has lost. It returns the errors of
 // reading the log and of removing files.
 func (c *Cache) GiveUp(ctx context.Context, store objectstore.Store) error {
 	return c.eachReplica(ctx, func(dir string) error {
-		err := compareCached(ctx, store, dir)
+		s, err := standingOf(ctx, store, dir)
 		switch {
-		case errors.Is(err, ErrLostCommits), dir != c.tables():
+		case s.lost(), s.forgot, dir != c.tables():
 			return os.RemoveAll(dir)
 		case provesNothing(err):
 			return nil
@@ -169,7 +224,7 @@ func (c *Cache) GiveUp(ctx context.Context, store objectstore.Store) error {
 
 // eachReplica calls fn with the directory of each replica, and holds the lock meanwhile.
 func (c *Cache) eachReplica(ctx context.Context, fn func(dir string) error) error {
-	if len(c.replicas()) == 0 {
+	if !c.HasReplicas() {
 		return nil
 	}
 	turn, err := c.lock(ctx)
@@ -183,49 +238,4 @@ func (c *Cache) eachReplica(ctx context.Context, fn func(dir string) error) erro
 		}
 	}
 	return nil
-}
-
-func (r *ResendReport) resend(ctx context.Context, store objectstore.Store, path string) error {
-	err := r.push(ctx, store, path)
-	if !errors.Is(err, ErrDiverged) {
-		return err
-	}
-	done, err := Replay(ctx, path, store, &ReplayOptions{Database: cachedOptions(stardust.Options{}, store)})
-	if err != nil {
-		return err
-	}
-	if done.Replayed == nil {
-		return r.push(ctx, store, path)
-	}
-	r.Replayed, r.Conflicts = true, append(r.Conflicts, done.Replayed.Conflicts...)
-	if slices.ContainsFunc(done.Replayed.Conflicts, func(c replay.Conflict) bool { return c.Reason == replay.ReasonErased }) {
-		return errors.New("a lost purge would erase newer files; export those to keep them, and repair again")
-	}
-	if err := r.push(ctx, store, path); err != nil {
-		return err
-	}
-	return os.Remove(done.Original)
-}
-
-func (r *ResendReport) push(ctx context.Context, store objectstore.Store, path string) error {
-	return withContent(ctx, store, path, func(db *stardust.DB) error {
-		pushed, err := Push(ctx, db, store, &PushOptions{unaudited: true})
-		r.Commits += pushed.Transactions
-		return err
-	})
-}
-
-// withContent calls fn with a partial file that has a bucket's keys, and reads what it lacks from there.
-func withContent(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
-	db, err := stardust.Open(path, cachedOptions(stardust.Options{ReadOnly: true}, store))
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	content, err := storeSource{store}.fetch(ctx, db)
-	if err != nil {
-		return err
-	}
-	defer content.Close()
-	return fn(db)
 }

@@ -147,7 +147,7 @@ func TestCommitsThatOnlyTheCacheHasAreSentAgain(t *testing.T) {
 	}
 }
 
-func TestALostPurgeErasesNoNewerFileUnannounced(t *testing.T) {
+func TestALostPurgeIsListedAndNotRepeated(t *testing.T) {
 	b := newCachedBucket(t, "other", "secret")
 	r := b.open(false)
 	must(t, errOf(r.Purge(t.Context(), []string{"/secret"}, nil)), r.Close())
@@ -157,11 +157,10 @@ func TestALostPurgeErasesNoNewerFileUnannounced(t *testing.T) {
 	r = b.open(false)
 	must(t, errOf(r.Tree().Put("secret", strings.NewReader("edited"), nil)), r.Close())
 	report, err := b.cache.Resend(t.Context(), b.store)
-	if err == nil || len(report.Conflicts) != 1 {
-		t.Errorf("%+v, %v; want an error and one conflict", report, err)
+	if err != nil || !slices.Equal(report.Purged, []string{"/secret"}) {
+		t.Errorf("%+v, %v", report, err)
 	}
 	must(t, errOf(mustClone(t, b.store).Tree().Resolve("secret")))
-	must(t, errOf(b.cache.Resend(t.Context(), b.store)))
 	b.mustFind(0)
 }
 

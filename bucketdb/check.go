@@ -70,7 +70,8 @@ func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) 
 // addLost adds the commits that only the cache has to the problems.
 func (r *CheckReport) addLost(ctx context.Context, store objectstore.Store, o *CheckOptions) error {
 	lost, err := o.Cache.lost(ctx, store)
-	for _, problem := range lost {
+	for _, replica := range lost {
+		problem := replica.lostError()
 		r.Damaged++
 		r.Problems = append(r.Problems, problem)
 		if o.Problem != nil {

@@ -51,6 +51,7 @@ func TestDamageOnS3(t *testing.T) {
 		"lost end":     TestALogThatLostItsEndIsNoticedUntilItIsPushedAgain,
 		"push and gc":  TestAPushOrGCThatSucceedsCanBeRestored,
 		"cache":        TestCommitsThatOnlyTheCacheHasAreSentAgain,
+		"lost purge":   TestALostPurgeIsListedAndNotRepeated,
 		"gap":          TestAJobEndsAtAGapInTheLog,
 	} {
 		t.Run(name, test)

@@ -3,7 +3,6 @@ package bucketdb
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -12,6 +11,8 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/collect"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -54,7 +55,8 @@ type GCOptions struct {
 	Problem func(error)
 	// Now is the clock for the informational timestamp of a batch. Nil means time.Now.
 	Now func() time.Time
-	// Cache, if not nil, makes GC return ErrLostCommits while it has some: their packs would pass for garbage.
+	// Cache, if not nil, is asked for commits that the bucket has lost. GC then returns ErrLostCommits if the
+	// bucket has packs of theirs, which would pass for garbage, or if it has had no commit since.
 	Cache *Cache
 
 	sizes    []int64 // of bundles, for tests
@@ -141,8 +143,9 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 		return err
 	}
 	b.Configure(o.sizes, o.Problem)
-	lost, err := o.Cache.lost(ctx, store)
-	if err := cmp.Or(err, errors.Join(lost...)); err != nil {
+	options := o.normalize()
+	options.Needed, err = packsOfLost(ctx, store, o.Cache)
+	if err != nil {
 		return err
 	}
 	if !o.DryRun {
@@ -154,5 +157,28 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 			encrypted.ensureSpareKeys(ctx, b.Tell)
 		}
 	}
-	return collect.Run(ctx, b, o.normalize(), (*collect.Report)(report))
+	return collect.Run(ctx, b, options, (*collect.Report)(report))
+}
+
+// packsOfLost returns the packs that replicas with lost commits read from, each with the error to refuse with.
+// Where a bucket has none of them, and commits of its own, it is likely another copy, and GC harms nothing.
+func packsOfLost(ctx context.Context, store objectstore.Store, cache *Cache) (map[batch.Name]error, error) {
+	lost, err := cache.lost(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	packs := make(map[batch.Name]error)
+	for _, replica := range lost {
+		refusal := replica.lostError()
+		if replica.ahead {
+			return nil, refusal
+		}
+		err := withContent(ctx, store, replicaIn(replica.dir), func(db *stardust.DB) error {
+			return lazy.EachPack(ctx, db.Replica(), func(name batch.Name) { packs[name] = refusal })
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return packs, nil
 }

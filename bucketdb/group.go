@@ -118,9 +118,12 @@ func (p *puller) applyGroup(ctx context.Context, g *group) error {
 	}
 	from, draft := p.local, p.db.draft()
 	defer draft.Close()
+	wanted := g.requests
 	if p.partial {
 		draft.Leave(lazy.PlacesOf(g.requests))
-	} else if err := p.fetch(ctx, g.requests, draft); err != nil {
+		wanted = p.worthCaching(g.requests)
+	}
+	if err := p.fetch(ctx, wanted, draft); err != nil {
 		return err
 	}
 	if err := p.apply(ctx, draft, g.to, g.rows.Pages()); err != nil {
@@ -129,4 +132,16 @@ func (p *puller) applyGroup(ctx context.Context, g *group) error {
 	p.last = g.last
 	p.tally.committed(from, &g.update, g.batches)
 	return nil
+}
+
+// worthCaching returns the requests whose content a cached replica keeps unasked: what came inside the newest
+// batches. It costs no request, and would be lost with those batches, which the cache could then not send again.
+func (p *puller) worthCaching(all bucket.Requests) (worth bucket.Requests) {
+	const newest = 1024 // batches, which hold at most 30 MiB
+	for _, r := range all {
+		if p.options.cached && r.Data != nil && (p.head == nil || r.Number > p.head.Number-newest) {
+			worth = append(worth, r)
+		}
+	}
+	return worth
 }

@@ -46,7 +46,7 @@ func bugs() []bug {
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
 		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
 		{"a write that only the bucket has is reported as not written", ofLive, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
-		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.race.settle(l.confirmLatest(ctx)))", "return nil"},
+		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.race.settle(l.number(), l.confirmLatest(ctx)))", "return nil"},
 		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.writer.End() {", "if false {"},
 		{"a sync ends after one batch", ofLive, "upstream.go", "came && err == nil; {", "came && err == nil; came = false {"},
 	}

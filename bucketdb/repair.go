@@ -36,8 +36,8 @@ type RepairReport struct {
 // the log has, and lets a snapshot of it stand for the log so far; that needs permission to
 // overwrite under log/. The file may be open read-only. Afterward the database is of format 3.
 //
-// If db is nil or lacks commits, the newest snapshot that verifies and the batches after it take the
-// file's place, unless rows are missing between them.
+// If db is nil, lacks commits or has forgotten more than the log, the newest snapshot that verifies and the
+// batches after it take the file's place, unless rows are missing between them.
 //
 // Damage that is left is no error: see the report. It returns ErrNoDatabase, ErrOtherDatabase, and
 // the errors of [Push]. It can be interrupted and run again. The report is never nil.
@@ -120,7 +120,7 @@ func (r *repairer) mend(ctx context.Context) error {
 	case !c.Whole:
 		err = r.mendLog(ctx)
 	case r.db != nil:
-		err = r.resend(ctx, c.State.State)
+		err = r.resend(ctx, c.State.State, r.db)
 	}
 	if err != nil {
 		return err
@@ -153,9 +153,9 @@ func (r *repairer) mendGenesis(ctx context.Context) error {
 	return nil
 }
 
-// resend sends the chunks of a state that are lost, or have no place, as far as the file has them.
+// resend sends the chunks of a state that are lost, or have no place, as far as a file has them.
 // It notes their new places in the state.
-func (r *repairer) resend(ctx context.Context, s *batch.State) error {
+func (r *repairer) resend(ctx context.Context, s *batch.State, from database) error {
 	compressor, err := batch.NewCompressor()
 	if err != nil {
 		return err
@@ -167,14 +167,14 @@ func (r *repairer) resend(ctx context.Context, s *batch.State) error {
 		if c.Forgotten || c.Pack != (batch.Name{}) && !r.check.Spoiled[c.Pack] {
 			continue
 		}
-		own, err := r.db.Chunks(ctx, c.Row-1, c.Row, 1)
+		own, err := from.Chunks(ctx, c.Row-1, c.Row, 1)
 		if err != nil {
 			return err
 		}
 		if len(own) == 0 || own[0] != c.Chunk {
 			continue
 		}
-		err = readKept(ctx, r.db, c.Chunk, func(data []byte) error {
+		err = readKept(ctx, from, c.Chunk, func(data []byte) error {
 			moves = append(moves, batch.Move{Row: c.Row, Place: pack.Add(c.Digest, data, compressor)})
 			return nil
 		})
@@ -229,14 +229,20 @@ func (r *repairer) move(ctx context.Context, s *batch.State, pack *batch.Pack, m
 	return r.append(ctx, b)
 }
 
-// rebase lets the file's state stand for a log that cannot be replayed.
-func (r *repairer) rebase(ctx context.Context) error {
+// rebase lets the file's state stand for a log that cannot be replayed. Lost content comes from the other
+// files first, of which any may be nil.
+func (r *repairer) rebase(ctx context.Context, others ...database) error {
 	s, err := r.pushFile(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.resend(ctx, s); err != nil {
-		return err
+	for _, from := range append(others, r.db) {
+		if from == nil {
+			continue
+		}
+		if err := r.resend(ctx, s, from); err != nil {
+			return err
+		}
 	}
 	for c := range s.AllChunks() {
 		if c.Pack == (batch.Name{}) {

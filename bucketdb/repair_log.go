@@ -14,12 +14,21 @@ import (
 )
 
 // mendLog lets a state stand for a log that cannot be replayed: the file's if that has all commits,
-// or else the best that the check has found.
+// or else the best that the check has found. That one is also preferred to a file that has forgotten
+// more than the log, since a repair is to repeat no forget.
 func (r *repairer) mendLog(ctx context.Context) error {
 	c := r.check
 	// Only the check's own state says how a log ends whose last readable batch lies before a snapshot.
 	afterHead := c.Head == nil && c.LastNumber > 0 || c.Head != nil && c.Head.Number < min(c.LastNumber, c.State.Number())
-	if r.db != nil && !(afterHead && c.Gapless) {
+	fromFile := r.db != nil
+	if fromFile && c.Gapless {
+		at, err := r.db.Position(ctx)
+		if err != nil {
+			return err
+		}
+		fromFile = at.Forgets <= c.State.Position.Forgets
+	}
+	if fromFile && !(afterHead && c.Gapless) {
 		err := r.rebase(ctx)
 		if !errors.Is(err, ErrBehind) || !c.Gapless {
 			return err
@@ -31,7 +40,7 @@ func (r *repairer) mendLog(ctx context.Context) error {
 				return err
 			}
 		}
-		if afterHead && r.db != nil {
+		if afterHead && fromFile {
 			if err := r.rebase(ctx); !errors.Is(err, ErrBehind) {
 				return err
 			}
@@ -39,7 +48,7 @@ func (r *repairer) mendLog(ctx context.Context) error {
 		given := r.db
 		defer func() { r.db = given }()
 		r.db = best
-		return r.rebase(ctx)
+		return r.rebase(ctx, given)
 	})
 }
 

@@ -122,7 +122,7 @@ func (r *Replica) store(ctx context.Context, file *stardust.DB) (objectstore.Sto
 		return nil, err
 	}
 	// A named file that is yet to be made may bring its own keys.
-	if err := r.options.Cache.Observe(store); err != nil && writes && (file != nil || r.isCached()) {
+	if err := r.options.Cache.Admit(ctx, store); err != nil && writes && (file != nil || r.isCached()) {
 		return nil, err
 	}
 	return store, nil

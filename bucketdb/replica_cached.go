@@ -23,6 +23,9 @@ func (r *Replica) openCached(ctx context.Context) error {
 		return err
 	}
 	r.from = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	if cache.makeDir() {
+		cache.claim(ctx, store)
+	}
 	if !cache.makeDir() {
 		cache.Dir, err = os.MkdirTemp("", "stardust-")
 		r.temporary = cache.makeDir()
@@ -40,24 +43,41 @@ func (r *Replica) openCached(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	origin, _, err := r.Replica().Origin(ctx)
-	if err == nil && len(cache.setAside(batch.Identity(origin.Identity).String())) > 0 {
-		o.Warning(ErrLostCommits)
-	}
-	return err
+	return nil
 }
 
 // takeTurn opens the replica, and makes it anew if need be. A writer gets CodeInUse if another has it.
 func (r *Replica) takeTurn(ctx context.Context, store objectstore.Store) error {
-	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
+	cache := &r.options.Cache
 	turn, err := cache.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer turn.Close()
-	err = r.update(ctx, cache.unstamp())
+	if err := r.openLocked(ctx, store); err != nil {
+		return err
+	}
+	origin, _, err := r.Replica().Origin(ctx)
+	if err == nil && cache.hasLost(ctx, store, batch.Identity(origin.Identity).String()) {
+		r.options.Warning(ErrLostCommits)
+	}
+	return err
+}
+
+func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error {
+	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
+	err := r.update(ctx, cache.unstamp())
 	if hasCode(err, stardust.CodeInUse) && reads {
 		return r.openBeside() // the writer keeps it up to date
+	}
+	if err != nil && ctx.Err() == nil && isOfReplica(err) {
+		reused, failed := cache.reuse(ctx, store, r.options.Warning)
+		if failed != nil {
+			return failed
+		}
+		if reused {
+			err = r.update(ctx, cache.unstamp())
+		}
 	}
 	if err != nil && ctx.Err() == nil && isOfReplica(err) {
 		err = cache.remake(ctx, store, &r.options)

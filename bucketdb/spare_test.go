@@ -91,8 +91,8 @@ func filesIn(t *testing.T, db *stardust.DB) map[string][]byte {
 	return files
 }
 
-// rescue returns the files of a clone or, if that fails, of a salvage.
-func rescue(t *testing.T, raw objectstore.Store, with *stardust.Encryption) map[string][]byte {
+// filesLeft returns the files of a clone or, if that fails, of a salvage.
+func filesLeft(t *testing.T, raw objectstore.Store, with *stardust.Encryption) map[string][]byte {
 	t.Helper()
 	store, dir := mustUnlock(t, raw, with), need.FastDir(t)
 	path := filepath.Join(dir, "clone")
@@ -151,7 +151,7 @@ func spoilOne(t *testing.T, sound objectstore.Store, with *stardust.Encryption, 
 				overwrite(t, store, other, data)
 			}
 		}
-		got, inPlain := rescue(t, store, with), at
+		got, inPlain := filesLeft(t, store, with), at
 		if with != nil {
 			inPlain = at - seal.SaltSize // without its salt, nothing of a block can be decrypted
 		}

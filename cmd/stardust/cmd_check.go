@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,8 +50,8 @@ For a bucket's URL, check is fsck: it verifies the log and that every pack exist
 with --read every chunk. --repair mends the bucket from COPY, a file that was pushed
 there or cloned from it, or else from this machine's cache, which has all names and
 the latest content, or else from the newest snapshot that verifies. Commits that the
-cache has and the bucket has lost are damage too: --repair sends them again, and
---accept-missing-log gives them up.`,
+cache has and the bucket has lost are damage too: --repair brings them back, and
+--accept-missing-log gives them up. A repair repeats no forget and no purge.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust ~/Pictures
   stardust check s3://backups/home --read`,
@@ -87,7 +86,7 @@ func (c *checking) bucket(ctx context.Context, e *env, at open.Place, other stri
 		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
 	}
 	if c.repair {
-		f.repair = cmp.Or(other, at.Cache().File())
+		f.repair = other
 		f.mends = true
 	}
 	return f.check(ctx, e, at)

@@ -34,6 +34,8 @@ type fsckOutcome struct {
 	Repaired int64 `json:"repaired,omitempty"`
 	// Resent counts the lost commits that it has sent from the cache.
 	Resent int64 `json:"resent,omitempty"`
+	// NotRepeated has a command for each lost forget, purge and policy.
+	NotRepeated []string `json:"notRepeated,omitempty"`
 }
 
 // lostVersion is a bucketdb.LostFile as --json prints it.
@@ -49,7 +51,7 @@ type fsck struct {
 	repair     string
 	// mends says that a repair was asked for, with or without a file.
 	mends  bool
-	resent *bucketdb.ResendReport
+	resent []*bucketdb.ResendReport
 }
 
 func newFsckCommand(e *env) *cobra.Command {
@@ -86,48 +88,36 @@ content is sent again, and a snapshot of the file replaces a damaged log.`,
 	return cmd
 }
 
-// check checks a bucket, and repairs it if the flags name a file.
+// check checks a bucket. A repair takes what it needs from the file that the flags name, or else from the cache.
 func (f *fsck) check(ctx context.Context, e *env, at open.Place) error {
-	f.mends, f.resent = f.mends || f.repair != "", new(bucketdb.ResendReport)
-	if at.Cache().File() != "" && (f.mends || e.AcceptMissingLog) {
-		f.settleLost(ctx, e, at)
-	}
-	if f.repair == "" {
-		return f.run(ctx, e, at, nil)
-	}
-	return e.ReadBeside(ctx, f.repair, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
-}
-
-// settleLost sends or gives up the commits that only the cache has. The check finds those that are left.
-func (f *fsck) settleLost(ctx context.Context, e *env, at open.Place) {
-	cache := at.Cache()
-	fromCache := f.repair == cache.File()
-	// The check also says why the bucket does not open.
-	_ = at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) (err error) {
-		if f.mends {
-			f.resent, err = cache.Resend(ctx, store)
-		}
-		if isForgotten(err) {
-			err = errors.New("some of their content is neither in the cache nor in the bucket; a new backup of the same files brings it back")
-		}
-		if err != nil {
-			e.Warn("lost commits could not be sent again: %s", ui.Explain(err))
-		}
-		if e.AcceptMissingLog {
-			return cache.GiveUp(ctx, store)
-		}
+	f.mends = f.mends || f.repair != ""
+	var cache *bucketdb.Cache
+	// The check says why the bucket does not open.
+	_ = at.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error {
+		cache = at.Cache(store)
 		return nil
 	})
-	if fromCache {
-		f.repair = cache.File()
+	if cache.HasReplicas() && (f.mends || e.AcceptMissingLog) {
+		_ = at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error { return f.settleLost(ctx, e, cache, store) })
 	}
+	file := f.repair
+	if f.mends && file == "" && cache != nil {
+		file = cache.File()
+	}
+	if file == "" {
+		return f.run(ctx, e, at, nil)
+	}
+	return e.ReadBeside(ctx, file, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
 }
 
 // next returns the command to run for the damage that is left.
 func (f *fsck) next(at open.Place, left *bucketdb.CheckReport) string {
 	url := ui.ShellWord(open.Redacted(at.Text))
-	if f.mends && len(left.Problems) > 0 && errors.Is(left.Problems[0], bucketdb.ErrLostCommits) {
+	if f.mends && onlyLost(left) {
 		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
+	}
+	if onlyLost(left) {
+		return ". " + ui.LostChoices(url)
 	}
 	if !f.mends {
 		read := ""
@@ -139,24 +129,35 @@ func (f *fsck) next(at open.Place, left *bucketdb.CheckReport) string {
 	return " still; unless another file has the content, take what is left: run stardust clone --salvage " + url + " rescued.stardust"
 }
 
+// onlyLost reports whether all that is wrong is that the cache has lost commits. They are the last problems.
+func onlyLost(r *bucketdb.CheckReport) bool {
+	return len(r.Problems) > 0 && errors.Is(r.Problems[0], bucketdb.ErrLostCommits)
+}
+
 // run checks, or repairs. db may be nil.
 func (f *fsck) run(ctx context.Context, e *env, at open.Place, db *stardust.DB) error {
 	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
 		b := e.NewBar("fsck", 0)
 		options := checkOptions(b, f.read)
 		done := new(bucketdb.RepairReport)
-		options.Cache = at.Cache()
+		options.Cache = at.Cache(store)
 		if !f.mends {
 			done.Found, err = bucketdb.Check(ctx, store, options)
 			done.Left = done.Found
 		} else {
 			done, err = bucketdb.Repair(ctx, db, store, options)
 		}
+		if err == nil && done.Found != done.Left && onlyLost(done.Left) { // only the mended log can take them
+			err = f.settleLost(ctx, e, options.Cache, store)
+			if err == nil {
+				done.Left, err = bucketdb.Check(ctx, store, options)
+			}
+		}
 		b.Done(done.Found.Bytes)
 		if err != nil {
 			return ui.Stopped(ctx, err, "the check did not finish")
 		}
-		return f.report(e, done, f.next(at, done.Left))
+		return f.report(e, at, done)
 	})
 }
 
@@ -172,11 +173,8 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	}
 }
 
-func (f *fsck) report(e *env, done *bucketdb.RepairReport, advice string) (err error) {
+func (f *fsck) report(e *env, at open.Place, done *bucketdb.RepairReport) (err error) {
 	r := done.Left
-	if f.resent.Replayed && f.resent.Commits > 0 {
-		e.Warn("warning: the lost commits now follow newer ones; run the backup again, so that the latest revision is exact")
-	}
 	if done.Unread > 0 {
 		e.Warn("warning: %s at the log's end could not be read; if a replica has later revisions than %d, push it or run check --repair on its machine",
 			ui.Plural(done.Unread, "batch", "batches"), r.Revision)
@@ -184,17 +182,15 @@ func (f *fsck) report(e *env, done *bucketdb.RepairReport, advice string) (err e
 	if f.json {
 		outcome := fsckOutcome{
 			r.Revision, r.Batches, r.Packs, r.Chunks, r.Payloads, r.Transactions,
-			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged), f.resent.Commits,
+			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged),
+			f.resentCommits(), f.notRepeated(at),
 		}
 		for _, problem := range r.Problems {
 			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
 		}
 		err = e.PrintJSON(outcome)
 	} else {
-		if f.resent.Commits > 0 {
-			e.Printf("Sent %s from this machine's cache again.\n", ui.Plural(f.resent.Commits, "lost commit", "lost commits"))
-		}
-		printConflicts(e, f.resent.Conflicts)
+		f.printResent(e, at)
 		if done.Chunks > 0 {
 			e.Printf("Sent %s (%s) again.\n", ui.Plural(done.Chunks, "chunk", "chunks"), ui.Size(done.Bytes))
 		}
@@ -208,7 +204,7 @@ func (f *fsck) report(e *env, done *bucketdb.RepairReport, advice string) (err e
 	if err != nil || r.Damaged == 0 {
 		return err
 	}
-	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + advice)
+	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + f.next(at, r))
 }
 
 func lostVersions(r *bucketdb.CheckReport) (files []lostVersion) {

@@ -65,7 +65,7 @@ func (g *collecting) run(ctx context.Context, e *env, at open.Place) error {
 		return ui.Usagef("--repack %s: give thin, all or none", ui.Quote(g.repack))
 	}
 	return at.InBucket(ctx, &e.Opener, nil, func(store objectstore.Store) error {
-		return runGC(ctx, e, store, at.Cache(), g.keep, packs, g.dryRun, g.json)
+		return at.WithChoices(runGC(ctx, e, store, at.Cache(store), g.keep, packs, g.dryRun, g.json))
 	})
 }
 

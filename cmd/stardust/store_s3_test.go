@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -25,6 +26,7 @@ func TestS3Scripts(t *testing.T) {
 				"AWS_ACCESS_KEY_ID": s3test.AccessKey, "AWS_SECRET_ACCESS_KEY": s3test.SecretKey,
 				"AWS_REGION": s3test.Region, "AWS_EC2_METADATA_DISABLED": "true",
 				"S3": "s3://" + bucket, "Q": "?endpoint=" + server.Endpoint + "&path-style=true",
+				"ENDPOINT": server.Endpoint, "SAME_ENDPOINT": strings.Replace(server.Endpoint, "127.0.0.1", "localhost", 1),
 				"BUCKET_DIR": filepath.Join(server.Dir, bucket),
 			} {
 				env.Setenv(name, value)

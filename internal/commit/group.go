@@ -131,6 +131,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.revision, next = p.replayed, p.next
 				continue
 			}
+			p.stamp(r.ctx)
 			at := cmp.Or(p.time, now)
 			if r.run != nil {
 				if err := r.run.sign(r, p, tx.AddedBytes()-bytes); err != nil {

@@ -122,6 +122,7 @@ func (f *forgetting) plan(p *commit.Plan) error {
 	err := f.look(&p.Tx().View)
 	if purge := f.report.Purge; err == nil && purge != nil {
 		p.Note(catalog.AttributePurge, strconv.AppendInt(nil, int64(len(purge.Entities)), 10))
+		p.Note(tree.AttributePurged, purge.Record)
 	}
 	return err
 }

@@ -19,6 +19,8 @@ type Purge struct {
 	Policies []string
 	// Notes are the new values of the notes that name such a path.
 	Notes map[catalog.NoteID][]byte
+	// Record is the next value of AttributePurged.
+	Record []byte
 }
 
 // occupant is a node that had a path.
@@ -80,7 +82,8 @@ func FindPurge(v *catalog.View, match func(path string, directory bool) bool, sp
 	p.Others = slices.DeleteFunc(slices.Clone(p.Paths), func(path string) bool { return paths[path] })
 	p.findNamesakes(all)
 	p.Policies = notes.policies
-	return p, nil
+	p.Record, err = p.record(v, paths, notes.shared)
+	return p, err
 }
 
 // withDirectories returns some nodes, and all that were ever above them.

@@ -24,6 +24,8 @@ type expiry struct {
 
 	// held has the packs that recent batches have emptied, which stay as they are.
 	held map[batch.Name]bool
+	// ever has the packs that the log has named since the trusted base.
+	ever map[batch.Name]bool
 	// purged says that something was purged up to the base.
 	purged bool
 	// replaced has the snapshots of the batches after the trusted base.
@@ -41,7 +43,7 @@ type expiry struct {
 // base counts only if the replay makes the same snapshot.
 func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err error) {
 	c.expiry = expiry{
-		expiring: head.Expiring, held: make(map[batch.Name]bool),
+		expiring: head.Expiring, held: make(map[batch.Name]bool), ever: make(map[batch.Name]bool),
 		replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*batch.Tombstone),
 	}
 	if c.trusted, err = c.bucket.TrustedBase(ctx, head); err != nil {
@@ -55,8 +57,14 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 	if c.state, err = c.bucket.StateAt(ctx, c.trusted); err != nil {
 		return err
 	}
+	for name := range c.state.Packs {
+		c.ever[name] = true
+	}
 	removes, purges := false, false // since c.base, and since the trusted one
 	err = c.state.Each(ctx, head, func(l *batchlog.Batch) error {
+		for _, p := range l.Packs {
+			c.ever[p.Name] = true
+		}
 		if l.Number > cut {
 			c.hold(l)
 		} else {

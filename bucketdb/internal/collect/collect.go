@@ -67,6 +67,8 @@ type Options struct {
 	Now      func() time.Time
 	Random   io.Reader
 	PackSize int64 // in bytes
+	// Needed has packs that commits outside the log refer to. Run returns such a pack's error if no batch has ever named it.
+	Needed map[batch.Name]error
 }
 
 // Report is bucketdb.GCReport.
@@ -208,6 +210,9 @@ func (c *collection) findGarbage(ctx context.Context) error {
 		name, ok := bucket.PackName(meta.Path)
 		if _, emptied := c.emptied[name]; !ok || c.named[name] || emptied {
 			continue // referenced, or not ours
+		}
+		if c.Needed[name] != nil && !c.ever[name] && (c.log.Last == nil || bucket.TimeOf(name) > c.log.Last.Horizon) {
+			return c.Needed[name]
 		}
 		if bucket.TimeOf(name) >= lastTime {
 			c.plan.Young++

@@ -32,6 +32,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"strconv"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -254,5 +255,29 @@ func chunkAt(w *replica.Whereabouts) batch.Chunk {
 	return batch.Chunk{
 		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
 		Pack:  w.Places.Pack, Offset: at.Offset, Stored: at.Stored, Codec: batch.Codec(at.Codec),
+	}
+}
+
+// EachPack calls fn with the pack of each chunk of a partial file, perhaps repeatedly.
+func EachPack(ctx context.Context, file *replica.DB, fn func(batch.Name)) error {
+	for after := int64(0); ; {
+		chunks, err := file.Chunks(ctx, after, math.MaxInt64, fillPage)
+		if err != nil || len(chunks) == 0 {
+			return err
+		}
+		page := make([]replica.ChunkRef, len(chunks))
+		for i, c := range chunks {
+			page[i] = replica.ChunkRef{Chunk: c.Row, Size: c.Size}
+			after = c.Row
+		}
+		there, err := file.Whereabouts(ctx, page)
+		if err != nil {
+			return err
+		}
+		for _, w := range there {
+			if w.Places != nil {
+				fn(w.Places.Pack)
+			}
+		}
 	}
 }

@@ -45,7 +45,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	db := &Database{ends: []func() error{end}}
 	err = checkBucket(ctx, store) // before anybody is asked for a passphrase
 	if err == nil {
-		err = o.openReplica(ctx, db, at, o.unlocking(store), options)
+		err = o.openReplica(ctx, db, at, store, o.unlocking(store), options)
 	}
 	switch {
 	case err == nil:
@@ -58,8 +58,9 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	return nil, AboutStore(text, errors.Join(err, db.Close()))
 }
 
-// openReplica connects a database to a bucket: through its File, or else through the cache.
-func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, from bucketdb.StoreFunc, options *stardust.Options) error {
+// openReplica connects a database to a bucket: through its File, or else through the cache. raw is the store
+// before from has unlocked it.
+func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, raw objectstore.Store, from bucketdb.StoreFunc, options *stardust.Options) error {
 	log := o.ServiceLogger()
 	var plain atomic.Bool
 	noting := func(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
@@ -68,9 +69,9 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Place, from b
 		return store, err
 	}
 	r, err := bucketdb.OpenReplica(ctx, noting, bucketdb.ReplicaOptions{
-		Cache: *at.Cache(), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.silence(),
+		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.silence(),
 		Problem: func(err error) { log.Warn("bucket", "error", err) },
-		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(err)) },
+		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },
 	})
 	if err != nil {
 		return err
@@ -110,15 +111,20 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 		}
 	}
 	return at.InStore(ctx, o, true, func(store objectstore.Store) error {
+		cache := at.Cache(store)
 		switch err := CheckDatabase(ctx, store); {
-		case err == nil && plain && opensPlain(ctx, store) && at.Cache().Observe(store) != nil:
-			return at.Cache().AllowPlain()
+		case err == nil && plain && opensPlain(ctx, store) && cache.Observe(store) != nil:
+			return errors.Join(cache.AllowPlain(), cache.AcceptPlain(ctx, store))
 		case err == nil:
 			return errors.New("a database already exists there")
 		case !errors.Is(err, bucketdb.ErrNoDatabase):
 			return err
 		}
-		return o.pushEmpty(ctx, at, store, options, plain)
+		err := o.pushEmpty(ctx, at, store, options, plain)
+		if err == nil && plain {
+			_ = cache.AcceptPlain(ctx, store) // a machine without a cache objects to nothing
+		}
+		return err
 	})
 }
 

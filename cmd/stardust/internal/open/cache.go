@@ -38,12 +38,20 @@ func hasCode(err error, code string) bool {
 	return ok && e.Code == code
 }
 
-// Cache returns what this machine remembers of a bucket. Without a directory for caches, that is nothing.
-func (p Place) Cache() *bucketdb.Cache {
+// Cache returns what this machine remembers of a bucket, whose store is given. Without a directory for caches, that is nothing.
+func (p Place) Cache(store objectstore.Store) *bucketdb.Cache {
 	dir, errDir := ReplicasDir()
 	url, errURL := p.Absolute()
 	if errDir != nil || errURL != nil {
 		dir = ""
 	}
-	return &bucketdb.Cache{Dir: dir, URL: url}
+	return &bucketdb.Cache{Dir: dir, URL: url, Endpoint: bucketdb.EndpointOf(store)}
+}
+
+// WithChoices adds to an error of lost commits what the owner can do. It returns any other as it is.
+func (p Place) WithChoices(err error) error {
+	if !errors.Is(err, bucketdb.ErrLostCommits) {
+		return err
+	}
+	return fmt.Errorf("%w. %s", err, ui.LostChoices(ui.ShellWord(Redacted(p.Text))))
 }

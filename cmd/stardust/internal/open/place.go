@@ -107,7 +107,7 @@ func (p Place) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func
 			return err
 		}
 		if isEncrypted(store) {
-			_ = p.Cache().Observe(store) // it objects only to a plain one
+			_ = p.Cache(store).Observe(store) // it objects only to a plain one
 		}
 		return fn(store)
 	})

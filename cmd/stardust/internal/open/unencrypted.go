@@ -100,10 +100,10 @@ func (o *Opener) GuardPush(ctx context.Context, to Place, store objectstore.Stor
 	if err != nil {
 		return nil, err
 	}
-	err = to.Cache().Observe(store)
+	err = to.Cache(store).Admit(ctx, store)
 	switch {
 	case err != nil && plain:
-		err = to.Cache().AllowPlain()
+		err = to.Cache(store).AllowPlain()
 	case err == nil && !plain && !isEncrypted(store):
 		o.WarnOfPlainCopy(Redacted(to.Text))
 	}

@@ -264,7 +264,7 @@ func (o *Opener) readUpstream(ctx context.Context, file string, options *stardus
 		}
 		return o.unlock(ctx, impatient, file)
 	}
-	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, from, options); err != nil {
+	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, impatient, from, options); err != nil {
 		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
 	}
 	opened.Store(true)
@@ -286,7 +286,7 @@ func (o *Opener) writeUpstream(ctx context.Context, file string, options *stardu
 	if err := o.checkNewSide(ctx, store, file, options); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, o.unlocking(store), options); err != nil {
+	if err := o.openReplica(ctx, db, Place{Text: o.Upstream}, store, o.unlocking(store), options); err != nil {
 		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
 	}
 	if db.replica.Cloned {

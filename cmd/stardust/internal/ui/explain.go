@@ -38,9 +38,6 @@ func Explain(err error) string {
 	if err == bucketdb.ErrWasEncrypted {
 		return err.Error() + "; if a plain one is meant, say so with stardust create URL --plain"
 	}
-	if err == bucketdb.ErrLostCommits {
-		return err.Error() + "; this machine's cache keeps them until stardust check --repair URL sends them again"
-	}
 	switch e := err.(type) { //nolint:errorlint // each layer describes what it wraps
 	case *stardust.Error:
 		return explainStatus(e)
@@ -58,6 +55,12 @@ func Explain(err error) string {
 		return explainParts(err.Error(), e.Unwrap())
 	}
 	return err.Error()
+}
+
+// LostChoices says what the owner of a bucket can do about commits that it has lost. url is a word for the shell.
+func LostChoices(url string) string {
+	return "This machine's cache still has them. If they were lost by accident, bring them back with stardust check --repair " + url +
+		". If you restored the bucket on purpose, give them up with stardust check --accept-missing-log " + url
 }
 
 // explainParts explains each error that a text quotes, and keeps the words around them. The lines of

@@ -1,0 +1,164 @@
+package bucketdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// maxRescues is how often a Resend begins again because another writer came in between.
+const maxRescues = 5
+
+// ResendReport says what a [Cache.Resend] did.
+type ResendReport struct {
+	// Commits is how many were sent. If they were replayed, it counts a run as one.
+	Commits int64
+	// Replayed says that they got new revisions, since the bucket has newer commits or something was left out.
+	Replayed bool
+	// Conflicts are the lost changes that the latest revision does not have, since the bucket has a newer one there.
+	// The revisions that came back have them, unless the reason is [replay.ReasonPurged].
+	Conflicts []replay.Conflict
+
+	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
+	// forgotten, Purged the paths that they had purged, and Policies the retention policies that they had
+	// stored. A policy without rules was removed.
+	Forgotten []int64
+	Purged    []string
+	Policies  []stardust.ForgetOptions
+}
+
+// Resend brings back the commits that the cache has and the bucket has lost. Their content comes from the
+// cache, or from packs that outlasted their batches. A log that is damaged needs a [Repair] first.
+//
+// It only adds. It repeats no forget or purge, and brings back nothing that the bucket has purged since.
+// Each lost run comes back with the files and the time that it had, and once, however many machines call this.
+// Where the bucket has newer changes, its latest revision keeps them.
+//
+// It returns the errors of [Clone] and [Push]. If the content of some commits is gone, it sends the others, and
+// returns StatusNotFound with [stardust.CodeForgotten]. After any error the commits stay in the cache. The
+// report is never nil.
+func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
+	r := &resender{cache: c, store: store, report: new(ResendReport)}
+	err := c.eachReplica(ctx, func(dir string) error { return r.settle(ctx, dir) })
+	if err == nil && r.incomplete > 0 {
+		err = &stardust.Error{
+			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "resend",
+			Message: fmt.Sprintf("%d lost revisions have content that is neither in the cache nor in the bucket", r.incomplete),
+		}
+	}
+	return r.report, err
+}
+
+// resender is one Resend under way.
+type resender struct {
+	cache      *Cache
+	store      objectstore.Store
+	report     *ResendReport
+	incomplete int64
+}
+
+// settle sends what the replica in a directory has, and then removes it unless it is still of use.
+func (r *resender) settle(ctx context.Context, dir string) error {
+	for attempt := 1; ; attempt++ {
+		s, err := standingOf(ctx, r.store, dir)
+		if provesNothing(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		stays := dir == r.cache.tables() || isOtherCopy(dir) && !s.lost() && !s.forgot
+		if s.lost() || s.forgot {
+			stays, err = r.send(ctx, dir, s)
+		}
+		overtaken := errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind)
+		switch {
+		case overtaken && attempt < maxRescues:
+			continue
+		case overtaken:
+			return errors.New("other writers came first every time; repair again while they are idle")
+		case err != nil || stays:
+			return err
+		}
+		return os.RemoveAll(dir)
+	}
+}
+
+func (r *resender) send(ctx context.Context, dir string, s standing) (stays bool, _ error) {
+	err := withContent(ctx, r.store, replicaIn(dir), func(lost *stardust.DB) error {
+		onlyAdds, err := rescue.OnlyAdds(lost, s.common)
+		if err != nil {
+			return err
+		}
+		if s.ahead && !s.forgot && onlyAdds { // so they can keep their revisions
+			pushed, err := Push(ctx, lost, r.store, &PushOptions{unaudited: true})
+			r.report.Commits += pushed.Transactions
+			stays = dir == r.cache.tables()
+			if !hasCode(err, stardust.CodeForgotten) {
+				return err
+			}
+		}
+		incomplete, err := r.rescue(ctx, lost, s.common)
+		stays = incomplete > 0
+		if !isOtherCopy(dir) { // whose content is on that copy
+			r.incomplete += incomplete
+		}
+		return err
+	})
+	return stays, err
+}
+
+// rescue adds the lost commits to a temporary replica of the bucket, and pushes that.
+func (r *resender) rescue(ctx context.Context, lost *stardust.DB, common int64) (incomplete int64, _ error) {
+	work := filepath.Join(r.cache.dir(), "rescue")
+	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(work)
+	if _, err := Clone(ctx, r.store, replicaIn(work), &PullOptions{Keep: KeepRead}); err != nil {
+		return 0, err
+	}
+	db, err := stardust.Open(replicaIn(work), cachedOptions(stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, r.store))
+	if err != nil {
+		return 0, err
+	}
+	defer db.Close()
+	done, err := rescue.Commits(ctx, lost, db, common)
+	if err != nil {
+		return 0, err
+	}
+	if _, err := Push(ctx, db, r.store, &PushOptions{unaudited: true}); err != nil {
+		return 0, err
+	}
+	all := r.report
+	all.Commits += done.States
+	all.Replayed = all.Replayed || done.States > 0
+	all.Conflicts = append(all.Conflicts, done.Conflicts...)
+	all.Forgotten = append(all.Forgotten, done.Forgotten...)
+	all.Purged = append(all.Purged, done.Purged...)
+	all.Policies = append(all.Policies, done.Policies...)
+	return done.Incomplete, nil
+}
+
+// withContent calls fn with a partial file that has a bucket's keys, and reads what it lacks from there.
+func withContent(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
+	options := stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
+	db, err := stardust.Open(path, cachedOptions(options, store))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	content, err := storeSource{store}.fetch(ctx, db)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	return fn(db)
+}

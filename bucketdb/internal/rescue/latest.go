@@ -1,0 +1,221 @@
+package rescue
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"path"
+	"slices"
+
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// merger works out the latest tree, path by path, from three trees. Theirs is the bucket's own latest.
+// Ours is the last lost state. The base is the state before the lost ones.
+//
+// An import is a state, so where the bucket has had one, the later import of the two sides decides
+// alone. Elsewhere our change is taken, unless they have changed that path too.
+type merger struct {
+	*rescuer
+	// theirImports and ourImports have the last run into each destination since the base.
+	theirImports, ourImports map[string]*state
+}
+
+// returnToLatest commits the tree that is to be the latest, if a state was brought back.
+func (r *rescuer) returnToLatest(ctx context.Context) error {
+	now, err := r.bucket.Snapshot()
+	if err != nil || now.Revision() == r.latest {
+		return err
+	}
+	m, err := r.newMerger(ctx)
+	if err != nil {
+		return err
+	}
+	base, ours, theirs, err := m.roots(ctx)
+	if err != nil {
+		return err
+	}
+	e := r.newEditor()
+	if err := e.reach(ctx, m.merged(theirs, base, ours, theirs)); err != nil {
+		return err
+	}
+	last, err := m.stamp(ctx, base, ours, theirs)
+	if err != nil {
+		return err
+	}
+	part := &commit.Stamp{Notes: map[string][]byte{}}
+	part.Notes[noteRescuing], _ = json.Marshal(r.latest) // never fails for a number
+	if err := noteMark(part, tree.RunMark{ID: "repair", Command: "repair"}); err != nil {
+		return err
+	}
+	_, err = e.commit(ctx, part, last)
+	return err
+}
+
+func (r *rescuer) newMerger(ctx context.Context) (*merger, error) {
+	m := &merger{r, make(map[string]*state), make(map[string]*state)}
+	ours := make(map[string]bool)
+	for i := range r.states {
+		s := &r.states[i]
+		ours[s.mark.ID] = true
+		if s.present {
+			noteImport(m.ourImports, s)
+		}
+	}
+	theirs, err := statesOf(ctx, r.bucket, r.common, true)
+	for i := range theirs {
+		s := &theirs[i]
+		if s.revision <= r.latest && !ours[s.mark.ID] {
+			noteImport(m.theirImports, s)
+		}
+	}
+	return m, err
+}
+
+func noteImport(imports map[string]*state, s *state) {
+	for _, destination := range s.mark.Destinations {
+		if imports[destination] == nil || !s.time.Before(imports[destination].time) {
+			imports[destination] = s
+		}
+	}
+}
+
+// lastImport returns the latest run into a path or above it, or nil.
+func lastImport(imports map[string]*state, at string) (last *state) {
+	for ; ; at = path.Dir(at) {
+		s := imports[at]
+		if s != nil && (last == nil || s.time.After(last.time)) {
+			last = s
+		}
+		if at == "/" {
+			return last
+		}
+	}
+}
+
+// roots returns those of the three trees. If the bucket's latest takes account of the last lost
+// state already, all three are that.
+func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error) {
+	theirs, err = m.rootOf(ctx, m.bucket, m.latest)
+	from, to := m.common, m.common
+	for _, s := range m.states {
+		if s.settled {
+			from = s.revision
+		}
+		if s.present {
+			to = s.revision
+		}
+	}
+	if err != nil || from == to {
+		return theirs, theirs, theirs, err
+	}
+	ours, err = m.rootOf(ctx, m.lost, to, m.ofBucket)
+	if err != nil {
+		return base, ours, theirs, err
+	}
+	base, err = m.rootOf(ctx, m.lost, from, m.ofBucket)
+	if isForgotten(err) {
+		// What we have purged must not pass for something that we have removed.
+		base, err = m.rootOf(ctx, m.bucket, from, m.ofBucket, m.ofLost)
+	}
+	// Without a base, nothing is removed, and what both have stays theirs.
+	return base, ours, theirs, unlessForgotten(err)
+}
+
+// merged returns the goal of a path at which both sides have a directory, and which gets the attributes of one.
+func (m *merger) merged(chosen, base, ours, theirs node) goal {
+	return goal{chosen, func(at string) (map[string]goal, error) {
+		bases, errBase := base.children(at)
+		ourOwn, errOurs := ours.children(at)
+		theirOwn, errTheirs := theirs.children(at)
+		if err := cmp.Or(errBase, errOurs, errTheirs); err != nil {
+			return nil, err
+		}
+		goals := make(map[string]goal)
+		for _, name := range namesOf(ourOwn, theirOwn) {
+			want, err := m.goalOf(path.Join(at, name), bases[name], ourOwn[name], theirOwn[name])
+			if err != nil {
+				return nil, err
+			}
+			goals[name] = want
+		}
+		return goals, nil
+	}}
+}
+
+func (m *merger) goalOf(at string, base, ours, theirs node) (goal, error) {
+	directories := ours.isDirectory() && theirs.isDirectory()
+	same := func(a, b node) (bool, error) {
+		if directories {
+			return alike(a, b) // what is in them is merged by itself
+		}
+		return alikeThroughout(at, a, b)
+	}
+	chosen, conflict, err := m.choose(at, base, ours, theirs, same)
+	if directories {
+		return m.merged(chosen, base, ours, theirs), err
+	}
+	if conflict {
+		m.report.Conflicts = append(m.report.Conflicts, replay.Conflict{Name: at})
+	}
+	return whole(chosen), err
+}
+
+// choose returns ours or theirs. conflict says that a change of ours is left out, other than for a
+// later run of the same kind.
+func (m *merger) choose(at string, base, ours, theirs node, same func(a, b node) (bool, error)) (chosen node, conflict bool, _ error) {
+	ourImport, theirImport := lastImport(m.ourImports, at), lastImport(m.theirImports, at)
+	if ourImport != nil && theirImport != nil {
+		if ourImport.time.After(theirImport.time) {
+			return ours, false, nil
+		}
+		return theirs, false, nil
+	}
+	for _, other := range []node{base, theirs} {
+		nothingNew, err := same(ours, other)
+		if err != nil || nothingNew {
+			return theirs, false, err
+		}
+	}
+	untouched, err := same(theirs, base)
+	if untouched && theirImport == nil {
+		return ours, false, err
+	}
+	return theirs, true, err
+}
+
+// stamp returns that of the last commit.
+func (m *merger) stamp(ctx context.Context, base, ours, theirs node) (*commit.Stamp, error) {
+	had, errHad := m.hadNote()
+	stamp := &commit.Stamp{Notes: map[string][]byte{
+		noteRescued: had, noteRescuing: nil, tree.AttributeMessage: []byte(`"the latest state, after a repair"`),
+	}}
+	root, _, errRoot := m.choose("/", base, ours, theirs, func(a, b node) (bool, error) {
+		if !a.exists() || !b.exists() {
+			return false, nil
+		}
+		one, errOne := a.db.Replica().RootMetadata(ctx, a.at)
+		other, errOther := b.db.Replica().RootMetadata(ctx, b.at)
+		return slices.Equal(one, other), cmp.Or(errOne, errOther)
+	})
+	return stamp, cmp.Or(errHad, errRoot, m.noteRoot(ctx, stamp, root), m.noteUnfinished(stamp))
+}
+
+// noteUnfinished marks each destination of a lost run whose last import, on either side, was cut short.
+func (m *merger) noteUnfinished(stamp *commit.Stamp) error {
+	for destination, last := range m.ourImports {
+		theirs := lastImport(m.theirImports, destination)
+		if theirs != nil && !last.time.After(theirs.time) {
+			last = theirs
+		}
+		if last.mark.Finished {
+			continue
+		}
+		if err := noteMark(stamp, m.withoutPurged(last.mark)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package rescue
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"strconv"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/commit"
+)
+
+// The notes that a rescue writes; see docs/formats-catalog.md.
+const (
+	noteRescued  = "stardust/rescued"
+	noteRescuing = "stardust/rescuing"
+)
+
+// Report says what a rescue did, and what it left out.
+type Report struct {
+	// States counts those that were brought back, and Incomplete those whose content is not all there.
+	States, Incomplete int64
+	// Conflicts are the lost changes that the latest revision lacks, and the paths that the bucket has purged.
+	Conflicts []replay.Conflict
+	// Forgotten has the bucket's revisions that the lost commits had forgotten, and Purged the paths that they had purged.
+	Forgotten []int64
+	Purged    []string
+	// Policies are the retention policies that they had stored. One without rules was removed.
+	Policies []stardust.ForgetOptions
+}
+
+// rescuer is one rescue under way.
+type rescuer struct {
+	lost, bucket *stardust.DB
+	common       int64 // the last revision that both have
+	report       *Report
+
+	latest int64   // the bucket's revision before any rescue that has not finished
+	states []state // in the order of their commits
+	had    []hadRun
+	// ofBucket and ofLost are what each side has purged since the common revision.
+	ofBucket, ofLost *purges
+
+	shown *state // the one that the bucket's tree equals just now, or nil
+}
+
+// Commits adds to a replica of a bucket what another replica has committed after the last revision that both
+// have. Nothing else may write to either. It returns the errors of reads and commits, after which
+// the bucket's replica must be discarded. The report is never nil.
+func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64) (*Report, error) {
+	r := &rescuer{lost: lost, bucket: bucket, common: common, report: new(Report)}
+	steps := []func(context.Context) error{
+		r.findLatest, r.findStates, r.findHad, r.findPurges, r.bringStates, r.returnToLatest,
+		r.bringTags, r.listForgets, r.listPurges, r.listPolicies,
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return r.report, err
+		}
+	}
+	return r.report, nil
+}
+
+func (r *rescuer) findLatest(ctx context.Context) error {
+	now, err := r.bucket.Snapshot()
+	if err != nil {
+		return err
+	}
+	r.latest = now.Revision()
+	note, err := r.bucket.Replica().Note(ctx, noteRescuing, r.latest)
+	if err != nil || note.Value == nil || note.Revision != r.latest {
+		return err
+	}
+	var before int64
+	if err := json.Unmarshal(note.Value, &before); err != nil {
+		return err
+	}
+	_, err = r.bucket.AsOf(before)
+	if err == nil {
+		r.latest = before
+	}
+	return unlessForgotten(err)
+}
+
+func (r *rescuer) bringStates(ctx context.Context) error {
+	for i := range r.states {
+		s := &r.states[i]
+		if s.present {
+			continue
+		}
+		err := r.bring(ctx, s)
+		if isForgotten(err) {
+			r.report.Incomplete++
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		r.shown = s
+		r.report.States++
+	}
+	return nil
+}
+
+// bring commits one state. It commits nothing if some content is missing, and then returns CodeForgotten.
+func (r *rescuer) bring(ctx context.Context, s *state) error {
+	want, err := r.rootOf(ctx, r.lost, s.revision, r.ofBucket)
+	if err != nil {
+		return err
+	}
+	e := r.newEditor()
+	if r.shown == nil {
+		err = e.reach(ctx, whole(want))
+	} else {
+		err = e.advance(ctx, r.shown.revision, want)
+	}
+	if err != nil {
+		return err
+	}
+	last, part, err := r.stampsOf(s)
+	if err != nil {
+		return err
+	}
+	pending := strconv.AppendInt(nil, r.latest, 10)
+	last.Notes[noteRescuing] = pending
+	part.Notes[noteRescuing] = pending
+	if err := r.noteRoot(ctx, last, want); err != nil {
+		return err
+	}
+	s.copy, err = e.commit(ctx, part, last)
+	s.present = err == nil
+	return err
+}
+
+// noteRoot lets a commit give the root the metadata of another root.
+func (r *rescuer) noteRoot(ctx context.Context, stamp *commit.Stamp, like node) error {
+	now, errNow := r.bucket.Replica().RootMetadata(ctx, math.MaxInt64)
+	want, errWant := like.db.Replica().RootMetadata(ctx, like.at)
+	if string(now) != string(want) {
+		stamp.Notes[attributes.NameRoot] = want
+	}
+	return cmp.Or(errNow, errWant)
+}
+
+func isForgotten(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code == stardust.CodeForgotten
+}
+
+func unlessForgotten(err error) error {
+	if isForgotten(err) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,403 @@
+package bucketdb
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
+	"github.com/stardustdb/stardust/internal/need"
+	"github.com/stardustdb/stardust/internal/noise"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// picture has a line for each path of a tree, with its content and attributes.
+type picture map[string]string
+
+func pictureAt(t *testing.T, db *stardust.DB, revision int64) picture {
+	t.Helper()
+	then, err := db.AsOf(revision)
+	must(t, err)
+	p := make(picture)
+	for entry, err := range then.Tree().Walk(0) {
+		must(t, err)
+		if entry.Path == "" {
+			continue
+		}
+		file, err := then.Tree().FileAttributes(entry.Record.Entity)
+		must(t, err)
+		p["/"+entry.Path] = fmt.Sprintf("%s %.6s %v %d", entry.Record.Kind, entry.Record.Digest, file.Mode, file.ModTime.Unix())
+	}
+	return p
+}
+
+func (p picture) only(keep func(path string) bool) picture {
+	part := maps.Clone(p)
+	maps.DeleteFunc(part, func(path, _ string) bool { return !keep(path) })
+	return part
+}
+
+// past is what a database can show.
+type past struct {
+	revisions map[int64]picture
+	jobs      map[int64][]int64 // the revisions that end a job, by the job's number
+	tags      map[string]int64
+	latest    picture
+}
+
+// timeline is what the test knows of the bucket's history. It goes back with the bucket.
+type timeline struct {
+	had    map[int64]bool // the jobs that it has had, forgotten or not
+	purged map[string]bool
+}
+
+func (l timeline) clone() timeline { return timeline{maps.Clone(l.had), maps.Clone(l.purged)} }
+
+type bucketCopy struct {
+	objects map[objectstore.Path][]byte
+	timeline
+}
+
+// rescueWorld is a bucket that two hosts back up to. The n-th job runs n minutes after rescueEpoch.
+type rescueWorld struct {
+	*testing.T
+	random  *rand.Rand
+	store   objectstore.Store
+	caches  [2]*Cache
+	job     int64
+	imports map[int64]string // the destination of each job that is an import
+	secrets []string         // the paths that were purged at any time
+	copies  []bucketCopy
+	timeline
+}
+
+var rescueEpoch = time.Date(2024, 3, 1, 0, 0, 0, 0, time.UTC)
+
+func (w *rescueWorld) pastOf(db *stardust.DB) past {
+	p := past{make(map[int64]picture), make(map[int64][]int64), make(map[string]int64), nil}
+	for t, err := range db.Transactions(0) {
+		must(w, err)
+		if t.Forgotten {
+			continue
+		}
+		p.latest = pictureAt(w.T, db, t.ID)
+		p.revisions[t.ID] = p.latest
+		run := t.Run()
+		changes := slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity != 0 })
+		job := int64(t.Time.Sub(rescueEpoch) / time.Minute)
+		if job <= w.job && (run == nil && changes || run != nil && run.Finished) {
+			p.jobs[job] = append(p.jobs[job], t.ID)
+		}
+	}
+	tags, err := db.Tags()
+	must(w, err)
+	for _, tag := range tags {
+		p.tags[tag.Name] = tag.Revision
+	}
+	return p
+}
+
+// pastOfBucket clones all content, and so fails if any is missing.
+func (w *rescueWorld) pastOfBucket() past {
+	db := mustClone(w.T, w.store)
+	defer db.Close()
+	return w.pastOf(db)
+}
+
+func (w *rescueWorld) as(host int, fn func(db *stardust.DB)) {
+	w.job++
+	options := *withObjects(false)
+	options.Now = func() time.Time { return rescueEpoch.Add(time.Duration(w.job) * time.Minute) }
+	from := func(context.Context, *stardust.DB) (objectstore.Store, error) { return w.store, nil }
+	r, err := OpenReplica(w.Context(), from, ReplicaOptions{Cache: *w.caches[host], Database: options})
+	must(w, err)
+	fn(r.DB)
+	must(w, r.Close())
+}
+
+// source returns files of which one is new. A name is a file on some nights, and a directory on others. No two
+// have the same content, since an import would take that for a move, and a purge follows moves.
+func (w *rescueWorld) source(destination string) fstest.MapFS {
+	files := fstest.MapFS{"night": {Data: fmt.Append(nil, w.job), Mode: 0o644}}
+	for _, name := range []string{"f", "d/g", "d/e/h", []string{"x", "x/y"}[w.random.IntN(2)], "secret", "d/secret"} {
+		if w.random.IntN(3) == 0 || w.purged[destination+"/"+name] {
+			continue
+		}
+		version := w.random.IntN(3)
+		files[name] = &fstest.MapFile{Data: append(noise.Bytes(uint64(version), version*version*10_000), name...), Mode: 0o600, ModTime: time.Unix(int64(1+w.random.IntN(2)), 0)}
+	}
+	return files
+}
+
+func (w *rescueWorld) step() {
+	host, ctx := w.random.IntN(2), w.Context()
+	switch n := w.random.IntN(20); {
+	case n < 7:
+		destination := []string{fmt.Sprint("/host", host), "/shared"}[w.random.IntN(4)/3]
+		w.as(host, func(db *stardust.DB) {
+			options := &stardust.RunOptions{Destinations: []string{destination}, Host: fmt.Sprint(host)}
+			must(w, db.Run(ctx, options, func(ctx context.Context) error {
+				top, _, err := db.Tree().WithContext(ctx).MakeDirectories(destination)
+				must(w, err)
+				return errOf(db.Tree().Import(ctx, w.source(destination), top.Entity, &stardust.ImportOptions{Delete: true}))
+			}))
+		})
+		w.had[w.job], w.imports[w.job] = true, destination
+		w.Logf("%d: host %d imports into %s", w.job, host, destination)
+	case n < 9:
+		w.as(host, func(db *stardust.DB) { put(w, db, fmt.Sprint("note", w.job), fmt.Append(nil, w.job)) })
+		w.had[w.job] = true
+		w.Logf("%d: host %d puts", w.job, host)
+	case n < 10:
+		w.as(host, func(db *stardust.DB) {
+			now, err := db.Snapshot()
+			must(w, err, db.SetTag(ctx, "good", now.Revision()))
+		})
+		w.Logf("%d: host %d tags", w.job, host)
+	case n < 11:
+		w.as(host, func(db *stardust.DB) { must(w, errOf(db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1}))) })
+		w.Logf("%d: host %d forgets", w.job, host)
+	case n < 13:
+		path := fmt.Sprint("/host", w.random.IntN(2), []string{"/secret", "/d/secret"}[w.random.IntN(2)])
+		w.as(host, func(db *stardust.DB) {
+			if errOf(db.Purge(ctx, []string{path}, nil)) == nil {
+				w.purged[path] = true
+				w.secrets = append(w.secrets, path)
+				w.Logf("%d: host %d purges %s", w.job, host, path)
+			}
+		})
+	case n < 15:
+		w.copies = append(w.copies, bucketCopy{objectsOf(w.T, w.store, ""), w.clone()})
+		w.Logf("copy %d", len(w.copies)-1)
+	case n < 18:
+		w.rollBack()
+	default:
+		w.repair(host)
+	}
+}
+
+// rollBack restores any copy. The packs since may stay, as when only the log is lost.
+func (w *rescueWorld) rollBack() {
+	i, packsStay := w.random.IntN(len(w.copies)), w.random.IntN(2) == 0
+	w.Logf("back to copy %d; packs stay: %v", i, packsStay)
+	for path := range objectsOf(w.T, w.store, "") {
+		if w.copies[i].objects[path] == nil && !(packsStay && strings.HasPrefix(string(path), bucket.PackPrefix)) {
+			remove(w.T, w.store, path)
+		}
+	}
+	for path, data := range w.copies[i].objects {
+		overwrite(w.T, w.store, path, data)
+	}
+	w.timeline = w.copies[i].clone()
+}
+
+// inCache returns, by job, the pictures that a host's replicas have.
+func (w *rescueWorld) inCache(host int) map[int64][]picture {
+	all := make(map[int64][]picture)
+	for _, dir := range w.caches[host].replicas() {
+		must(w, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
+			p := w.pastOf(db)
+			for job, revisions := range p.jobs {
+				all[job] = append(all[job], p.revisions[revisions[0]])
+			}
+			return nil
+		}))
+	}
+	return all
+}
+
+func (w *rescueWorld) repair(host int) {
+	before, cached := w.pastOfBucket(), w.inCache(host)
+	report, err := w.caches[host].Resend(w.Context(), w.store)
+	w.Logf("host %d repairs: %+v, %v", host, report, err)
+	if !isCode(err, stardust.CodeForgotten) {
+		must(w, err)
+	}
+	after := w.pastOfBucket()
+	for revision, want := range before.revisions {
+		if !maps.Equal(after.revisions[revision], want) {
+			w.Fatalf("revision %d showed\n%v, and shows\n%v", revision, want, after.revisions[revision])
+		}
+	}
+	for name, revision := range before.tags {
+		if after.tags[name] != revision {
+			w.Fatalf("the tag %s was moved", name)
+		}
+	}
+	for revision, p := range after.revisions {
+		if secrets := p.only(func(path string) bool { return w.purged[path] }); len(secrets) > 0 {
+			w.Fatalf("revision %d has %v, which was purged", revision, secrets)
+		}
+	}
+	// What lacks content stays in the cache, for a later repair.
+	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
+	for job, pictures := range cached {
+		w.mustBeBack(job, pictures, before, after, waiting)
+	}
+	w.mustEndWithTheNewest(after)
+}
+
+func (w *rescueWorld) mustBeBack(job int64, pictures []picture, before, after past, waiting bool) {
+	got := after.jobs[job]
+	switch {
+	case w.had[job] && !slices.Equal(got, before.jobs[job]):
+		w.Fatalf("job %d has come back again: revisions %v", job, got)
+	case w.had[job], len(got) == 0 && waiting:
+		return
+	case len(got) != 1:
+		w.Fatalf("job %d has the revisions %v", job, got)
+	}
+	w.had[job] = true
+	exact := slices.ContainsFunc(pictures, func(want picture) bool {
+		return maps.Equal(after.revisions[got[0]], want.only(func(path string) bool { return !w.purged[path] }))
+	})
+	if !exact {
+		w.Fatalf("job %d was\n%v, and came back as\n%v", job, pictures, after.revisions[got[0]])
+	}
+}
+
+// mustEndWithTheNewest checks that the latest tree has every put, and in each destination its newest import.
+func (w *rescueWorld) mustEndWithTheNewest(after past) {
+	newest := make(map[string]int64)
+	for job := range w.had {
+		destination := w.imports[job]
+		newest[destination] = max(newest[destination], job)
+		if destination == "" && after.latest[fmt.Sprint("/note", job)] == "" {
+			w.Fatalf("the latest revision lacks what job %d put", job)
+		}
+	}
+	delete(newest, "")
+	for destination, job := range newest {
+		// A lost purge is not repeated, so what it took may stay.
+		within := func(path string) bool {
+			return strings.HasPrefix(path, destination) && !slices.Contains(w.secrets, path)
+		}
+		if len(after.jobs[job]) != 1 {
+			w.Fatalf("job %d, the newest of its series, has the revisions %v", job, after.jobs[job])
+		}
+		want, got := after.revisions[after.jobs[job][0]].only(within), after.latest.only(within)
+		if !maps.Equal(got, want) {
+			w.Fatalf("job %d left\n%v, and the latest revision has\n%v", job, want, got)
+		}
+	}
+}
+
+// TestARepairOnlyAdds lets two hosts back up, forget and purge, while their bucket goes back to any earlier state.
+func TestARepairOnlyAdds(t *testing.T) {
+	need.NoRace(t)
+	need.Long(t)
+	for _, seed := range need.Seeds(t, 10, 1000) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := &rescueWorld{T: t, random: rand.New(rand.NewPCG(seed, 0)), store: newStore(), imports: make(map[int64]string)}
+			w.timeline = timeline{make(map[int64]bool), make(map[string]bool)}
+			for host := range w.caches {
+				w.caches[host] = &Cache{Dir: need.FastDir(t), URL: "memory:"}
+			}
+			db := newDB(t)
+			must(t, db.Run(t.Context(), &stardust.RunOptions{Time: rescueEpoch}, func(ctx context.Context) error {
+				return errOf(db.Tree().WithContext(ctx).Put("note0", strings.NewReader("0"), nil))
+			}))
+			w.had[0] = true
+			mustPush(t, db, w.store)
+			w.copies = []bucketCopy{{objectsOf(t, w.store, ""), w.clone()}}
+			for range 24 {
+				w.step()
+			}
+			first := w.random.IntN(2)
+			for _, host := range []int{first, 1 - first, first} {
+				w.repair(host)
+			}
+			mustBeSound(t, w.store)
+		})
+	}
+}
+
+// lostAndNewer returns a bucket that has lost one commit after "first", and then had "newer".
+func lostAndNewer(t *testing.T, lose func(*stardust.DB)) *cachedBucket {
+	b := newCachedBucket(t, "first")
+	restore := backUp(t, b.store)
+	r := b.open(false)
+	lose(r.DB)
+	must(t, r.Close())
+	restore()
+	b.write("newer")
+	return b
+}
+
+func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
+	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+	db := mustClone(t, b.store)
+	before, err := db.Snapshot()
+	must(t, err)
+	dir := b.cache.setAside(lostPrefix)[0]
+	s, err := standingOf(t.Context(), b.store, dir)
+	must(t, err, withContent(t.Context(), b.store, replicaIn(dir), func(lost *stardust.DB) error {
+		return errOf(rescue.Commits(t.Context(), lost, db, s.common))
+	}))
+	for next := range db.Transactions(before.Revision() + 1) {
+		must(t, errOf(Push(t.Context(), db, b.store, &PushOptions{At: next.ID})))
+		break
+	}
+	if errOf(mustClone(t, b.store).Tree().Resolve("newer")) == nil {
+		t.Fatal("the bucket does not end with the lost state")
+	}
+	report, err := b.cache.Resend(t.Context(), b.store)
+	if err != nil || report.Commits != 0 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	b.mustHave(mustClone(t, b.store), "first", "lost", "newer")
+}
+
+func TestALostStateTooLargeForOneCommitComesBackAsOneRun(t *testing.T) {
+	need.NoRace(t)
+	const directories = 17_000
+	b := lostAndNewer(t, func(db *stardust.DB) {
+		must(t, errOf(db.Tree().Transact(func(b *stardust.Batch) error {
+			for i := range directories {
+				_ = b.Mkdir(fmt.Sprint("many/", i), &stardust.MkdirOptions{Parents: true}) // the commit fails too
+			}
+			return nil
+		})))
+	})
+	must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+	db := mustClone(t, b.store)
+	report, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 10, DryRun: true})
+	if err != nil || report.Kept != 4 || report.Forgotten != 1 {
+		t.Errorf("%+v, %v", report, err)
+	}
+	b.mustHave(db, "first", "newer")
+	must(t, errOf(db.Tree().Resolve(fmt.Sprint("many/", directories-1))))
+}
+
+func TestALostImportThatWasCutShortStaysUnfinishedUnlessANewerOneFollowed(t *testing.T) {
+	into := func(db *stardust.DB, name string, end error) {
+		_ = db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/d"}}, func(ctx context.Context) error {
+			must(t, errOf(db.Tree().WithContext(ctx).Put("d/"+name, strings.NewReader(name), &stardust.PutOptions{Parents: true})))
+			return end
+		})
+	}
+	for _, followed := range []bool{false, true} {
+		b := lostAndNewer(t, func(db *stardust.DB) { into(db, "half", context.Canceled) })
+		if followed {
+			r := b.open(false)
+			into(r.DB, "whole", nil)
+			must(t, r.Close())
+		}
+		must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+		db := mustClone(t, b.store)
+		now, err := db.Snapshot()
+		must(t, err)
+		runs, err := db.UnfinishedRuns(now.Revision())
+		if err != nil || (len(runs) == 0) != followed || (errOf(db.Tree().Resolve("d/half")) != nil) != followed {
+			t.Errorf("followed %v: %+v, %v", followed, runs, err)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package commit
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Stamp is the time and the notes of a commit that stands for one of another replica.
+type Stamp struct {
+	// Time is the commit's; zero means the present.
+	Time time.Time
+	// Notes are as in [Plan.Note].
+	Notes map[string][]byte
+}
+
+type stampKey struct{}
+
+// WithStamp returns a context whose writes get a stamp. Each of them then makes a revision.
+func WithStamp(ctx context.Context, s *Stamp) context.Context {
+	return context.WithValue(ctx, stampKey{}, s)
+}
+
+// stamp adds the stamp of a context, if it has one.
+func (p *Plan) stamp(ctx context.Context) {
+	s, ok := ctx.Value(stampKey{}).(*Stamp)
+	if !ok {
+		return
+	}
+	p.time = s.Time
+	for _, name := range slices.Sorted(maps.Keys(s.Notes)) {
+		p.Note(name, s.Notes[name])
+	}
+}
