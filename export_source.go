@@ -31,15 +31,21 @@ func (s exportSource) expect() exporter.ExpectFunc {
 		return nil
 	}
 	return func(files []*exporter.Node) {
-		var reads []*payload.PlannedRead
+		var present, reads []*payload.PlannedRead
 		for _, file := range files {
 			only, _ := file.Hint.(*catalog.Chunk)
-			if only == nil || !only.Local() {
-				read := s.plan.NewRead(file.Digest, only)
-				reads, file.Coming = append(reads, read), read
+			if only != nil && only.Local() {
+				continue
+			}
+			read := s.plan.NewRead(file.Digest, only, payload.Destination{Old: file.Old, New: file.New, Present: file.Present})
+			if file.Present {
+				present = append(present, read)
+			} else {
+				reads = append(reads, read)
+				file.Coming = read
 			}
 		}
-		s.plan.Add(reads)
+		s.plan.Add(append(present, reads...))
 	}
 }
 

@@ -246,6 +246,10 @@ type live struct {
 	trip    time.Duration // approximate round trip of a batch
 	race    race
 	honored int64 // the last claim that was waited for, by its batch
+
+	streak   int         // of its batches that followed each other without a pause
+	rested   time.Time   // when it had written the last of them
+	doubtful *doubtError // that the file is yet to take, or nil
 }
 
 func newLive(file committing, o *LiveOptions) *live {

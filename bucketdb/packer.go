@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/batch"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/replica"
 )
 
@@ -106,13 +107,16 @@ func (k *packer) close() error {
 }
 
 // append writes the next batch of the log.
-func (p *pusher) append(ctx context.Context, b *batch.Batch) error {
-	if p.witness != nil {
-		if err := p.witness.confirm(ctx, p.log.Bucket, p.log.Last); err != nil {
-			return err
-		}
+func (p *pusher) append(ctx context.Context, b *batch.Batch) (err error) {
+	if p.witness == nil {
+		err = p.log.Append(ctx, b)
+	} else {
+		// The file can take such a batch from memory, whatever else the bucket has lost.
+		alone := p.report.Batches == 0 && b.After == p.goal && !b.Removes() && b.Snapshot == digest.Digest{}
+		enclosed := len(b.Packs) == 0 || b.Packs[0].Name.InLog()
+		err = p.witness.append(ctx, p.log, b, p.busy && alone && enclosed)
 	}
-	if err := p.log.Append(ctx, b); err != nil {
+	if err != nil {
 		return err
 	}
 	p.abandoned = p.abandoned || b.Abandons

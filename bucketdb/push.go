@@ -63,8 +63,9 @@ type pusher struct {
 	log     *bucket.Writer
 	// wrote, if not nil, is called with each batch that was written.
 	wrote func(*batchlog.Batch)
-	// witness is nil unless the database is live.
+	// witness is nil unless the database is live. busy says that it may confirm beside a write.
 	witness *witness
+	busy    bool
 
 	abandoned bool // it has given up another's unfinished push
 

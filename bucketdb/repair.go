@@ -253,6 +253,10 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 	if r.log.Last == nil {
 		return nil // the database is empty
 	}
+	foreign, err := r.foreignBatches(ctx)
+	if err != nil {
+		return err
+	}
 	snapshot, err := putState(ctx, r.log.Bucket, s, r.log.Last.Number)
 	if err != nil {
 		return err
@@ -263,6 +267,11 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 		return err
 	}
 	r.done.Base = true
+	for _, n := range foreign {
+		if err := r.log.Log.Disown(ctx, n); err != nil {
+			return err
+		}
+	}
 	return r.log.Log.Expire(ctx, b.Base.Number) // no GC could compare it with the log
 }
 

@@ -110,3 +110,32 @@ func (r *repairer) passBrokenEnd(ctx context.Context) error {
 	r.done.Unread = max(0, c.LastNumber-c.State.Number())
 	return r.append(ctx, next)
 }
+
+// foreignBatches returns the batches before the head that the file is known not to have had, ascending. One
+// writer can refill a log that went back, while another's batch lands beyond. If the file's state stood for
+// those batches, their writer would take it, and drop its own commits.
+func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error) {
+	head := r.check.Head
+	if head == nil {
+		return nil, nil
+	}
+	for l, err := range r.log.Log.Scan(ctx, head.Base.Number+1, head.Number-1) {
+		if errors.Is(err, ErrDamaged) || batchlog.IsExpired(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if l.After.Forgets != r.goal.Forgets {
+			continue // the file may have forgotten the proof
+		}
+		had, err := lineage.HadTip(ctx, r.db, r.goal, l)
+		if err != nil {
+			return nil, err
+		}
+		if !had {
+			foreign = append(foreign, l.Number)
+		}
+	}
+	return foreign, nil
+}

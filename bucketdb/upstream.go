@@ -16,6 +16,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
+// busyStreak is how many batches without a pause make a writer busy.
+const busyStreak = 3
+
 // Append implements commit.Upstream: it is a push of what the transaction has added,
 // read from within it.
 func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
@@ -44,9 +47,20 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 		l.content.Pushed(tx, b)
 		ctx.Reset()
 	}
-	if err := l.race.settle(l.number(), p.send(ctx, before, p.beginBatch)); err != nil {
+	if began.Sub(l.rested) > l.slot() {
+		l.streak = 0
+	}
+	p.busy = l.streak >= busyStreak
+	err = l.race.settle(l.number(), p.send(ctx, before, p.beginBatch))
+	l.doubtful, _ = errors.AsType[*doubtError](err)
+	if l.doubtful != nil {
+		return commit.ErrUpstreamAhead // so that Follow is called, outside of the transaction
+	}
+	if err != nil {
 		return outcome(err)
 	}
+	l.streak++
+	l.rested = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 	l.trip = (3*l.trip + min(time.Since(began), longestTrip)) / 4
 	l.reached(writer.Last)
 	l.wrote.Store(true)
@@ -115,6 +129,13 @@ func notWritten(err error) error {
 // NotTaken implements commit.Upstream.
 func (l *live) NotTaken(err error) error {
 	l.race = race{}
+	_, doubtful := errors.AsType[*doubtError](err)
+	if doubtful {
+		return &stardust.Error{
+			Status: stardust.StatusIO, Code: CodeUnknownOutcome, Op: "commit", Err: advise(err, pushRights),
+			Message: "the bucket took the write, but did not confirm the commits before it; if it has lost those, check --repair brings them back with this one",
+		}
+	}
 	return notWritten(err)
 }
 
@@ -132,6 +153,14 @@ func (l *live) Follow(apply commit.ApplyFunc) error {
 	ctx := silence.WithLimit(context.Background(), l.options.Timeout)
 	defer ctx.Stop()
 	f, err := l.follower(ctx, apply)
+	doubt := l.doubtful
+	if doubt != nil {
+		l.doubtful = nil
+		if err == nil {
+			err = f.applyOne(ctx, doubt.batch)
+		}
+		return errors.Join(doubt, err) // which keeps the group from running again
+	}
 	for came := true; came && err == nil; {
 		came, err = f.next(ctx)
 		ctx.Reset()

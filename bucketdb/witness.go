@@ -1,13 +1,17 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -24,6 +28,8 @@ type mark struct {
 type witness struct {
 	latest atomic.Pointer[mark]  // the last batch that the file has
 	lost   atomic.Pointer[error] // why writes are refused, or nil
+	// gapless is the batch up to which the poll has seen no gap.
+	gapless atomic.Int64
 
 	// Only the poll uses these.
 	watched *mark
@@ -32,17 +38,23 @@ type witness struct {
 
 // look checks the batch that was the latest at the last look, and that none is missing since.
 func (w *witness) look(ctx context.Context, b *bucket.Bucket) (err error) {
-	latest, after := w.latest.Load(), int64(0)
+	lost, latest, after := w.lost.Load(), w.latest.Load(), int64(0)
 	if w.watched != nil {
 		after, err = w.watched.number, w.compare(ctx, b)
 	}
 	if err == nil && latest != nil {
 		err = b.Log.CheckBetween(ctx, after, latest.number)
 	}
+	if err == nil && latest != nil && lost != nil {
+		err = b.Log.Confirm(ctx, latest.number, latest.sum)
+	}
 	if err != nil {
 		return w.noteLoss(b, err)
 	}
-	w.lost.Store(nil)
+	w.lost.CompareAndSwap(lost, nil) // unless a write has just found more
+	if latest != nil {
+		w.gapless.Store(latest.number)
+	}
 	if latest != w.watched {
 		w.watched, w.etag = latest, ""
 	}
@@ -70,13 +82,64 @@ func (w *witness) noteLoss(b *bucket.Bucket, err error) error {
 	return err
 }
 
-// confirm checks, just before a write, that the log has the batch that it builds on. last may be nil.
+// confirm checks that the log has the batch that a write builds on, which may be nil. The bucket may have gone back
+// just before that one was written, so it also checks the batch before, unless the poll has done that.
 func (w *witness) confirm(ctx context.Context, b *bucket.Bucket, last *batchlog.Batch) error {
-	for attempt := 0; last != nil; attempt++ {
-		err := b.Log.Confirm(ctx, last.Number, last.Sum)
-		if !objectstore.IsTransient(err) || !b.Again(ctx, attempt) {
-			return w.noteLoss(b, err)
-		}
+	if last == nil {
+		return nil
 	}
-	return nil
+	var both errgroup.Group
+	persist := func(check func() error) {
+		both.Go(func() error {
+			for attempt := 0; ; attempt++ {
+				err := check()
+				if !objectstore.IsTransient(err) || !b.Again(ctx, attempt) {
+					return err
+				}
+			}
+		})
+	}
+	persist(func() error { return b.Log.Confirm(ctx, last.Number, last.Sum) })
+	if last.Number > max(1, w.gapless.Load()) {
+		persist(func() error {
+			_, err := objectstore.Head(ctx, b.Store, batchlog.Path(last.Number-1))
+			return err
+		})
+	}
+	return w.noteLoss(b, both.Wait())
+}
+
+// doubtError says that a batch was written, and the one before it could not be confirmed.
+type doubtError struct {
+	batch *batchlog.Batch
+	cause error
+}
+
+func (e *doubtError) Error() string { return e.cause.Error() }
+func (e *doubtError) Unwrap() error { return e.cause }
+
+// append writes a batch, and succeeds only if the log has the one before it.
+//
+// It asks first, so that a refusal leaves nothing behind. With beside it asks during the write, which saves
+// a round trip. The batch may then lie behind a gap. The caller must keep it in the file, since only a file
+// with all batches can mend the log; it is in the *doubtError.
+func (w *witness) append(ctx context.Context, log *bucket.Writer, next *batch.Batch, beside bool) error {
+	last := log.Last
+	if !beside {
+		if err := w.confirm(ctx, log.Bucket, last); err != nil {
+			return err
+		}
+		return log.Append(ctx, next)
+	}
+	confirmed := make(chan error, 1)
+	go func() { confirmed <- w.confirm(ctx, log.Bucket, last) }()
+	err := log.Append(ctx, next)
+	doubt := <-confirmed
+	switch {
+	case err == nil && doubt != nil:
+		return &doubtError{log.Last, doubt}
+	case errors.Is(err, bucket.ErrTaken):
+		return cmp.Or(doubt, err)
+	}
+	return err
 }

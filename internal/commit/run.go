@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -24,6 +25,8 @@ type Run struct {
 	mark    tree.RunMark                // with the counts of its commits so far
 	planned map[*request]tree.RunCounts // what the writes under way add
 	addsTo  func(string) bool           // see AddsTo; may be nil
+	// idle has the Files to which a stepwise run has put what was there already.
+	idle tree.RunMark
 }
 
 type runKey struct{}
@@ -33,6 +36,7 @@ type runKey struct{}
 func (q *Queue) NewRun(ctx context.Context, mark tree.RunMark, at time.Time) (context.Context, *Run) {
 	mark.ID = rand.Text()[:12]
 	r := &Run{queue: q, time: at, mark: mark, planned: make(map[*request]tree.RunCounts)}
+	r.idle.Stepwise = mark.Stepwise
 	return context.WithValue(ctx, runKey{}, r), r
 }
 
@@ -75,22 +79,24 @@ func (r *Run) Fail(n int64) {
 }
 
 // Finish makes a commit that says that the run is complete, and returns its revision. It makes
-// none, and returns zero, if the run's last commit said so, or if the run changed nothing and
-// makes up for none that was cut short. No other write of the run may be under way.
+// none, and returns zero, if the run's last commit said so, or if the run changed nothing, makes
+// up for none that was cut short, and adds no state to its series. No other write of the run may be under way.
 func (r *Run) Finish(ctx context.Context) (int64, error) {
 	r.mu.Lock()
-	mark := r.mark
+	mark, putIdly := r.mark, len(r.idle.Files) > 0
 	r.mu.Unlock()
-	if mark.Finished {
+	if mark.Finished && !putIdly {
 		return 0, nil
 	}
-	if mark.Commits == 0 {
-		open := false
-		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-			open, err = r.settles(v)
-			return err
+	if mark.Commits == 0 || mark.Finished {
+		needed := false
+		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+			settles, errSettles := r.settles(v)
+			due, errDue := r.isDue(v)
+			needed = settles || due
+			return cmp.Or(errSettles, errDue)
 		})
-		if err != nil || !open {
+		if err != nil || !needed {
 			return 0, err
 		}
 	}
@@ -117,6 +123,33 @@ func (r *Run) settles(v *catalog.View) (bool, error) {
 	return false, nil
 }
 
+// isDue reports whether a series lacks the state that the run has found and left unchanged. It adds
+// the files of which that is so to the mark.
+func (r *Run) isDue(v *catalog.View) (bool, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mark.Commits > 0 && r.mark.Series != "" {
+		return false, nil
+	}
+	probe, due := r.mark, false
+	probe.Files = r.idle.Files
+	for _, path := range slices.Concat(probe.Destinations, probe.Files) {
+		isFile := slices.Contains(probe.Files, path)
+		if isFile && (slices.Contains(r.mark.Files, path) || len(r.mark.Files) == tree.MaxRunFiles) {
+			continue
+		}
+		lacks, err := probe.IsDue(v, path)
+		if err != nil {
+			return false, err
+		}
+		if lacks && isFile {
+			r.mark.AddFile(path)
+		}
+		due = due || lacks
+	}
+	return due, nil
+}
+
 // adds returns the Adds of the run's i-th note. r.mu is held.
 func (r *Run) adds(i int) bool {
 	return r.addsTo != nil && i < len(r.mark.Destinations) && r.addsTo(r.mark.Destinations[i])
@@ -139,6 +172,9 @@ func (r *Run) sign(w *request, p *Plan, bytes int64) error {
 	w.finishes = p.finishes || r.mark.Stepwise
 	if own.Nodes == 0 && !p.marked && !slices.ContainsFunc(p.facts, isOfImport) {
 		r.planned[w] = tree.RunCounts{Bytes: bytes} // content that is committed ahead of its names
+		for _, names := range p.puts {
+			r.idle.AddFile("/" + strings.Join(names, "/"))
+		}
 		return nil
 	}
 	r.planned[w] = own

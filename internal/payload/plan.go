@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -43,6 +44,7 @@ type Wanted struct {
 	done  chan struct{}
 	data  []byte
 	err   error
+	local localCopy // that is read in place of the upstream
 }
 
 // Settle hands over the chunk's verified bytes, or says why the upstream cannot be read. With neither,
@@ -64,7 +66,8 @@ type Plan struct {
 	changed sync.Cond
 	waiting [][]*PlannedRead // that are in no window yet
 	open    []*window
-	filling *window // the last of those, until it is sent
+	filling *window             // the last of those, until it is sent
+	written map[int64]localCopy // by row
 }
 
 // window is the chunks that are fetched together.
@@ -92,7 +95,7 @@ func (s *Store) NewPlan(ctx context.Context) *Plan {
 	if !ok || !upstream.Bulk() {
 		return nil
 	}
-	p := &Plan{store: s, upstream: upstream}
+	p := &Plan{store: s, upstream: upstream, written: make(map[int64]localCopy)}
 	p.changed.L = &p.mu
 	p.ctx, p.stop = context.WithCancel(ctx)
 	p.work.Go(p.run)
@@ -126,7 +129,7 @@ func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
 	var missing []*PlannedRead
 	for i, c := range chunks {
 		if !c.Local() {
-			all[i] = p.NewRead(c.Digest, &c)
+			all[i] = p.NewRead(c.Digest, &c, Destination{})
 			missing = append(missing, all[i])
 		}
 	}
@@ -153,14 +156,27 @@ func (p *Plan) await(holds func() bool) bool {
 func (p *Plan) run() {
 	for p.ctx.Err() == nil {
 		for _, r := range p.nextReads() {
-			for c := range r.chunks {
-				if !p.place(r, c) {
-					break
-				}
-			}
+			p.list(r)
 			p.update(func() { r.listed = true })
 		}
 		p.update(p.send) // further reads may be added only once these are done
+	}
+}
+
+// list gives a read its pieces.
+func (p *Plan) list(r *PlannedRead) {
+	var old *oldFile
+	if r.to.Old != nil && r.only == nil {
+		old = &oldFile{file: r.to.Old}
+	}
+	offset := int64(0)
+	for c := range r.chunks {
+		if r.to.Present {
+			p.update(func() { r.noteWritten(c, offset) })
+		} else if !p.place(r, c, old.find(c, offset)) {
+			return
+		}
+		offset += c.Size
 	}
 }
 
@@ -174,8 +190,8 @@ func (p *Plan) nextReads() (reads []*PlannedRead) {
 	return reads
 }
 
-// place gives a read its next piece, and reports whether it wants more.
-func (p *Plan) place(r *PlannedRead, c *catalog.Chunk) bool {
+// place gives a read its next piece, and reports whether it wants more. old is where the file that it replaces has that.
+func (p *Plan) place(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	hasRoom := func() bool { return p.filling != nil || len(p.open) < openWindows }
@@ -188,8 +204,10 @@ func (p *Plan) place(r *PlannedRead, c *catalog.Chunk) bool {
 	}
 	w := p.filling
 	if w.chunks[c.ID] == nil {
-		w.chunks[c.ID] = p.want(c)
-		w.bytes += c.Size
+		w.chunks[c.ID] = p.want(c, old)
+		if w.chunks[c.ID].local.file == nil {
+			w.bytes += c.Size
+		}
 	}
 	r.pieces = append(r.pieces, plannedPiece{w.chunks[c.ID], w})
 	w.pieces++
@@ -200,15 +218,18 @@ func (p *Plan) place(r *PlannedRead, c *catalog.Chunk) bool {
 	return true
 }
 
-// want returns a chunk from an open window, or has the last one fetch it. p.mu is held.
-func (p *Plan) want(c *catalog.Chunk) *Wanted {
+// want returns a chunk from an open window, or has the last one fetch it unless a local file has it. p.mu is held.
+func (p *Plan) want(c *catalog.Chunk, old localCopy) *Wanted {
 	for _, w := range p.open {
 		if w.chunks[c.ID] != nil {
 			return w.chunks[c.ID]
 		}
 	}
 	wanted := &Wanted{Chunk: *c, done: make(chan struct{})}
-	if c.Local() {
+	if !c.Local() {
+		wanted.local = cmp.Or(old, p.written[c.ID])
+	}
+	if c.Local() || wanted.local.file != nil {
 		wanted.Settle(nil, nil)
 	} else {
 		p.filling.fetch = append(p.filling.fetch, wanted)

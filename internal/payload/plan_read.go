@@ -2,6 +2,7 @@ package payload
 
 import (
 	"io"
+	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
@@ -12,6 +13,7 @@ type PlannedRead struct {
 	plan   *Plan
 	digest digest.Digest
 	only   *catalog.Chunk
+	to     Destination
 
 	// The plan's mu guards these.
 	pieces   []plannedPiece // that were not written yet
@@ -20,8 +22,8 @@ type PlannedRead struct {
 }
 
 // NewRead returns the read of a payload, for [Plan.Add]. only is its one chunk if the caller knows that, or nil.
-func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk) *PlannedRead {
-	return &PlannedRead{plan: p, digest: payload, only: only}
+func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
+	return &PlannedRead{plan: p, digest: payload, only: only, to: to}
 }
 
 // chunks yields the payload's chunks in their order, as far as the tables can be read.
@@ -73,6 +75,7 @@ func (r *PlannedRead) segment(offset int64) (chunks []catalog.Chunk, more bool) 
 // error, and writes nothing a second time. The caller then reads the rest with a [Reader].
 func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 	defer r.Release()
+	var buffer []byte
 	for next := r.advance(0); next != nil; next = r.advance(1) {
 		<-next.done
 		data := next.data
@@ -80,8 +83,9 @@ func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 			return total, next.err
 		}
 		if data == nil {
-			data = make([]byte, next.Chunk.Size)
-			if r.plan.store.ReadChunk(r.plan.ctx, next.Chunk.ID, data) != nil {
+			buffer = slices.Grow(buffer[:0], int(next.Chunk.Size))
+			data = buffer[:next.Chunk.Size]
+			if r.plan.readLocal(next, data) != nil {
 				break
 			}
 		}
@@ -90,6 +94,9 @@ func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 		if err != nil {
 			return total, err
 		}
+		r.plan.mu.Lock()
+		r.noteWritten(&next.Chunk, total-int64(n))
+		r.plan.mu.Unlock()
 	}
 	return total, nil
 }

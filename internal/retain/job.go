@@ -76,6 +76,20 @@ func (r *Run) jobs() (jobs []job) {
 	return slices.DeleteFunc(jobs, func(j job) bool { return r.Ended != nil && slices.Contains(r.Ended, j.key()) })
 }
 
+// Follows reports whether a run is in one series with an earlier one that went to a path, as it does itself.
+func (r *Run) Follows(earlier *Run, path string) bool {
+	if !slices.Contains(earlier.paths(), path) {
+		return false
+	}
+	own := r.jobs()
+	return slices.ContainsFunc(earlier.jobs(), func(j job) bool {
+		if j.kind != namedRuns {
+			j.host = cmp.Or(j.host, r.Host) // a run without a host belongs to every host's series
+		}
+		return (j.kind == namedRuns || j.path == path) && slices.Contains(own, j)
+	})
+}
+
 // paths returns all that a run imports or puts to.
 func (r *Run) paths() []string { return slices.Concat(r.Destinations, r.Files) }
 

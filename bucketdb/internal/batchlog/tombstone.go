@@ -42,10 +42,16 @@ func (l *Log) Expire(ctx context.Context, n int64) error {
 	case !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err):
 		return err
 	}
-	// What is lost gets the position of the batch before it, so that searches pass it by.
+	return l.Disown(ctx, n)
+}
+
+// Disown gives batch n the tombstone of one that is lost, which proves to no replica that the log has had its commits.
+func (l *Log) Disown(ctx context.Context, n int64) error {
+	// It gets the position of the batch before it, so that searches pass it by.
 	lost := &batch.Tombstone{Number: n}
 	for before := n - 1; before > 0; before-- {
-		if got, err = l.Get(ctx, before); err == nil {
+		got, err := l.Get(ctx, before)
+		if err == nil {
 			lost.After = got.After
 			break
 		} else if !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, damage.Err) {

@@ -86,22 +86,34 @@ func firstNames(preserve transfer.Preserve) func(*Node) bool {
 	}
 }
 
-// needsContent reports whether a file will probably be written, so that a second export downloads
-// only what the first has left out. A wrong guess only costs time. top may be nil.
-func (ex *exporter) needsContent(ctx context.Context, top *openDir, node *Node) bool {
+// worthReadingBack is the size from which a file that is there already is announced, as a source of
+// chunks for others.
+const worthReadingBack = 256 << 10
+
+// announces reports whether a file will probably be written, or is there and may have chunks of others. So a second
+// export downloads only what the first has left out. It sets Old, New and Present. A wrong guess only costs time.
+func (ex *exporter) announces(ctx context.Context, node *Node) bool {
+	if ex.local != nil {
+		node.New = &readBack{root: ex.local, path: node.Path}
+	}
 	switch {
 	case node.Attributes.Type == attributes.Symlink: // its target is always compared
 		return true
 	case ex.Options.DryRun, ex.madeTop:
 		return ex.madeTop
 	}
-	info, err := top.root.Lstat(node.Path)
+	info, err := ex.local.Lstat(node.Path)
 	if err != nil {
 		return true
 	}
-	if !ex.replace || info.Size() == node.Size && info.ModTime().Equal(node.Attributes.MTime) {
-		return false
+	same := info.Size() == node.Size && info.ModTime().Equal(node.Attributes.MTime)
+	if !same && ex.replace {
+		same, _ = sameContent(ctx, ex.local, &Node{Name: node.Path, Size: node.Size, Digest: node.Digest}, info)
 	}
-	same, _ := sameContent(ctx, top.root, &Node{Name: node.Path, Size: node.Size, Digest: node.Digest}, info)
-	return !same
+	node.Present = same
+	if same || !ex.replace {
+		return same && node.Size >= worthReadingBack
+	}
+	node.Old = &readBack{root: ex.local, path: node.Path}
+	return true
 }

@@ -116,6 +116,7 @@ type exporter struct {
 	madeTop     bool
 
 	to         string
+	local      *os.Root // of to, for what the source reads back; nil in a dry run, or if it expects nothing
 	fileSystem fileSystem // of the top, with Delete
 	spared     sparedFiles
 	modeless   modeless // of the directories that were made
@@ -133,6 +134,14 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 	top, err := ex.top(entity, to)
 	if err != nil {
 		return err
+	}
+	if ex.expect != nil && !ex.Options.DryRun {
+		ex.local, err = top.root.OpenRoot(".") // top is closed when the walk ends
+		if err != nil {
+			top.release()
+			return err
+		}
+		defer ex.local.Close()
 	}
 	group, ctx := errgroup.WithContext(caller)
 	group.Go(func() error {
@@ -224,7 +233,7 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		defer path.close()
 	}
 	isFirst := firstNames(ex.preserve)
-	needed := func(node *Node) bool { return isFirst(node) && ex.needsContent(ctx, top, node) }
+	needed := func(node *Node) bool { return isFirst(node) && ex.announces(ctx, node) }
 	for node, err := range ex.expect.ahead(ex.selected(entity), needed) {
 		lost, isLost := errors.AsType[*LostError](err)
 		if isLost {

@@ -46,6 +46,10 @@ type Node struct {
 	Hint any
 	// Coming is its content, if that was announced to an [ExpectFunc] that has a use for knowing.
 	Coming Coming
+	// These are for an ExpectFunc, and may be nil. Old reads the local file that it will replace, and New the
+	// one that it is written to. Present says that New probably has its content already, so that none is coming.
+	Old, New io.ReaderAt
+	Present  bool
 
 	omitted transfer.Omitted // what the export does not restore of it
 	access  *access

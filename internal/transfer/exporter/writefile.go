@@ -78,6 +78,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 	}
 	var written int64
 	err = ex.Save(root, node.Name, info, &node.Attributes, ex.sparse, func(w io.Writer) error {
+		node.writingTo(w)
 		return ex.from.WriteContent(node, io.MultiWriter(w, &ex.Collector, counter{&written}))
 	})
 	if _, there := errors.AsType[*localfs.LostAttributesError](err); err != nil && !there {

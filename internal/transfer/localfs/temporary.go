@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -85,4 +86,13 @@ func removeIfOurs(root *os.Root, name string) error {
 		return err
 	}
 	return nil
+}
+
+// TemporaryOf returns the name of the file behind a writer that Save has handed out.
+func TemporaryOf(w io.Writer) string {
+	holes, ok := w.(*sparseWriter)
+	if ok {
+		w = holes.file
+	}
+	return filepath.Base(w.(*os.File).Name())
 }
