@@ -83,9 +83,9 @@ func (b *bench) openLive(store objectstore.Store, path string) (*bucketdb.DB, er
 const commitCPU = 22 * time.Microsecond
 
 // modelRate returns the commits a second that the protocol allows: one batch is in flight
-// at a time, with a commit of each caller, and takes two requests and the work on its commits.
+// at a time, with a commit of each caller, and takes one round trip and the work on its commits.
 func modelRate(callers int) float64 {
-	return float64(callers) / (2*away + time.Duration(callers)*commitCPU).Seconds()
+	return float64(callers) / (away + time.Duration(callers)*commitCPU).Seconds()
 }
 
 // bucketCommits measures the rate of commits to a bucket that is 50 ms away, against

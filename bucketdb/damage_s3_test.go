@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -59,11 +60,10 @@ func TestDamageOnS3(t *testing.T) {
 }
 
 // withinRequests returns a store that fails the test, and every call, after some requests.
-func withinRequests(t *testing.T, store objectstore.Store, limit int, script func(string, objectstore.Path) storetest.Fault) objectstore.Store {
-	requests := 0
+func withinRequests(t *testing.T, store objectstore.Store, limit int64, script func(string, objectstore.Path) storetest.Fault) objectstore.Store {
+	var requests atomic.Int64
 	return storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		requests++
-		if requests > limit {
+		if requests.Add(1) > limit {
 			t.Errorf("more than %d requests", limit)
 			return storetest.Fault{Before: context.Canceled}
 		}

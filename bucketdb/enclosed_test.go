@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -18,14 +19,17 @@ import (
 )
 
 // TestALittleContentTakesOneRequest checks that small content costs the writer one request
-// and a follower one, besides the writer's check of the batch before.
+// and a follower one, besides the writer's check of the two batches before.
 func TestALittleContentTakesOneRequest(t *testing.T) {
 	inner := newStore()
 	one, two := openLive(t, inner, nil), openLive(t, inner, nil)
 	put(t, one.DB, "first", []byte("1"))
 	mustSync(t, two)
+	var mu sync.Mutex
 	var calls []string
 	watched := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+		mu.Lock()
+		defer mu.Unlock()
 		calls = append(calls, op+" "+string(path))
 		return storetest.Fault{}
 	}})
@@ -39,7 +43,7 @@ func TestALittleContentTakesOneRequest(t *testing.T) {
 	}
 	calls = nil
 	put(t, one.DB, "more", noise.Bytes(2, 2*mostInBatch))
-	if len(calls) != 3 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
+	if len(calls) != 4 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
 		t.Errorf("more content took %q", calls)
 	}
 	mustSync(t, two)

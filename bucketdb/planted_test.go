@@ -44,7 +44,7 @@ func bugs() []bug {
 		{"GC writes no horizon", ofPushes, collecting, "for len(c.garbage) > 0 {", "for false {"},
 		{"GC deletes what was named meanwhile", ofPushes, collecting, "delete(c.garbage, p.Name)", ""},
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
-		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome", "Code: CodeNotWritten"},
+		{"an unknown outcome is reported as not written", ofLive, "upstream.go", "Code: CodeUnknownOutcome, Op: \"commit\",\n", "Code: CodeNotWritten, Op: \"commit\",\n"},
 		{"a write that only the bucket has is reported as not written", ofLive, "upstream.go", "Code: CodeNotHere", "Code: CodeNotWritten"},
 		{"a write is refused on stale state", ofLive, "upstream.go", "return outcome(l.race.settle(l.number(), l.confirmLatest(ctx)))", "return nil"},
 		{"a file that fell behind counts as current", ofLive, "upstream.go", "if before != l.writer.End() {", "if false {"},
@@ -94,19 +94,32 @@ func bugsOfReplay() []bug {
 	}
 }
 
+func bugsOfRescue() []bug {
+	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
+	return []bug{
+		{"a repair repeats a forget", ofRepairs, "cache_resend.go", "s.ahead && !s.forgot && onlyAdds", "s.ahead && (onlyAdds || true)"},
+		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "if s.present {", "if false {"},
+		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "p.keys[key] = true", "_ = key"},
+		{"a lost import replaces a newer one", ofRepairs, in + "latest.go", "if ourImport.time.After(theirImport.time) {", "if true {"},
+		{"no file keeps a doubtful batch", ofRollbacks, "upstream.go", "err = f.applyOne(ctx, doubt.batch)", "_ = f"},
+		{"a repair swallows another writer's batches", ofRollbacks, "repair_log.go", "if !had {", "if !had && false {"},
+		{"a write checks only the batch before it", ofRollbacks, "witness.go", "if last.Number > max(1, w.gapless.Load()) {", "if false {"},
+	}
+}
+
 // TestSimulationsCatchPlantedBugs compiles the package with one bug at a time and expects
 // a simulation to name a seed. That takes STARDUST_LONG=1; without it, the test only checks
 // that each bug can still be planted.
 func TestSimulationsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
-	violation := regexp.MustCompile(`seed \d+: .{1,120}`)
-	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfReplay()) {
+	violation := regexp.MustCompile(`seed \d+: .{1,120}|--- FAIL: \w+/\d+`)
+	for _, b := range slices.Concat(bugs(), bugsOfExpiry(), bugsOfReplay(), bugsOfRescue()) {
 		t.Run(b.name, func(t *testing.T) {
 			overlay := b.plant(t)
 			if os.Getenv("STARDUST_LONG") == "" {
 				return
 			}
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+b.simulation+"$", ".").CombinedOutput()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-failfast", "-overlay", overlay, "-run", "^"+b.simulation+"$", ".").CombinedOutput()
 			if err == nil || !violation.Match(out) {
 				t.Fatalf("not caught: %v\n%s", err, out)
 			}

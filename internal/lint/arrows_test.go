@@ -48,6 +48,7 @@ var rules = []rule{
 	{"bucketdb/internal/check", bucketParts("crypt", "lineage", "collect", "lazy"), "a check looks at the bucket alone, and changes nothing"},
 	{"bucketdb/internal/collect", bucketParts("crypt", "lineage", "lazy"), "a GC needs no replica"},
 	{"bucketdb/internal/lazy", bucketParts("crypt", "lineage", "check", "collect"), "fetching content moves no rows"},
+	{"bucketdb/internal/rescue", []string{module + "/objectstore", "net/http"}, "a rescue works on two open databases, and knows no store"},
 	{"internal/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours but the system"},
 	{"internal/system", []string{module + "/", "net/http"}, "what the system gives depends on nothing of ours"},
 	{"bucketdb/internal/damage", []string{module + "/internal/", module + "/objectstore"}, "errors depend on nothing of ours"},
@@ -115,7 +116,7 @@ func bucketParts(names ...string) (packages []string) {
 // importsRoot reports whether the packages in a folder may import the root package, as
 // code built on the database does.
 func importsRoot(folder string) bool {
-	if applies("bucketdb/internal", folder) {
+	if applies("bucketdb/internal", folder) && folder != "bucketdb/internal/rescue" {
 		return false // they work on objects and rows, not on open databases
 	}
 	return strings.HasPrefix(folder, "cmd/") || folder == "e2e/platforms/visitor" || strings.HasPrefix(folder, "gateway") ||

@@ -116,7 +116,7 @@ type exporter struct {
 	madeTop     bool
 
 	to         string
-	local      *os.Root // of to, for what the source reads back; nil in a dry run, or if it expects nothing
+	local      *os.Root   // of to, for what the source reads back; nil in a dry run, or if it expects nothing
 	fileSystem fileSystem // of the top, with Delete
 	spared     sparedFiles
 	modeless   modeless // of the directories that were made

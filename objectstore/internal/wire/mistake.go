@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -32,10 +33,8 @@ func checkRequest(r *http.Request) error {
 		if strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, c) }) {
 			return mistake("%q cannot be the name of a header", name)
 		}
-		for _, value := range values {
-			if HasControl(value) {
-				return mistake("the header %s would have a line break or another control character", name)
-			}
+		if slices.ContainsFunc(values, HasControl) {
+			return mistake("the header %s would have a line break or another control character", name)
 		}
 	}
 	return nil
