@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/need"
 	"github.com/stardustdb/stardust/internal/plant"
 )
@@ -275,7 +276,12 @@ func (t *trial) judge(seed uint64) error {
 			return err
 		}
 	}
-	return nil
+	// A file system may make a file shorter before it has written anything else.
+	disk.main.pending = slices.DeleteFunc(disk.main.pending, func(op diskOp) bool { return op.kind == container.OpWrite })
+	if err := disk.cut(always).write(t.path); err != nil {
+		return err
+	}
+	return t.verify("after a power cut (the file's unsynced writes dropped, all else applied)")
 }
 
 func (t *trial) verify(when string) error {
@@ -417,6 +423,11 @@ func (s *sweep) sampleAndSweep(t *testing.T, scenes []*scene) {
 		s.add(sample(scenes, seed), seed)
 	}
 	for _, in := range scenes {
+		// A sample seldom meets these: the log has ended, and the superblock is changing.
+		const lastMoments = 8
+		for dies := in.moments - lastMoments; in.job.name == "a compaction" && in.company == nobody && dies <= in.moments; dies++ {
+			s.add(sweepCase{scene: in, firstDies: dies, successor: idle}, 0)
+		}
 		if LongTests() && s.ctx.Err() == nil {
 			s.all(in)
 			t.Logf("%s beside %s (encrypted: %v) has %d moments; %d cases so far", in.job.name, in.company, in.encrypted, in.moments, s.cases.Load())
@@ -456,6 +467,7 @@ func TestTheSweepCatchesPlantedBugs(t *testing.T) {
 	for name, bug := range map[string]plant.Bug{
 		"the notes count what the index lacks": {File: reconcile, Right: "return c.markAt(f, indexed)\n}", Wrong: "return c.log0.log, nil\n}"},
 		"a failed commit stays in the log":     {File: reconcile, Right: "erase = func() error { return c.eraseAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},
+		"a file without a log is not flushed":  {File: reconcile, Right: "c.side.named || !c.side.closed", Wrong: "!c.side.closed"},
 		"recovery trusts the kernel's cache":   {File: reconcile, Right: "_ = c.syncLog(f.file)", Wrong: "_ = f.file"},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestNoOrderOfKillsDamagesADatabase") })

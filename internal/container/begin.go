@@ -26,11 +26,9 @@ func (c *Container) Begin() error {
 	if err := cmp.Or(c.Placed(), c.sameSuperblock(), c.checkClaimedSince()); err != nil {
 		return err
 	}
-	last, err := c.log0.log, error(nil)
-	if !c.side.closed {
-		if last, err = c.inherit(); err != nil {
-			return err
-		}
+	last, err := c.inherit()
+	if err != nil {
+		return err
 	}
 	if err := c.setAside(); err != nil {
 		return err

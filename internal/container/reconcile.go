@@ -51,8 +51,13 @@ var errOtherIndex = fmt.Errorf("%w: another process opened it before its log was
 
 // inherit takes the first two steps for a new writer, and returns the mark of the last commit that exists.
 func (c *Container) inherit() (mark, error) {
-	if err := c.disk.sync(SyncInherited); err != nil {
-		return mark{}, err
+	if c.side.named || !c.side.closed { // a compaction ends the log, and then changes the superblock
+		if err := c.disk.sync(SyncInherited); err != nil {
+			return mark{}, err
+		}
+	}
+	if c.side.closed {
+		return c.log0.log, nil
 	}
 	conn, err := c.connect()
 	if err != nil {

@@ -17,7 +17,8 @@ type side struct {
 	names    logNames
 	fate     logFate
 	hidden   bool   // SQLite must not see the existing log
-	closed   bool   // according to its notes, the file's last user closed it
+	closed   bool   // according to its notes, the file has no log
+	named    bool   // its notes name a writer, which did not close it
 	accepted error  // what is missing, if the caller accepted the older state
 	memory   []byte // the shared memory as it was, nil when there was none
 	recalled bool   // memory is known
@@ -154,6 +155,7 @@ func (c *Container) examine(accept bool) error {
 	}
 	c.side.hidden = c.side.fate != logOurs
 	c.side.closed = err == nil && c.side.fate == logAbsent && kind == noteWhole && !known.log.exists()
+	c.side.named = known.holder.PID != 0
 	c.log0 = note{draft: known.draft, sequence: max(e.head.sequence, e.trailer.sequence), names: c.side.names}
 	if err != nil {
 		known = note{} // if its log comes back, it must not pass for one that is spent
