@@ -87,7 +87,7 @@ SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
 PACKAGES         := ./...
 PROGRAM_PACKAGES := ./bench/... ./cmd/libstardust ./e2e/... ./internal/compat
 unit:
-	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -short $(SKIP_NO_RACE) $$($(GO) list $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
+	STARDUST_WITHOUT=programs GOGC=400 $(TEST) -short $(SKIP_NO_RACE) $$($(GO) list -e $(PACKAGES) | grep -vxF "$$($(GO) list -e $(PROGRAM_PACKAGES))")
 
 # Every test runs once, under the race detector or without. Without run the tests that
 # say so, and these packages: one goroutine's arithmetic, programs in other languages, and
@@ -103,7 +103,7 @@ UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 # "make ci" allows that only with STARDUST_WITHOUT=race.
 race:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" $(SKIP_NO_RACE) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(SERIAL_PACKAGES))")
+	  $(TEST) "$$@" $(SKIP_NO_RACE) $$($(GO) list -e ./... | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES))")
 
 serial:
 	$(TEST) $(SKIP_NO_RACE) $(SERIAL_PACKAGES)
