@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -119,16 +120,18 @@ func (db *DB) PatchContext(ctx context.Context, entity int64, patch *Document, e
 	if err := db.writable(); err != nil {
 		return nil, withOp(op, err)
 	}
-	var after dust.Value
-	_, err = db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		n, written, err := p.Merge(entity, changes, expectedRevision)
-		after = attributesValue(&n, written)
-		return err
-	}})
+	change := changeOf(commit.Edit{Verb: commit.Patch, At: commit.Target{Entity: entity}, Expected: expectedRevision, Changes: changes})
+	change.Describe = true
+	r, err := db.Tree().WithContext(ctx).apply(change)
+	var written []dust.Member
+	for _, name := range slices.Sorted(maps.Keys(r.Attributes)) {
+		value, bad := dust.Parse(r.Attributes[name], dust.JSON)
+		written, err = append(written, dust.Member{Name: name, Value: value}), cmp.Or(err, bad)
+	}
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	return newDocument(after), nil
+	return newDocument(attributesValue(&r.Nodes[0], written)), nil
 }
 
 // patchChanges converts a merge patch to changes.
@@ -301,11 +304,17 @@ func (v Tree) fileAttributes(entity int64) (f attributes.File, err error) {
 // has an unexpected form.
 func keptFile(view *catalog.View, entity int64) (f attributes.File, err error) {
 	value, err := tree.FileAttribute(view, entity)
-	if value == nil || err != nil {
-		return f, err
+	return decodeKept(value), err
+}
+
+// decodeKept returns the zero value for an attribute that is nil, or has an unexpected form.
+func decodeKept(value []byte) attributes.File {
+	if value == nil {
+		return attributes.File{}
 	}
-	if kept, bad := attributes.Decode(value); bad == nil {
-		f = kept
+	kept, bad := attributes.Decode(value)
+	if bad != nil {
+		return attributes.File{}
 	}
-	return f, nil
+	return kept
 }

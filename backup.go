@@ -32,5 +32,5 @@ type BackupProgress = CheckProgress
 // says that another backup is writing to the same path.
 func (db *DB) Backup(ctx context.Context, path string, options *BackupOptions) error {
 	progress := callback(orZero(options).Progress, func(p engine.ChunkProgress) BackupProgress { return BackupProgress(p) })
-	return db.run(ctx, "backup", func(ctx context.Context) error { return db.engine.Backup(ctx, path, progress) })
+	return db.run(ctx, "backup", func(ctx context.Context) error { return db.engine().Backup(ctx, path, progress) })
 }

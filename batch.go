@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/readset"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -27,9 +28,15 @@ type BatchOptions struct {
 
 // Batch is a transaction: edits by path that become one revision, or nothing.
 //
-// The edits take effect at Commit, in their order, and each sees those before it. Until then no read
-// sees them, and other writers go on. Content is stored as it is added, so a batch may be larger
-// than memory. An expected revision is always the one from before the batch.
+// The edits take effect at Commit, in their order, and each sees those before it. Until then only the
+// batch's own reads see them, and other writers go on. Content is stored as it is added, so a batch may be
+// larger than memory. An expected revision is always the one from before the batch.
+//
+// A batch reads the revision that was the latest at its first read, with its own edits. Commit refuses
+// the batch if another writer has changed anything that it has read that way: a node, the absence of one, or a
+// listing. So batches are serializable. [Tree.Atomically] runs such a batch again. A read that finds
+// nothing does not end the batch. One that passes MaxReads does, and so does one that follows an edit which
+// cannot be made.
 //
 // Adding an edit checks only its arguments. If that fails, or its content cannot be stored, the
 // batch is abandoned, and every later call returns the same error. So it is enough to check the
@@ -43,16 +50,24 @@ type Batch struct {
 	limit     int
 	separable bool
 
-	mu     sync.Mutex
+	mu sync.Mutex
+	// These three have an element for each edit, and for each read that the commit checks.
 	edits  []commit.Edit
 	labels []editLabel
-	drafts []*payload.Draft // the content of each edit, or nil
-	adding int              // edits whose calls have not returned
-	err    error            // what ended the batch
+	drafts []*payload.Draft // the content that it brings, or nil
+
+	content map[Digest]*payload.Draft // the same drafts
+	view    *batchView                // nil before the first read
+	added   int                       // edits
+	adding  int                       // edits whose calls have not returned
+	err     error                     // what ended the batch
 }
 
-// editLabel names an edit in an error.
-type editLabel struct{ verb, path string }
+// editLabel names an edit in an error. That of a read is the zero value.
+type editLabel struct {
+	verb, path string
+	index      int
+}
 
 // EditError says which edit of a batch failed.
 type EditError struct {
@@ -79,9 +94,18 @@ func (e *EditError) Unwrap() error {
 	return &named
 }
 
-func (l editLabel) fail(index int, cause error) error {
+func (l editLabel) fail(cause error) error {
 	inner, _ := errors.AsType[*Error](withOp(opBatch, cause))
-	return &EditError{index, l.verb, l.path, inner}
+	return &EditError{l.index, l.verb, l.path, inner}
+}
+
+// explain returns the error of a commit or a read, and names the edit that was refused. b.mu is held.
+func (b *Batch) explain(err error) error {
+	refused, ok := errors.AsType[*commit.EditError](err)
+	if ok && b.labels[refused.Index].verb != "" {
+		return b.labels[refused.Index].fail(refused.Err)
+	}
+	return withOp(opBatch, err)
 }
 
 // BatchResult is what a batch has committed.
@@ -97,23 +121,13 @@ type BatchResult struct {
 // If the tree cannot be written, [Batch.Err] says so.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
 	b := &Batch{tree: v, limit: cmp.Or(orZero(options).MaxEdits, MaxEdits), separable: orZero(options).Separable}
+	b.content = make(map[Digest]*payload.Draft)
 	err := v.writable()
 	if err == nil {
 		err = v.db.track(b)
 	}
 	b.err = withOp(opBatch, err)
 	return b
-}
-
-// Transact calls fn with a new batch, and commits that if fn returns nil. It returns fn's error, or
-// what [Batch.Commit] returns. It does not try again after a conflict.
-func (v Tree) Transact(fn func(*Batch) error) (BatchResult, error) {
-	b := v.NewBatch(nil)
-	defer func() { _ = b.Close() }() // always nil
-	if err := fn(b); err != nil {
-		return BatchResult{}, err
-	}
-	return b.Commit()
 }
 
 // Err returns what has ended the batch, or nil while it takes edits.
@@ -142,17 +156,22 @@ func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Dra
 	if closed != nil { // the database's Close ends the batch
 		return cmp.Or(b.err, withOp(opBatch, closed))
 	}
-	label := editLabel{verb, path}
-	b.drafts = append(b.drafts, draft)
+	label := editLabel{verb, path, b.added}
+	b.edits, b.labels, b.drafts = append(b.edits, edit), append(b.labels, label), append(b.drafts, draft)
 	if err != nil {
-		err = label.fail(len(b.edits), err)
+		err = label.fail(err)
 	}
 	if err != nil || b.err != nil {
 		b.abandon(err)
 		return b.err
 	}
-	b.edits = append(b.edits, edit)
-	b.labels = append(b.labels, label)
+	b.added++
+	if draft != nil {
+		b.content[draft.Digest()] = draft
+	}
+	if b.view != nil {
+		clear(b.view.recent)
+	}
 	return nil
 }
 
@@ -161,7 +180,7 @@ func (b *Batch) admit() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.adding++
-	if b.err == nil && len(b.edits)+b.adding > b.limit {
+	if b.err == nil && b.added+b.adding > b.limit {
 		return invalid("a batch takes at most %d edits", b.limit)
 	}
 	return cmp.Or(b.err, b.tree.context().Err())
@@ -171,9 +190,9 @@ func (b *Batch) admit() error {
 // and no content is left, unless the code is CodeUnknownOutcome.
 //
 // The refusal of an edit is an [*EditError] around what the same call of [Tree] returns. Only, a file
-// that was expected and is gone is always a conflict: StatusConflict with CodeStaleRevision. Commit
-// returns StatusInvalidArgument while an edit is being added, and if the batch changes more than
-// a million names and attributes, or 32 MiB of them.
+// that was expected and is gone is always a conflict: StatusConflict with CodeStaleRevision. So is a read that
+// another writer has made untrue, unless the batch has only read. Commit returns StatusInvalidArgument while an
+// edit is being added, and with CodeTooLarge if the batch changes more than a million names and attributes, or 32 MiB of them.
 func (b *Batch) Commit() (BatchResult, error) {
 	db := b.tree.db
 	if err := db.enter(); err != nil {
@@ -189,19 +208,18 @@ func (b *Batch) Commit() (BatchResult, error) {
 		return BatchResult{}, b.err
 	}
 	defer b.abandon(errBatchEnded())
-	onlyDeletes := !slices.ContainsFunc(b.labels, func(l editLabel) bool { return l.verb != verbDelete })
-	nodes, revision, err := db.engine.Batch(b.tree.context(), b.edits, b.drafts, onlyDeletes, b.separable)
-	refused, ok := errors.AsType[*commit.EditError](err)
-	if ok {
-		return BatchResult{}, b.labels[refused.Index].fail(refused.Index, refused.Err)
+	if b.view != nil && b.added == 0 {
+		return BatchResult{}, nil // its reads were true together
 	}
+	edits := commit.Edits{List: b.edits, Together: !b.separable, Carried: readset.Carried(b.tree.context())}
+	r, err := db.engine().Apply(b.tree.context(), &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
-		return BatchResult{}, withOp(opBatch, err)
+		return BatchResult{}, b.explain(err)
 	}
-	result := BatchResult{revision, make([]Record, len(nodes))}
-	for i := range nodes {
-		if nodes[i].Entity != catalog.Root {
-			result.Records[i] = newRecord(&nodes[i])
+	result := BatchResult{r.Revision, make([]Record, b.added)}
+	for i := range r.Nodes {
+		if r.Nodes[i].Entity != catalog.Root {
+			result.Records[b.labels[i].index] = newRecord(&r.Nodes[i])
 		}
 	}
 	return result, nil
@@ -232,7 +250,10 @@ func (b *Batch) abandon(err error) {
 			d.Abandon()
 		}
 	}
-	b.edits, b.labels, b.drafts = nil, nil, nil
+	if b.view != nil {
+		b.view.unpin()
+	}
+	b.edits, b.labels, b.drafts, b.content, b.view = nil, nil, nil, nil, nil
 	b.err = cmp.Or(b.err, err)
 	b.tree.db.untrack(b)
 }

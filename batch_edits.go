@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"io"
 
-	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
 )
 
@@ -48,7 +48,7 @@ func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
 			return nil, err
 		}
 		defer db.calls.Done()
-		return db.engine.Payloads.DraftOf(b.tree.context(), data)
+		return db.engine().Payloads.DraftOf(b.tree.context(), data)
 	})
 }
 
@@ -77,14 +77,14 @@ func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload
 	return b.add(verbPut, path, func() (commit.Edit, *payload.Draft, error) {
 		file, err := b.tree.newFile(path, options)
 		if err != nil {
-			return nil, nil, err
+			return file, nil, err
 		}
 		d, err := store()
 		if err != nil {
-			return nil, nil, err
+			return file, nil, err
 		}
-		file.Digest, file.Size = d.Digest(), d.Size()
-		return func(p *commit.Plan) (catalog.Node, error) { return p.PutAt(file) }, d, nil
+		engine.Bring(&file, d)
+		return file, d, nil
 	})
 }
 
@@ -97,17 +97,12 @@ func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) 
 }
 
 // PutPublished adds a [Tree.PutPublished], which copies a file without reading it. The content of
-// this batch's own edits is not published yet.
+// this batch's earlier edits counts as published.
 func (b *Batch) PutPublished(path string, digest Digest, options *PutOptions) error {
 	return b.addEdit(verbPut, path, func() (commit.Edit, error) {
 		file, err := b.tree.newFile(path, options)
-		return func(p *commit.Plan) (catalog.Node, error) {
-			file.Copied = true
-			if err := file.SetPublished(p, digest); err != nil {
-				return catalog.Node{}, err
-			}
-			return p.PutAt(file)
-		}, err
+		file.Digest, file.Copied = digest, true
+		return file, err
 	})
 }
 
@@ -131,23 +126,17 @@ func (b *Batch) Patch(path string, patch *Document, expectedRevision int64) erro
 	return b.addEdit(verbPatch, path, func() (commit.Edit, error) {
 		at, badPath := splitTarget(path, expectedRevision, "patched")
 		changes, err := b.tree.db.patchChanges(patch)
-		return func(p *commit.Plan) (catalog.Node, error) {
-			n, err := p.Require(at, expectedRevision)
-			if err == nil {
-				n, _, err = p.Merge(n.Entity, changes, 0)
-			}
-			return n, err
-		}, cmp.Or(badPath, err)
+		return commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes}, cmp.Or(badPath, err)
 	})
 }
 
 // Require adds an edit that changes nothing, but refuses the batch with CodeStaleRevision unless the
-// node at a path has a revision. Use it for a file that was only read. Zero only requires that the
+// node at a path has a revision. Use it for a file that was read outside the batch. Zero only requires that the
 // node exists.
 func (b *Batch) Require(path string, revision int64) error {
 	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
 		at, err := splitTarget(path, revision, "required")
-		return func(p *commit.Plan) (catalog.Node, error) { return p.Require(at, revision) }, err
+		return commit.Edit{Verb: commit.Require, At: at, Expected: revision}, err
 	})
 }
 
@@ -155,6 +144,6 @@ func (b *Batch) Require(path string, revision int64) error {
 func (b *Batch) RequireFree(path string) error {
 	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
 		at, err := splitPath(path)
-		return func(p *commit.Plan) (catalog.Node, error) { return catalog.Node{}, p.RequireFree(at) }, err
+		return commit.Edit{Verb: commit.RequireFree, At: at}, err
 	})
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // taken returns the bytes of the file that are in use.
-func (db *DB) taken() int64 { return db.engine.Container.Tail() - db.engine.Heap.FreeBytes() }
+func (db *DB) taken() int64 { return db.engine().Container.Tail() - db.engine().Heap.FreeBytes() }
 
 // TestMemoryComesBack uses the memory budget in every possible way, including ways that
 // fail, and checks that none is in use once all streams are closed.
@@ -46,7 +46,7 @@ func TestMemoryComesBack(t *testing.T) {
 	}
 	check := func(what string) {
 		t.Helper()
-		if held := db.engine.Payloads.Held(); held != 0 {
+		if held := db.engine().Payloads.Held(); held != 0 {
 			t.Fatalf("after %s, %d bytes of the budget are still in use", what, held)
 		}
 	}
@@ -174,7 +174,7 @@ func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 	if after := db.taken(); after != before {
 		t.Errorf("after a canceled import %d bytes are in use, were %d", after, before)
 	}
-	if held := db.engine.Payloads.Held(); held != 0 {
+	if held := db.engine().Payloads.Held(); held != 0 {
 		t.Errorf("after a canceled import %d bytes of the budget are in use", held)
 	}
 }
@@ -224,7 +224,7 @@ func TestNoGoroutineOutlivesClose(t *testing.T) {
 		stacks := make([]byte, 1<<20)
 		t.Errorf("%d goroutines, were %d:\n%s", after, before, stacks[:runtime.Stack(stacks, true)])
 	}
-	if held := db.engine.Payloads.Held(); held != 0 {
+	if held := db.engine().Payloads.Held(); held != 0 {
 		t.Errorf("after Close %d bytes of the budget are in use", held)
 	}
 }

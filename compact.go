@@ -60,7 +60,7 @@ func (db *DB) Compact(ctx context.Context, options *CompactOptions) (*CompactRep
 	var report engine.CompactReport
 	err := db.run(ctx, "compact", func(ctx context.Context) (err error) {
 		if err = db.writable(); err == nil {
-			report, err = db.engine.Compact(ctx, orZero(options).Quick, progress)
+			report, err = db.engine().Compact(ctx, orZero(options).Quick, progress)
 		}
 		return err
 	})

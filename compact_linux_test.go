@@ -37,14 +37,14 @@ func TestCompactFreesSpaceEvenIfTheTablesCannotBeRewritten(t *testing.T) {
 		if reopen {
 			r.must(errors.Join(r.close(), r.open()))
 		}
-		_, before, err := r.db.engine.Container.Sizes()
+		_, before, err := r.db.engine().Container.Sizes()
 		r.must(err)
 		full.Store(true)
 		if err := stepCompact().run(r.session); err == nil || !strings.Contains(err.Error(), "TMPDIR") {
 			t.Errorf("the error does not say what to do: %v", err)
 		}
 		full.Store(false)
-		_, after, err := r.db.engine.Container.Sizes()
+		_, after, err := r.db.engine().Container.Sizes()
 		r.must(errors.Join(err, checkClean(r.db), r.close()))
 		if after > before-size/4 {
 			t.Errorf("reopened: %v: the file took %d bytes and takes %d", reopen, before, after)

@@ -84,7 +84,7 @@ func TestASettingOfANewerVersionStoresContentAsItIs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = db.engine.Catalog.Write(t.Context(), func(tx *catalog.Tx) error {
+	err = db.engine().Catalog.Write(t.Context(), func(tx *catalog.Tx) error {
 		return tx.SetSetting(catalog.SettingCompression, "of a newer version")
 	})
 	if err := errors.Join(err, db.Close()); err != nil {

@@ -126,7 +126,7 @@ func TestContextsEndCopies(t *testing.T) {
 	if reader.Close() != nil || upload.Close() != nil {
 		t.Error("close")
 	}
-	if held := db.engine.Payloads.Held(); held != 0 {
+	if held := db.engine().Payloads.Held(); held != 0 {
 		t.Errorf("%d bytes of memory are in use", held)
 	}
 }
@@ -181,7 +181,7 @@ func TestCloseWaitsForNoSourceOrTarget(t *testing.T) {
 			t.Errorf("a copy ended with %v", err)
 		}
 	}
-	if held := db.engine.Payloads.Held(); held != 0 {
+	if held := db.engine().Payloads.Held(); held != 0 {
 		t.Errorf("%d bytes of memory are in use", held)
 	}
 }

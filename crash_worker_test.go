@@ -243,7 +243,7 @@ func (w *worker) write(name string) error {
 
 // checkpoint is what SQLite does by itself when the log is long. The next commit begins a new log.
 func (w *worker) checkpoint() error {
-	conn, err := sqlite3.Open(w.db.engine.Container.DSN())
+	conn, err := sqlite3.Open(w.db.engine().Container.DSN())
 	if err != nil {
 		return err
 	}
@@ -259,7 +259,7 @@ func (w *worker) pin(ctx context.Context) (err error) {
 	}
 	inside := make(chan error, 1)
 	go func() {
-		inside <- w.db.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		inside <- w.db.engine().Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
 			_, err := v.LastRevision()
 			inside <- err
 			<-ctx.Done()

@@ -20,9 +20,11 @@ import (
 // when done; calls after that return StatusClosed.
 type DB struct {
 	options Options
-	engine  *engine.Engine
-	// held is the same file, open for writing, once this guest has taken over; see findHolder.
-	held *DB
+	// opened is the engine that Open made. If that is a guest and has taken over, held is the same file,
+	// open for writing; see findHolder. latest is held's engine from then on, and opened until then.
+	opened *engine.Engine
+	held   *DB
+	latest atomic.Pointer[engine.Engine]
 
 	// calls counts the calls and streams under way, so that Close can wait
 	// for them; mu guards closing and streams.
@@ -34,6 +36,9 @@ type DB struct {
 	ctx     context.Context //nolint:containedctx // ends when the database closes; owned by it
 	cancel  context.CancelCauseFunc
 }
+
+// engine returns the one that new calls use.
+func (db *DB) engine() *engine.Engine { return db.latest.Load() }
 
 // Tree returns the operations on files, directories and payloads, on the latest
 // state and in Go values.
@@ -63,9 +68,11 @@ func (db *DB) Close() error {
 	db.closed.Store(true)
 	db.mu.Unlock()
 	db.cancel(commit.ErrClosed)
+	left := db.opened.Leaving()
 	db.calls.Wait()
+	left()
 	db.closeStreams()
-	err := withOp("close", db.engine.Close())
+	err := withOp("close", db.opened.Close())
 	if db.held != nil {
 		err = cmp.Or(db.held.Close(), err)
 	}
@@ -87,10 +94,10 @@ func (db *DB) HoldWrites(ctx context.Context) (release func(), err error) {
 		return nil, withOp(op, err)
 	}
 	defer db.calls.Done()
-	if db.engine.Queue == nil {
+	if db.engine().Queue == nil {
 		return nil, withOp(op, db.writable())
 	}
-	release, err = db.engine.Queue.Hold(ctx)
+	release, err = db.engine().Queue.Hold(ctx)
 	return release, withOp(op, err)
 }
 
@@ -102,7 +109,7 @@ func (db *DB) Owns(info fs.FileInfo) bool {
 	if db == nil || info == nil {
 		return false
 	}
-	return db.engine.Owns(info)
+	return db.engine().Owns(info)
 }
 
 // enter marks a call as under way; the caller calls db.calls.Done.
@@ -117,7 +124,7 @@ func (db *DB) enter() error {
 	}
 	db.calls.Add(1)
 	db.mu.Unlock()
-	db.engine.Container.WarnIfStale()
+	db.engine().Container.WarnIfStale()
 	return nil
 }
 
@@ -163,10 +170,10 @@ func (db *DB) writable() error {
 		return err
 	}
 	defer db.calls.Done()
-	if db.engine.Queue == nil {
+	if db.engine().Queue == nil {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "the database is open read-only"}
 	}
-	if db.engine.Queue.Held() {
+	if db.engine().Queue.Held() {
 		return commit.ErrHeld
 	}
 	return nil
@@ -180,9 +187,9 @@ func (db *DB) view(ctx context.Context, at int64, several bool, fn func(*catalog
 	}
 	defer db.calls.Done()
 	if several {
-		return db.engine.Catalog.Read(ctx, at, fn)
+		return db.engine().Catalog.Read(ctx, at, fn)
 	}
-	return db.engine.Catalog.ReadOne(ctx, at, fn)
+	return db.engine().Catalog.ReadOne(ctx, at, fn)
 }
 
 // commit queues a write and waits for it.
@@ -191,7 +198,7 @@ func (db *DB) commit(ctx context.Context, w commit.Write) (int64, error) {
 		return 0, err
 	}
 	defer db.calls.Done()
-	return db.engine.Queue.Commit(ctx, w)
+	return db.engine().Queue.Commit(ctx, w)
 }
 
 // Info describes a database.
@@ -227,7 +234,7 @@ type Info struct {
 func (db *DB) Info() (Info, error) {
 	var info Info
 	err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
-		info = Info{Path: db.engine.Container.Path(), Format: db.engine.Container.Format(), Identity: db.engine.Identity(), Encrypted: db.Encrypted()}
+		info = Info{Path: db.engine().Container.Path(), Format: db.engine().Container.Format(), Identity: db.engine().Identity(), Encrypted: db.Encrypted()}
 		if info.LastRevision, err = v.LastRevision(); err != nil {
 			return err
 		}
@@ -244,7 +251,7 @@ func (db *DB) Info() (Info, error) {
 			return err
 		}
 		info.Compression = Compression(compression)
-		info.FileSize, err = db.engine.Size()
+		info.FileSize, err = db.engine().Size()
 		return err
 	})
 	return info, withOp("info", err)
@@ -254,10 +261,11 @@ func (db *DB) Info() (Info, error) {
 // that replicate databases, such as bucketdb.
 func (db *DB) Replica() *replica.DB {
 	const op = "replica"
+	e := db.engine()
 	return replica.New(replica.Parts{
-		Catalog: db.engine.Catalog, Heap: db.engine.Heap, Payloads: db.engine.Payloads, Queue: db.engine.Queue,
-		Depart: db.engine.DepartForOthers, PinAll: db.engine.PinAll, Path: db.engine.Container.Path(),
-		Placed: db.engine.Container.Placed, Pushes: db.engine.Container,
+		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
+		Depart: e.DepartForOthers, PinAll: e.PinAll, Path: e.Container.Path(),
+		Placed: e.Container.Placed, Pushes: e.Container,
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
 			inner, end, err := db.task(ctx)
 			if err != nil {
@@ -271,7 +279,7 @@ func (db *DB) Replica() *replica.DB {
 
 // Sealing returns the database's key and key slots, for copies that should share them,
 // or nil if it is not encrypted. It is for use within this module.
-func (db *DB) Sealing() *container.Sealing { return db.engine.Container.Sealing() }
+func (db *DB) Sealing() *container.Sealing { return db.engine().Container.Sealing() }
 
 // NewSealing returns the keys for a new database encrypted according to e, or nil for
 // an unencrypted one. It is for use within this module.

@@ -170,7 +170,7 @@ func (e *Encryption) Required() bool {
 }
 
 // Encrypted reports whether the database is encrypted.
-func (db *DB) Encrypted() bool { return db != nil && db.engine.Container.Keys() != nil }
+func (db *DB) Encrypted() bool { return db != nil && db.engine().Container.Keys() != nil }
 
 // passphraseCost returns the key derivation cost for new passphrases.
 func (o *Options) passphraseCost() seal.Cost {
@@ -203,7 +203,7 @@ func (db *DB) Keys() ([]Key, error) {
 		return nil, withOp("keys", err)
 	}
 	defer db.calls.Done()
-	s := db.engine.Container.Sealing()
+	s := db.engine().Container.Sealing()
 	if s == nil {
 		return nil, nil
 	}
@@ -287,7 +287,7 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 			Message: "the database is not encrypted; clone it to an encrypted one",
 		})
 	}
-	if db.engine.IsGuest() {
+	if db.engine().IsGuest() {
 		return withOp(op, &Error{
 			Status: StatusConflict, Code: CodeInUse,
 			Message: "another process holds the database, and keys cannot be changed through it; stop that process first",
@@ -295,11 +295,11 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 	}
 	return db.run(context.Background(), op, func(context.Context) error {
 		if op == opRemoveKey { // first, so that no crash leaves a removed key behind
-			if err := db.engine.Heap.WithHoles(db.engine.Container.EraseStrayTrailers); err != nil {
+			if err := db.engine().Heap.WithHoles(db.engine().Container.EraseStrayTrailers); err != nil {
 				return err
 			}
 		}
-		return db.engine.Container.SetSlots(change)
+		return db.engine().Container.SetSlots(change)
 	})
 }
 

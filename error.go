@@ -98,6 +98,8 @@ const (
 	CodeNotDirectory = "not_a_directory"
 	// CodeIsDirectory: a path names a directory where a file must be.
 	CodeIsDirectory = "is_a_directory"
+	// CodeTooLarge: a write does not fit in one commit, or a batch reads too much.
+	CodeTooLarge = "too_large"
 	// CodeUnknownOutcome: the write was made once or not at all, and only a read can tell which.
 	CodeUnknownOutcome = status.CodeUnknownOutcome
 )
@@ -198,7 +200,7 @@ func asError(err error) error {
 }
 
 // refused gives a refusal the status and code of its reason.
-func refused(r *tree.RefusedError) error {
+func refused(r *tree.RefusedError) *Error {
 	e := &Error{Message: r.Message}
 	switch r.Reason {
 	case tree.Missing:
@@ -217,6 +219,8 @@ func refused(r *tree.RefusedError) error {
 		e.Status, e.Code = StatusInvalidArgument, CodeNotDirectory
 	case tree.IsDirectory:
 		e.Status, e.Code = StatusInvalidArgument, CodeIsDirectory
+	case tree.TooLarge:
+		e.Status, e.Code = StatusInvalidArgument, CodeTooLarge
 	default:
 		e.Status = StatusInvalidArgument
 	}

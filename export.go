@@ -97,7 +97,7 @@ func (v Tree) Export(ctx context.Context, entity int64, to string, options *Expo
 		_, err = pinned.Get(entity) // before anything is made
 	}
 	if err == nil {
-		defer v.db.engine.Pin(pinned.at)()
+		defer v.db.engine().Pin(pinned.at)()
 		report, err = pinned.export(entity, to, orZero(options))
 	}
 	return report, withOp(opExport, end(err))
@@ -112,7 +112,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 	if err := cmp.Or(errRules, errGuard); err != nil {
 		return new(TransferReport), err
 	}
-	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	source := newExportSource(v)
 	defer source.plan.Close()
@@ -143,7 +143,7 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 	}
 	pinned, err := v.WithContext(inner).pin()
 	if err == nil {
-		defer v.db.engine.Pin(pinned.at)()
+		defer v.db.engine().Pin(pinned.at)()
 		source := newExportSource(pinned)
 		err = exporter.WriteTar(inner, source, entity, to, preserved(preserve), source.expect())
 		source.plan.Close()

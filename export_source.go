@@ -22,7 +22,7 @@ type exportSource struct {
 
 // newExportSource returns the source of one export. The caller closes its plan.
 func newExportSource(v Tree) exportSource {
-	return exportSource{v, v.db.engine.Payloads.NewPlan(v.context())}
+	return exportSource{v, v.db.engine().Payloads.NewPlan(v.context())}
 }
 
 // expect returns the function that adds files to the plan, if there is one.
@@ -155,7 +155,7 @@ func (s exportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
 	}
 	c, ok := n.Hint.(*catalog.Chunk)
 	if ok && s.tree.context().Err() == nil {
-		written, err := s.tree.db.engine.Payloads.WriteSmall(c, to)
+		written, err := s.tree.db.engine().Payloads.WriteSmall(c, to)
 		if written {
 			return err
 		}

@@ -15,10 +15,10 @@ func TestForgottenChunksLeaveTheCache(t *testing.T) {
 	u.must(nil, err)
 	u.must(reader.ReadAt(make([]byte, 10), 5))
 	u.must(nil, reader.Close())
-	before := u.engine.Payloads.Cached()
+	before := u.engine().Payloads.Cached()
 	u.put("f", nil)
 	u.must(u.Forget(t.Context(), &ForgetOptions{KeepLast: 1}))
-	if after := u.engine.Payloads.Cached(); before == 0 || after != 0 {
+	if after := u.engine().Payloads.Cached(); before == 0 || after != 0 {
 		t.Errorf("the caches had %d bytes, and have %d", before, after)
 	}
 }

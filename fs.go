@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
-// FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat, ReadFile
-// and Sub. Its files seek and read at offsets, so http.FS serves ranges of them. Every
+// FS returns the tree as a read-only file system of io/fs, with ReadDir, Stat, ReadFile,
+// Glob and Sub. Its files seek and read at offsets, so http.FS serves ranges of them. Every
 // call sees the latest state, or a snapshot's own; take the FS of a [Snapshot] for a
 // stable view. Files are read as by [Tree.OpenFile], and described as by [Tree.Stat], so
 // http.FileServerFS can answer 304. Info.Sys returns a [Record].
@@ -29,6 +29,7 @@ var (
 	_ fs.ReadDirFS  = treeFS{}
 	_ fs.StatFS     = treeFS{}
 	_ fs.ReadFileFS = treeFS{}
+	_ fs.GlobFS     = treeFS{}
 	_ fs.SubFS      = treeFS{}
 )
 
@@ -83,7 +84,12 @@ func (t treeFS) ReadFile(name string) ([]byte, error) { return inFS(t, "open", n
 
 // ReadDir lists a directory in name order.
 func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	r, err := inFS(t, "readdir", name, t.tree.Resolve)
+	now, err := t.tree.pin()
+	if err != nil {
+		return nil, &fs.PathError{Op: "readdir", Path: name, Err: withOp(opLookup, err)}
+	}
+	defer now.db.engine().Pin(now.at)()
+	r, err := inFS(t, "readdir", name, now.Resolve)
 	if err != nil {
 		return nil, err
 	}
@@ -91,13 +97,23 @@ func (t treeFS) ReadDir(name string) ([]fs.DirEntry, error) {
 		return nil, &fs.PathError{Op: "readdir", Path: name, Err: errors.New("not a directory")}
 	}
 	var entries []fs.DirEntry
-	for child, err := range t.tree.Children(r.Entity) {
+	for child, err := range now.Children(r.Entity) {
 		if err != nil {
 			return entries, &fs.PathError{Op: "readdir", Path: name, Err: err}
 		}
 		entries = append(entries, &dirEntry{t.tree, child})
 	}
 	return entries, nil
+}
+
+// Glob is fs.Glob at one revision.
+func (t treeFS) Glob(pattern string) (names []string, err error) {
+	t.tree, err = t.tree.pin()
+	if err != nil {
+		return nil, &fs.PathError{Op: "glob", Path: pattern, Err: withOp(opChildren, err)}
+	}
+	defer t.tree.db.engine().Pin(t.tree.at)()
+	return fs.Glob(struct{ fs.ReadDirFS }{t}, pattern)
 }
 
 // Sub returns the tree beneath a directory.

@@ -2,11 +2,9 @@ package stardust
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/container"
-	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -15,38 +13,44 @@ import (
 // process's. The function that it returns stops that: it waits until no guest is left, or
 // disconnects them when its context ends. Close disconnects them at once.
 //
-// It does nothing with [Options.Shared], in a guest, or in a database with an upstream, whose guests would write to
-// the bucket with this process's credentials. It returns StatusUnavailable on a read-only
+// It does not wait for guests with [Options.Shared], which take over.
+//
+// With Shared and in a guest, the holder accepts guests already. A database with an upstream accepts none, and
+// logs that: they would write to the bucket with this process's credentials. It returns StatusUnavailable on a read-only
 // database and on Windows, StatusIO when it cannot listen, and StatusClosed.
 func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	const op = "accept_guests"
 	if err := db.writable(); err != nil {
 		return nil, withOp(op, err)
 	}
-	if db.engine.IsGuest() || db.options.Shared {
+	if db.engine().IsGuest() || db.options.Shared {
 		return func(context.Context) {}, nil
 	}
-	if attached, err := db.engine.Queue.Attached(context.Background()); err != nil || attached {
+	if attached, err := db.engine().Queue.Attached(context.Background()); err != nil || attached {
+		db.options.Logger.Info("a database with an upstream accepts no guests", "path", db.engine().Container.Path())
 		return func(context.Context) {}, withOp(op, err)
 	}
-	stop, err = db.listen()
+	stop, err = db.listen(container.RankAny)
 	return stop, withOp(op, err)
 }
 
 // listen accepts guests until stop is called or the database is closed.
-func (db *DB) listen() (stop func(context.Context), err error) {
+func (db *DB) listen(admits container.Rank) (stop func(context.Context), err error) {
 	if system.Windows {
 		return nil, &Error{Status: StatusUnavailable, Err: container.ErrNoGuests}
 	}
 	if err := db.enter(); err != nil {
 		return nil, err
 	}
-	server, err := db.engine.AcceptGuests(asError)
+	server, err := db.engine().AcceptGuests(admits, asError)
 	if err != nil {
 		db.calls.Done()
 		return nil, err
 	}
-	served := db.engine.Serve()
+	served := func() {}
+	if admits != container.RankShared { // a command has clients only while they are there
+		served = db.engine().Serve()
+	}
 	done := sync.OnceFunc(func() { served(); db.calls.Done() })
 	end := func(ctx context.Context) { server.Shutdown(ctx); done() }
 	context.AfterFunc(db.ctx, func() { end(db.ctx) })
@@ -54,8 +58,8 @@ func (db *DB) listen() (stop func(context.Context), err error) {
 }
 
 // openAsGuest returns nil, and no error, if the file has no writer that accepts this guest.
-func openAsGuest(path string, o Options) (*DB, error) {
-	if !container.AcceptsGuests(path) {
+func openAsGuest(ctx context.Context, path string, o Options) (*DB, error) {
+	if !o.joins() || ctx.Err() != nil || !container.AcceptsGuests(path, o.rank()) {
 		return nil, nil
 	}
 	o.ReadOnly = true
@@ -64,9 +68,15 @@ func openAsGuest(path string, o Options) (*DB, error) {
 		return nil, err
 	}
 	db.options.ReadOnly = false
-	if err := db.engine.Join(db.findHolder); errors.Is(err, holder.ErrNoHolder) {
+	if err := db.opened.Join(ctx, o.rank(), db.findHolder); err != nil {
 		o.Logger.Debug("cannot write through the holder", "path", path, "error", err)
 		return nil, db.Close()
+	}
+	if o.Compression != "" {
+		info, err := db.Info()
+		if err == nil && info.Compression != o.Compression {
+			o.Logger.Warn("the option compression has no effect while another process holds the database", "path", path, "compression", info.Compression)
+		}
 	}
 	return db, nil
 }

@@ -156,7 +156,7 @@ func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn im
 		return new(TransferReport), withOp(opImport, err)
 	}
 	v = v.WithContext(ctx)
-	common := transferOptions(v.db.engine.Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, callback(o.Change, newTransferChange)
 	index, cipher := v.index(o, into)
 	inner := &importer.Options{
@@ -187,13 +187,13 @@ func (o *ImportOptions) run(command, place string) RunOptions {
 // ofFiles are the destinations that only get single files.
 func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, ofFiles []string) (context.Context, *engine.ImportTarget, error) {
 	if o.DryRun {
-		return v.context(), v.db.engine.NewImportTarget(into, nil, false), nil
+		return v.context(), v.db.engine().NewImportTarget(into, nil, false), nil
 	}
 	ctx, run, isNew, err := v.db.joinRun(v.context(), options)
 	if err != nil {
 		return ctx, nil, err
 	}
-	target := v.db.engine.NewImportTarget(into, run, isNew || o.EndsRun)
+	target := v.db.engine().NewImportTarget(into, run, isNew || o.EndsRun)
 	if o.Only == nil {
 		run.AddsTo(func(path string) bool { return !o.Delete && !o.DeleteExcluded || slices.Contains(ofFiles, path) })
 		target.Announces = slices.ContainsFunc(options.Destinations, v.isFilled)
@@ -253,10 +253,10 @@ func (v Tree) index(o *ImportOptions, into int64) (path string, cipher *seal.Cip
 	}
 	about := fmt.Appendf(nil, "%d %s", into, o.Source)
 	which := sha256.Sum256(about)
-	if keys := v.db.engine.Container.Keys(); keys != nil { // or the name would confirm a guess of the source
+	if keys := v.db.engine().Container.Keys(); keys != nil { // or the name would confirm a guess of the source
 		which, cipher = [seal.SumSize]byte(keys.Sum(sumIndexName, about)), keys.Index
 	}
-	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine.Identity(), [8]byte(which[:]))), cipher
+	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine().Identity(), [8]byte(which[:]))), cipher
 }
 
 func (v Tree) checkTarget(into int64, dry bool) error {

@@ -65,7 +65,7 @@ func TestAnImportWhoseWorkersFailEndsOrderly(t *testing.T) {
 	}
 	defer db.Close()
 	for {
-		buffer, err := db.engine.Payloads.Buffer(t.Context(), chunk.Max, "this test")
+		buffer, err := db.engine().Payloads.Buffer(t.Context(), chunk.Max, "this test")
 		if err != nil {
 			break
 		}

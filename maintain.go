@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/retain"
 )
@@ -53,6 +54,9 @@ func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
 // Meanwhile it keeps 4 MiB of the volume in reserve, so that removing, forgetting and compacting
 // work when the volume is full.
 //
+// Several processes may call it on one file, holder or guests. One of them does the work, and another
+// goes on when that one stops.
+//
 // It returns nil when it ends, and StatusUnavailable at once on a read-only database.
 func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	const op = "maintain"
@@ -60,16 +64,19 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	if err != nil {
 		return withOp(op, err)
 	}
-	if db.engine.Queue == nil {
+	if db.engine().Queue == nil {
 		return withOp(op, end(db.writable()))
 	}
-	defer db.engine.Serve()()
-	defer db.engine.Container.KeepReserve()()
+	defer db.engine().Serve()()
 	m := db.newMaintenance(options)
 	m.announces = true
 	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
-		db.engine.Container.FillReserve()
-		rest = max(maintainPoll, maintainShortRest*m.step(ctx))
+		rest = maintainPoll
+		resign, elected := db.opened.Container.TakeJob(container.JobMaintain)
+		if elected {
+			m.run(ctx)
+			resign()
+		}
 	}
 	return end(nil)
 }
@@ -97,14 +104,23 @@ type maintenance struct {
 
 func (db *DB) newMaintenance(options *MaintainOptions) *maintenance {
 	o := orZero(options)
-	return &maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger).With("path", db.engine.Container.Path())}
+	return &maintenance{db: db, zone: o.Zone, log: cmp.Or(o.Logger, db.options.Logger).With("path", db.engine().Container.Path())}
+}
+
+// run makes passes until ctx ends.
+func (m *maintenance) run(ctx context.Context) {
+	defer func() { m.db.engine().Container.DropReserve() }()
+	for rest := time.Duration(0); clock.Sleep(ctx, rest) == nil; {
+		m.db.engine().KeepReserve()
+		rest = max(maintainPoll, maintainShortRest*m.step(ctx))
+	}
 }
 
 // step makes a pass if one is due, and returns how long that took.
 func (m *maintenance) step(ctx context.Context) time.Duration {
 	now := m.db.options.Now
 	began := now()
-	activity, err := m.db.engine.Activity(ctx)
+	activity, err := m.db.engine().Activity(ctx)
 	if !m.isDue(activity, began) {
 		return 0
 	}
@@ -158,7 +174,7 @@ func (m *maintenance) plan(x *engine.Expiry, took time.Duration, failed bool) {
 }
 
 func (m *maintenance) diskUse() int64 {
-	_, stored, _ := m.db.engine.Container.Sizes() // without it, only time makes a pass due
+	_, stored, _ := m.db.engine().Container.Sizes() // without it, only time makes a pass due
 	return stored
 }
 
@@ -170,7 +186,7 @@ func (m *maintenance) expire(ctx context.Context, grace time.Duration) (x engine
 			return err
 		}
 		m.announce(rules)
-		x, err = m.db.engine.Expire(ctx, engine.ForgetOptions{Zone: m.zone, Unnamed: rules.Unnamed, Grace: grace})
+		x, err = m.db.engine().Expire(ctx, engine.ForgetOptions{Zone: m.zone, Unnamed: rules.Unnamed, Grace: grace})
 		return err
 	})
 	if x.Gone != nil {

@@ -44,7 +44,7 @@ func Open(path string, options *Options) (*DB, error) {
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
-	if !o.ReadOnly && (o.Shared || o.Guest && o.Compression == "") {
+	if !o.ReadOnly && (o.Shared || o.SharedOnly || o.joins()) {
 		return openOrJoin(path, o)
 	}
 	return openDatabase(path, o)
@@ -70,7 +70,11 @@ func openDatabase(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, withOp("open", openError(path, err))
 	}
-	db := &DB{options: o, engine: e, streams: make(map[resource]struct{})}
+	if o.succeeds != nil {
+		e.TakeOver(o.succeeds)
+	}
+	db := &DB{options: o, opened: e, streams: make(map[resource]struct{})}
+	db.latest.Store(e)
 	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
@@ -131,7 +135,7 @@ func openError(path string, err error) error {
 		e.Status, e.Code = StatusConflict, CodeInUse
 		locked, known := errors.AsType[*container.LockedError](err)
 		if known && !locked.ByReader && locked.Claim == "" && !container.RefusedAtOnce(err) {
-			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a server must start before them, and without --upstream", err)
+			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a command with --upstream admits none", err)
 			if system.Windows {
 				e.Err = fmt.Errorf("%w; %w", err, container.ErrNoGuests)
 			}

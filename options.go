@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/request"
 	"github.com/stardustdb/stardust/internal/seal"
 )
@@ -50,19 +51,24 @@ type Options struct {
 	LockTimeout time.Duration
 	// Guest writes through the process that has the file open for writing, if that accepts
 	// guests (see [DB.AcceptGuests]) and Compression is empty. A guest can change the tree,
-	// tag, forget and compact; it cannot change keys, hold writes or pull. Its writes return
-	// StatusUnavailable once that process has ended, unless it had set Shared.
+	// tag, forget, expire and compact. If it tries to change keys, hold writes or pull, the error says why it cannot.
+	// Its writes return StatusUnavailable once that process has ended, unless that had set Shared.
 	Guest bool
 	// Shared lets any number of processes, and of DBs in one process, write the file. The first holds
 	// it, and the others are its guests, with the limits of Guest. When the holder ends or is killed, a
-	// guest takes over. A write that is under way then is made once, or fails with CodeUnknownOutcome.
-	// For that, a guest keeps its uncommitted content in an encrypted temporary file too.
+	// guest takes over, and can then do all that the first could. A write that is under way then is made once,
+	// or fails with CodeUnknownOutcome. For that, a guest keeps its uncommitted content in an encrypted temporary file too.
 	//
 	// A writer that accepts no guests is waited for: by Open for LockTimeout, where zero means five
-	// seconds, and by a write for at least 30 seconds. Compression counts only if Open finds no holder.
+	// seconds, and by a write for at least 30 seconds. Compression counts only if Open finds no holder;
+	// otherwise another one than the file's is logged as a warning.
 	//
 	// Windows has no guests: there the first Open logs a warning, and a second gets CodeInUse.
 	Shared bool
+	// SharedOnly says whom this process admits while it holds the file: programs with Shared, and no others.
+	// Those may rely on having the file to themselves, so they wait for it. The commands open a file with
+	// SharedOnly and Guest. With SharedOnly and Shared, commands are admitted too.
+	SharedOnly bool
 	// Logger receives messages for operators. Nil discards them.
 	Logger *slog.Logger
 	// Now is the clock for transactions' times and for retention. Nil means time.Now.
@@ -74,6 +80,8 @@ type Options struct {
 	// the database. The Logger gets a warning in any case.
 	Upgraded func(Upgrade)
 
+	// succeeds is the guest that takes over by this open, or nil.
+	succeeds *engine.Engine
 	// hook, for tests, sees every change on its way to the disk.
 	hook container.Hook
 	// watch, for tests, sees every nonce that something is encrypted with.
@@ -131,7 +139,7 @@ func (c Compression) check() error {
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.
-// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared,
+// Besides plugins it takes memoryBudget (bytes), readOnly, mustExist, guest, shared, sharedOnly,
 // acceptMissingLog, lockTimeout (milliseconds), compression (none or zstd) and
 // encryption, an object of passphrase, identities, recipients and optional. It returns an error of
 // StatusInvalidArgument that names an unknown member or a wrong value, and of
@@ -160,6 +168,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.MustExist, _ = r.Boolean("mustExist")
 	options.Guest, _ = r.Boolean("guest")
 	options.Shared, _ = r.Boolean("shared")
+	options.SharedOnly, _ = r.Boolean("sharedOnly")
 	options.AcceptMissingLog, _ = r.Boolean("acceptMissingLog")
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -55,24 +56,32 @@ func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
 	}
 	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.Summary, error) {
 		kept, err := keptFile(view, r.Entity)
-		summary := catalog.Summary{Mode: info.mode, Modified: kept.MTime}
-		if kept.HasMode {
-			summary.Mode = info.mode.Type() | kept.FileMode()
+		if err != nil {
+			return catalog.Summary{}, err
 		}
-		if err != nil || !kept.MTime.IsZero() {
-			return summary, err
-		}
-		committed, found, err := view.Time(r.Revision)
-		if found {
-			summary.Modified = committed
-		}
-		return summary, err
+		return summarize(view, &info, &kept)
 	})
 	if err != nil {
 		return FileInfo{}, err
 	}
 	info.mode, info.modified = summary.Mode, summary.Modified
 	return info, nil
+}
+
+// summarize returns the mode and time of a node, from its plainInfo and its stored metadata.
+func summarize(view *catalog.View, info *FileInfo, kept *attributes.File) (catalog.Summary, error) {
+	summary := catalog.Summary{Mode: info.mode, Modified: kept.MTime}
+	if kept.HasMode {
+		summary.Mode = info.mode.Type() | kept.FileMode()
+	}
+	if !kept.MTime.IsZero() {
+		return summary, nil
+	}
+	committed, found, err := view.Time(info.Record.Revision)
+	if found {
+		summary.Modified = committed
+	}
+	return summary, err
 }
 
 // recordAt returns the record of the node at a path.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -29,7 +28,7 @@ type RenameOptions struct {
 
 // DeleteOptions are the options of [Tree.Delete]. A nil pointer means the zero value.
 type DeleteOptions struct {
-	// Recursive removes a directory with all that is in it, at most MaxRemoval nodes.
+	// Recursive removes a directory with all that is in it; see [Tree.DeleteAll].
 	Recursive bool
 	// IfExists accepts a path that does not exist.
 	IfExists bool
@@ -45,7 +44,11 @@ type DeleteOptions struct {
 // It returns the errors of [Tree.Stat] for the directory above it, and StatusConflict when a file
 // has the path (CodeOtherKind), or a directory has it and New is set (CodeNameTaken).
 func (v Tree) Mkdir(path string, options *MkdirOptions) (Record, error) {
-	return v.edit(opCreate, func() (commit.Edit, error) { return v.db.mkdirEdit(path, orZero(options)) })
+	if err := v.writable(); err != nil {
+		return Record{}, withOp(opCreate, err)
+	}
+	edit, err := v.db.mkdirEdit(path, orZero(options))
+	return v.edit(opCreate, edit, err)
 }
 
 // Rename gives a file or directory another path, and returns its record. As os.Rename does, it
@@ -57,7 +60,8 @@ func (v Tree) Mkdir(path string, options *MkdirOptions) (Record, error) {
 // CodeIsDirectory, CodeNotDirectory); and StatusConflict with CodeNameTaken or CodeStaleRevision
 // when an option refuses.
 func (v Tree) Rename(from, to string, options *RenameOptions) (Record, error) {
-	return v.edit(opMove, func() (commit.Edit, error) { return renameEdit(from, to, orZero(options)) })
+	edit, err := renameEdit(from, to, orZero(options))
+	return v.edit(opMove, edit, err)
 }
 
 // Delete removes the file or empty directory at a path. History keeps its versions.
@@ -66,29 +70,69 @@ func (v Tree) Rename(from, to string, options *RenameOptions) (Record, error) {
 // CodeIsDirectory or CodeNotDirectory; and StatusConflict with CodeStaleRevision when the expected
 // node has changed or is gone.
 func (v Tree) Delete(path string, options *DeleteOptions) error {
-	_, err := v.edit(opRemove, func() (commit.Edit, error) { return deleteEdit(path, orZero(options)) })
+	_, err := v.DeleteAll([]string{path}, options)
 	return err
 }
 
-// edit commits one edit by itself.
-func (v Tree) edit(op string, prepare func() (commit.Edit, error)) (Record, error) {
-	if err := v.writable(); err != nil {
-		return Record{}, withOp(op, err)
+// DeleteAll is [Tree.Delete] of several paths, of which one may lie in another. It returns the revisions of its commits.
+//
+// That is one commit, so all paths are gone or none. Only a recursive removal that is too large for that is split, with a
+// warning in the log: some 300,000 files fit in one commit, and fewer if they have attributes. What is in a directory
+// then goes before the directory, and after an error the rest stays. Other writes wait during each commit.
+func (v Tree) DeleteAll(paths []string, options *DeleteOptions) (revisions []int64, err error) {
+	err = v.writable()
+	edits := make([]commit.Edit, len(paths))
+	for i := 0; i < len(paths) && err == nil; i++ {
+		edits[i], err = deleteEdit(paths[i], orZero(options))
 	}
-	edit, err := prepare()
-	if err != nil {
-		return Record{}, withOp(op, err)
+	if err == nil {
+		revisions, err = v.removeAll(edits)
 	}
-	return v.commitOne(op, edit)
+	return revisions, withOp(opRemove, err)
 }
 
-func splitPath(path string) (commit.Path, error) {
+// removeAll makes removals, which all have the same options.
+func (v Tree) removeAll(removals []commit.Edit) (revisions []int64, err error) {
+	apply := func(edits ...commit.Edit) (unfinished bool, err error) {
+		r, err := v.apply(changeOf(edits...))
+		if r.Revision != 0 {
+			revisions = append(revisions, r.Revision)
+		}
+		return r.Unfinished, err
+	}
+	var required []commit.Edit // first, since one removal may take the node of the next
+	for i := 0; i < len(removals) && len(removals) > 1; i++ {
+		r := &removals[i]
+		if !r.IfExists {
+			required = append(required, commit.Edit{Verb: commit.Require, At: r.At, Expected: r.Expected})
+		}
+		r.IfExists = true
+	}
+	if len(removals) > 0 {
+		_, err = apply(append(required, removals...)...)
+	}
+	if tree.ReasonOf(err) != tree.TooLarge || !removals[0].Recursive {
+		return revisions, err
+	}
+	v.db.options.Logger.Warn("a removal is too large for one commit, and is split", "path", v.db.engine().Container.Path())
+	for _, removal := range removals {
+		removal.Part = true
+		for unfinished := true; unfinished; {
+			if unfinished, err = apply(removal); err != nil {
+				return revisions, err
+			}
+		}
+	}
+	return revisions, nil
+}
+
+func splitPath(path string) (commit.Target, error) {
 	names, err := tree.SplitPath(path)
-	return commit.Path{Text: path, Names: names}, err
+	return commit.Target{ByPath: true, Path: path, Names: names}, err
 }
 
 // splitTarget is splitPath for a node that an edit expects. The verb says what the root cannot be.
-func splitTarget(path string, expected int64, verb string) (commit.Path, error) {
+func splitTarget(path string, expected int64, verb string) (commit.Target, error) {
 	at, err := splitPath(path)
 	switch {
 	case err != nil:
@@ -103,24 +147,23 @@ func splitTarget(path string, expected int64, verb string) (commit.Path, error) 
 func (db *DB) mkdirEdit(path string, o MkdirOptions) (commit.Edit, error) {
 	at, badPath := splitPath(path)
 	changes, err := db.replacements(o.Attributes, nil)
-	directory := &commit.Directory{Path: at, New: o.New, Changes: changes}
+	edit := commit.Edit{Verb: commit.Mkdir, At: at, New: o.New, Changes: changes}
 	if o.Parents {
-		directory.MaxParents = MaxNodes - 1
+		edit.MaxParents = MaxNodes - 1
 	}
-	return func(p *commit.Plan) (catalog.Node, error) { return p.MakeDirectory(directory) }, cmp.Or(badPath, err)
+	return edit, cmp.Or(badPath, err)
 }
 
 func renameEdit(from, to string, o RenameOptions) (commit.Edit, error) {
 	source, badFrom := splitTarget(from, o.ExpectedRevision, "moved")
 	target, badTo := splitPath(to)
-	renaming := &commit.Renaming{From: source, To: target, Expected: o.ExpectedRevision, New: o.New}
-	return func(p *commit.Plan) (catalog.Node, error) { return p.Rename(renaming) }, cmp.Or(badFrom, badTo)
+	return commit.Edit{Verb: commit.Move, At: source, To: target, Expected: o.ExpectedRevision, New: o.New}, cmp.Or(badFrom, badTo)
 }
 
 func deleteEdit(path string, o DeleteOptions) (commit.Edit, error) {
 	at, err := splitTarget(path, o.ExpectedRevision, "removed")
-	deletion := &commit.Deletion{
-		Path: at, Expected: o.ExpectedRevision, IfExists: o.IfExists,
+	deletion := commit.Edit{
+		Verb: commit.Remove, At: at, Expected: o.ExpectedRevision, IfExists: o.IfExists, Recursive: o.Recursive,
 		OnlyFile: o.Kind == KindFile, OnlyDirectory: o.Kind == KindDirectory,
 	}
 	if deletion.OnlyFile && strings.Trim(path, "/") == "" {
@@ -129,8 +172,5 @@ func deleteEdit(path string, o DeleteOptions) (commit.Edit, error) {
 	if o.Kind != "" && !deletion.OnlyFile && !deletion.OnlyDirectory {
 		err = invalid("Kind: %s is neither %q nor %q", tree.Quote(string(o.Kind)), KindFile, KindDirectory)
 	}
-	if o.Recursive {
-		deletion.MaxNodes = MaxRemoval
-	}
-	return func(p *commit.Plan) (catalog.Node, error) { return catalog.Node{}, p.Delete(deletion) }, err
+	return deletion, err
 }

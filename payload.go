@@ -65,9 +65,9 @@ func (v Tree) upload() (*PluginStream, error) {
 		return nil, withOp(opUpload, err)
 	}
 	if v.waits {
-		return v.newStream(opUpload, &PluginStream{upload: v.db.engine.Payloads.NewWaitingUpload(v.db.engine.NewSpool())})
+		return v.newStream(opUpload, &PluginStream{upload: v.db.engine().Payloads.NewWaitingUpload(v.db.engine().NewSpool())})
 	}
-	u, err := v.db.engine.Payloads.NewUpload(v.context())
+	u, err := v.db.engine().Payloads.NewUpload(v.context())
 	if err != nil {
 		return nil, withOp(opUpload, err)
 	}
@@ -186,7 +186,7 @@ func (v Tree) newReader(find func(*catalog.Lookup) (Digest, error)) (r *payload.
 		if content == nil {
 			return cmp.Or(err, tree.NotPublished("digest", digest))
 		}
-		r, err = v.db.engine.Payloads.NewReader(l, content)
+		r, err = v.db.engine().Payloads.NewReader(l, content)
 		return err
 	})
 	if err != nil {

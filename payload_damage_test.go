@@ -29,7 +29,7 @@ func openSession(t *testing.T) *session {
 // chunkOf returns the row of a chunk.
 func chunkOf(t *testing.T, db *DB, digest Digest) (c catalog.Chunk) {
 	t.Helper()
-	err := db.engine.Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
+	err := db.engine().Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
 		var found bool
 		c, found, err = v.ChunkByDigest(digest)
 		if err == nil && !found {
@@ -118,7 +118,7 @@ func TestADamagedChunkIsReportedAndHealedByUploadingItAgain(t *testing.T) {
 // publishManifest writes a payload's rows, right or wrong, as they are.
 func publishManifest(t *testing.T, db *DB, digest Digest, size int64, entries ...catalog.ChunkRef) {
 	t.Helper()
-	err := db.engine.Catalog.Write(t.Context(), func(tx *catalog.Tx) error {
+	err := db.engine().Catalog.Write(t.Context(), func(tx *catalog.Tx) error {
 		return tx.PutPayload(&catalog.Payload{Digest: digest, Size: size}, func(yield func(catalog.ChunkRef) bool) {
 			for _, e := range entries {
 				if !yield(e) {

@@ -2,12 +2,15 @@ package stardust
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"io"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/chunk"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/engine"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -16,6 +19,8 @@ import (
 type PutOptions struct {
 	// Parents makes missing directories on the way, at most MaxNodes.
 	Parents bool
+	// ExistingParents is how many directories at the start of the path must exist all the same.
+	ExistingParents int
 	// New refuses to replace a file that exists already.
 	New bool
 	// ExpectedRevision refuses the write unless the file is there and has this
@@ -52,17 +57,17 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 		err = v.look(file.Check) // fail early, before reading anything
 	}
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
 	stream, err := v.Waiting().upload()
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
 	defer func() { _ = stream.Close() }() // always nil
 	if _, err := stream.ReadFrom(from); err != nil {
 		return Record{}, err
 	}
-	return v.finishAs(opPut, stream, file)
+	return v.finishAs(stream, file)
 }
 
 // WriteFile is [Tree.Put] of bytes in memory. It does not keep them.
@@ -71,22 +76,34 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 		return v.Put(path, bytes.NewReader(data), options)
 	}
 	file, err := v.newFile(path, options)
-	if err == nil {
-		err = v.db.enter()
-	}
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
-	defer v.db.calls.Done()
-	d, err := v.db.engine.Payloads.DraftOf(v.context(), data)
+	change := changeOf(file)
+	change.Bytes = data
+	if data == nil {
+		change.Bytes = []byte{}
+	}
+	return putResult(v.apply(change))
+}
+
+func putResult(r commit.Result, err error) (Record, error) {
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
-	n, err := v.db.engine.Put(v.context(), d, file)
-	if err != nil {
-		return Record{}, withOp(opPut, err)
+	return newRecord(&r.Nodes[0]), nil
+}
+
+// putError is withOp for a put that is no part of a batch. If the file that it expects is gone, it has the
+// code of every stale revision, but the status that says why.
+func putError(err error) error {
+	r, ok := errors.AsType[*tree.RefusedError](err)
+	if !ok || r.Gone == 0 {
+		return withOp(opPut, err)
 	}
-	return newRecord(&n), nil
+	e := refused(&tree.RefusedError{Reason: r.Gone, Message: r.Message})
+	e.Code = CodeStaleRevision
+	return withOp(opPut, e)
 }
 
 // CheckPut returns the error that [Tree.Put] would return before it reads anything: the
@@ -96,7 +113,7 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 	if err == nil {
 		err = v.look(file.Check)
 	}
-	return withOp(opPut, err)
+	return putError(err)
 }
 
 // PutUpload finishes an upload as the file at a path, as [Tree.Put] does with what a
@@ -107,65 +124,74 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
 	stream := upload.plugin()
 	if stream == nil || stream.db != v.db {
 		return Record{}, withOp(opPut, invalid("upload: does not belong to this database"))
 	}
-	return v.finishAs(opPut, stream, file)
+	return v.finishAs(stream, file)
 }
 
 // finishAs publishes what was written and names it, in one commit.
-func (v Tree) finishAs(op string, stream *PluginStream, file *commit.File) (Record, error) {
-	var n catalog.Node
-	err := stream.write(op, func(u *payload.Upload) error {
+func (v Tree) finishAs(stream *PluginStream, file commit.Edit) (Record, error) {
+	var r commit.Result
+	var refusal error
+	err := stream.write(opPut, func(u *payload.Upload) error {
 		d, err := u.Detach(stream.ctx)
 		if err != nil {
 			return err
 		}
-		n, err = v.db.engine.Put(stream.ctx, d, file)
-		stream.deduplicated.Store(err == nil && d.Deduplicated())
+		r, err = v.db.engine().Apply(stream.ctx, bringing(file, d))
+		stream.deduplicated.Store(err == nil && r.Deduplicated)
+		if tree.Refused(err) {
+			refusal = err
+		}
 		return err
 	})
-	if err != nil {
-		return Record{}, err
-	}
-	return newRecord(&n), nil
+	return putResult(r, cmp.Or(refusal, err))
 }
 
-// newFile prepares a write of the file at path, if the database can be written.
-func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
+// bringing returns the change of one put with its content.
+func bringing(file commit.Edit, d *payload.Draft) *engine.Change {
+	engine.Bring(&file, d)
+	change := changeOf(file)
+	change.Drafts = []*payload.Draft{d}
+	return change
+}
+
+// newFile returns the put of a file at a path, without its content, if the database can be written.
+func (v Tree) newFile(path string, options *PutOptions) (none commit.Edit, _ error) {
 	if err := v.writable(); err != nil {
-		return nil, err
+		return none, err
 	}
 	if options == nil {
 		options = new(PutOptions)
 	}
-	names, err := tree.SplitPath(path)
+	at, err := splitPath(path)
 	switch {
 	case err != nil:
-		return nil, err
-	case len(names) == 0 || strings.HasSuffix(path, "/"):
-		return nil, invalid("path %s: names a directory; the path of a file ends in its name", tree.Quote(path))
+		return none, err
+	case len(at.Names) == 0 || strings.HasSuffix(path, "/"):
+		return none, invalid("path %s: names a directory; the path of a file ends in its name", tree.Quote(path))
 	case options.ExpectedRevision < 0:
-		return nil, invalid("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
+		return none, invalid("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
 	case options.New && options.ExpectedRevision != 0:
-		return nil, invalid("New: conflicts with ExpectedRevision; give only one")
+		return none, invalid("New: conflicts with ExpectedRevision; give only one")
 	}
 	value, speaks, err := options.File.encodeLinked(options.HardLink)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	changes, err := v.db.replacements(options.Attributes, options.File)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
-	return &commit.File{
-		Attributes: value, Speaks: speaks, Changes: changes,
-		Path: path, Names: names, Parents: options.Parents, MaxParents: MaxNodes - 1,
-		New: options.New, Expected: options.ExpectedRevision,
-	}, nil
+	edit := commit.Edit{Verb: commit.Put, At: at, New: options.New, Expected: options.ExpectedRevision, File: value, Speaks: speaks, Changes: changes}
+	if options.Parents {
+		edit.MaxParents, edit.ExistingParents = MaxNodes-1, options.ExistingParents
+	}
+	return edit, nil
 }
 
 // PutPublished names a payload that is published already, as [Tree.Put] does
@@ -174,14 +200,10 @@ func (v Tree) newFile(path string, options *PutOptions) (*commit.File, error) {
 func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Record, error) {
 	file, err := v.newFile(path, options)
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
-	return v.commitOne(opPut, func(p *commit.Plan) (catalog.Node, error) {
-		if err := file.SetPublished(p, digest); err != nil {
-			return catalog.Node{}, err
-		}
-		return p.Put(file)
-	})
+	file.Digest = digest
+	return putResult(v.apply(changeOf(file)))
 }
 
 // PutJoined is [Tree.Put] of the bytes of published payloads, one after the other. It reads
@@ -201,19 +223,16 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 		payloads[i], err = v.payloadInfo(parts[i])
 	}
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
 	ctx, end, err := v.db.task(v.context())
 	if err != nil {
-		return Record{}, withOp(opPut, err)
+		return Record{}, putError(err)
 	}
-	var n catalog.Node
-	d, err := v.db.engine.Payloads.Join(ctx, payloads)
+	var r commit.Result
+	d, err := v.db.engine().Payloads.Join(ctx, payloads)
 	if err == nil {
-		n, err = v.db.engine.Put(ctx, d, file)
+		r, err = v.db.engine().Apply(ctx, bringing(file, d))
 	}
-	if err := end(err); err != nil {
-		return Record{}, withOp(opPut, err)
-	}
-	return newRecord(&n), nil
+	return putResult(r, end(err))
 }

@@ -71,7 +71,7 @@ func TestJoiningTakesAllItsBuffersFromTheBudget(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = db.Tree().PutJoined("joined", []Digest{digestOf(part), digestOf(part)}, nil)
-		if held := db.engine.Payloads.Held(); !errors.Is(err, want) || held != 0 {
+		if held := db.engine().Payloads.Held(); !errors.Is(err, want) || held != 0 {
 			t.Errorf("a budget of %d bytes: %v, want %v; %d bytes are still in use", budget, err, want, held)
 		}
 		if err := db.Close(); err != nil {
@@ -131,12 +131,12 @@ func TestHealingAPayloadThatIsForgottenMeanwhileLeavesNoChunk(t *testing.T) {
 	}
 	data := noise.Bytes(1, 600<<10)
 	flip(t, s.path, chunkOf(t, s.db, putInParts(t, s.db, data, 300<<10, 300<<10).Chunks[0].Digest))
-	u, err := s.db.engine.Payloads.NewUpload(ctx)
+	u, err := s.db.engine().Payloads.NewUpload(ctx)
 	must(u, err)
 	must(u.Write(ctx, data))
 	must(u.Finish(ctx, func(d *payload.Draft) error {
 		forgetAll()
-		return s.db.engine.Publish(ctx, d)
+		return s.db.engine().Publish(ctx, d)
 	}))
 	forgetAll()
 	if info, err := s.db.Info(); err != nil || info.Chunks != 0 {

@@ -25,24 +25,29 @@ func (v Tree) ReadFile(path string) ([]byte, error) {
 // ReadVersion is [Tree.ReadFile], and also returns the record of the version that it read. A write
 // that depends on the content expects that record's revision.
 func (v Tree) ReadVersion(path string) (data []byte, r Record, err error) {
-	r, err = v.readWhole(path, func(ctx context.Context, reader *payload.Reader) (err error) {
+	r, err = v.readWhole(path, readAllInto(&data))
+	if err != nil {
+		return nil, Record{}, err
+	}
+	return data, r, nil
+}
+
+// readAllInto returns a function that sets data to all that a reader has.
+func readAllInto(data *[]byte) func(context.Context, *payload.Reader) error {
+	return func(ctx context.Context, reader *payload.Reader) (err error) {
 		size := reader.Size()
 		if size > math.MaxInt/2 {
 			return &Error{Status: StatusOutOfMemory, Message: "the file does not fit in memory; open it and read parts"}
 		}
 		if size <= readFileTrust {
-			data = make([]byte, size)
-			return reader.ReadAll(ctx, data)
+			*data = make([]byte, size)
+			return reader.ReadAll(ctx, *data)
 		}
 		growing := bytes.NewBuffer(make([]byte, 0, readFileTrust))
 		_, _, err = reader.WriteTo(ctx, growing)
-		data = growing.Bytes()
+		*data = growing.Bytes()
 		return err
-	})
-	if err != nil {
-		return nil, Record{}, err
 	}
-	return data, r, nil
 }
 
 // ReadInto is [Tree.ReadVersion] into the beginning of a buffer. If that is too short, it reads nothing,
@@ -65,14 +70,19 @@ func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader)
 	if err != nil {
 		return Record{}, withOp(opOpen, err)
 	}
+	return r, v.readWith(reader, read)
+}
+
+// readWith calls read with a reader, and closes that.
+func (v Tree) readWith(reader *payload.Reader, read func(context.Context, *payload.Reader) error) error {
 	if err := v.db.enter(); err != nil {
 		reader.Close()
-		return r, withOp(opOpen, err)
+		return withOp(opOpen, err)
 	}
 	defer v.db.calls.Done()
 	defer reader.Close()
 	if reader.IsQuick() { // so Close can wait for it, and need not end it
-		return r, withOp(opOpenRead, read(v.context(), reader))
+		return withOp(opOpenRead, read(v.context(), reader))
 	}
-	return r, v.db.run(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
+	return v.db.run(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
 }

@@ -28,7 +28,7 @@ func TestARemovedKeyIsGoneAfterAnInterruptedCompaction(t *testing.T) {
 	must(base.open())
 	second, err := base.db.AddPassphrase("second", "")
 	must(err)
-	slot := base.db.engine.Container.Sealing().Slots[1].Encode()
+	slot := base.db.engine().Container.Sealing().Slots[1].Encode()
 	store := func(s *session, name string, seed uint64, size int) {
 		_, err := s.db.Tree().Put(name, bytes.NewReader(noise.Bytes(seed, size)), nil)
 		must(err)

@@ -73,7 +73,7 @@ func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, e
 	}
 	progress := callback(o.Progress, func(p engine.ChunkProgress) CheckProgress { return CheckProgress(p) })
 	return r, db.run(ctx, "check", func(ctx context.Context) error {
-		saw, err := db.engine.Check(ctx, engine.CheckOptions{Progress: progress, Problem: problem})
+		saw, err := db.engine().Check(ctx, engine.CheckOptions{Progress: progress, Problem: problem})
 		r.CheckProgress, r.Missing = CheckProgress(saw.ChunkProgress), saw.Missing
 		r.Payloads, r.Nodes, r.Versions, r.Transactions = saw.Payloads, saw.Nodes, saw.Versions, saw.Transactions
 		for _, p := range saw.DamagedPayloads {

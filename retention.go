@@ -148,7 +148,7 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 			err = db.writable()
 		}
 		if err == nil {
-			report, err = db.engine.Forget(ctx, with)
+			report, err = db.engine().Forget(ctx, with)
 		}
 		return err
 	})

@@ -18,7 +18,7 @@ import (
 func (s *Snapshot) Pin(ctx context.Context) (unpin func(), err error) {
 	db := s.Tree().db
 	err = db.run(ctx, "pin", func(ctx context.Context) (err error) {
-		unpin, err = db.engine.PinSurely(ctx, s.revision)
+		unpin, err = db.engine().PinSurely(ctx, s.revision)
 		return err
 	})
 	return unpin, err
@@ -39,7 +39,7 @@ const needsPoll = time.Second
 // and before each forget, one call at a time. needs must not write to the database.
 //
 // The last answer is stored in the file under the reason, without a commit, so it holds for later
-// processes too. A database that is read-only or a guest keeps the revisions only until stop.
+// processes too. A database that is read-only keeps the revisions only until stop.
 // Failures to store are logged to the database's logger. It returns StatusClosed after Close.
 func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -48,14 +48,14 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 		cancel()
 		return nil, withOp("keep_needed", err)
 	}
-	remove := db.engine.AddNeeds(reason, func() (list []engine.Need) {
+	remove := db.engine().AddNeeds(reason, func() (list []engine.Need) {
 		for _, need := range needs() {
 			list = append(list, engine.Need(need))
 		}
 		return list
 	})
 	update := func() {
-		if err := db.engine.UpdateNeeds(context.WithoutCancel(ctx)); err != nil {
+		if err := db.engine().UpdateNeeds(context.WithoutCancel(ctx)); err != nil {
 			db.options.Logger.Warn("cannot store which revisions are needed", "reason", reason, "error", err)
 		}
 	}

@@ -20,7 +20,7 @@ type Place struct {
 // use. It returns StatusCanceled and StatusClosed.
 func (db *DB) Places(ctx context.Context) (list []Place, err error) {
 	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
-		places, err := db.engine.Places(v)
+		places, err := db.engine().Places(v)
 		for _, p := range places {
 			list = append(list, Place{Name: p.Name, Origin: p.Origin, Revision: p.Bookmark.Revision})
 		}

@@ -42,7 +42,7 @@ type Series struct {
 // nothing, and returns the errors of [DB.Retention].
 func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, err error) {
 	err = db.run(ctx, "series", func(ctx context.Context) error {
-		choice, err := db.engine.Choose(ctx, engine.ForgetOptions{Stored: true, Zone: zone})
+		choice, err := db.engine().Choose(ctx, engine.ForgetOptions{Stored: true, Zone: zone})
 		if err == nil {
 			list = newSeries(choice.Series)
 		}

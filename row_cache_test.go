@@ -31,7 +31,7 @@ func TestCachedRowsTakeFromTheBudgetAndGiveWayToAnUpload(t *testing.T) {
 		}
 	}
 	readAll()
-	if !db.engine.Catalog.DropCache() {
+	if !db.engine().Catalog.DropCache() {
 		t.Fatal("the cache took no memory")
 	}
 	readAll()
@@ -40,7 +40,7 @@ func TestCachedRowsTakeFromTheBudgetAndGiveWayToAnUpload(t *testing.T) {
 		_, err = upload.Write(make([]byte, 1<<20)) // which takes the whole budget
 	}
 	readAll()
-	kept := db.engine.Catalog.DropCache()
+	kept := db.engine().Catalog.DropCache()
 	if err != nil || kept {
 		t.Errorf("the upload: %v; the cache kept memory beside it: %v", err, kept)
 	}

@@ -98,7 +98,7 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 	if err := db.writable(); err != nil {
 		return ctx, nil, false, err
 	}
-	if run := db.engine.Queue.RunOf(ctx); run != nil {
+	if run := db.engine().Queue.RunOf(ctx); run != nil {
 		return ctx, run, false, nil
 	}
 	if o.Series != "" {
@@ -128,7 +128,7 @@ func (db *DB) joinRun(ctx context.Context, o RunOptions) (_ context.Context, run
 		}
 		mark.AddFile(path)
 	}
-	ctx, run = db.engine.Queue.NewRun(ctx, mark, o.Time)
+	ctx, run = db.engine().Queue.NewRun(ctx, mark, o.Time)
 	return ctx, run, true, nil
 }
 

@@ -59,7 +59,7 @@ func TestSalvageReattachesWhatTheRootDoesNotReach(t *testing.T) {
 // stepUnchecked commits facts without asking whether the tree allows them.
 func stepUnchecked(facts []catalog.Fact) step {
 	return step{"unchecked commit", func(s *session) error {
-		_, err := s.db.engine.Queue.Commit(context.Background(), commit.Write{Plan: func(p *commit.Plan) error {
+		_, err := s.db.engine().Queue.Commit(context.Background(), commit.Write{Plan: func(p *commit.Plan) error {
 			return p.Replay(&catalog.Transaction{ID: p.Next(), Time: time.Unix(1, 0), Facts: facts})
 		}})
 		return err

@@ -34,7 +34,7 @@ func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
 	want, forgotten := treeOf(t, u.DB), u.atRest()
 	u.open(nil)
 	u.must(u.Compact(t.Context(), nil))
-	extent, compacted := u.engine.Container.Reserved()[1], u.atRest()
+	extent, compacted := u.engine().Container.Reserved()[1], u.atRest()
 	earlier := bytes.Clone(compacted) // as earlier versions left it
 	end := pagesEnd(earlier)
 	copy(earlier[end:extent.End()], unforgotten[end:])
@@ -61,7 +61,7 @@ func TestSalvageUsesTheLogThoughTheSecondNoteIsLost(t *testing.T) {
 
 func TestSalvageRefusesNewerTables(t *testing.T) {
 	u := newUser(t, nil)
-	conn, err := sqlite3.Open(u.engine.Container.DSN())
+	conn, err := sqlite3.Open(u.engine().Container.DSN())
 	u.must(nil, err)
 	u.must(nil, errors.Join(conn.Exec(`PRAGMA user_version = 99`), conn.Close(), u.Close()))
 	_, err = Salvage(t.Context(), u.path, u.path+".saved", nil)

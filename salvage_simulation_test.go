@@ -33,7 +33,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
 			u.open(nil)
 			u.shuffle(random, 40, forgets)
-			want, extent, file := treeOf(t, u.DB), u.engine.Container.Reserved()[1], u.atRest()
+			want, extent, file := treeOf(t, u.DB), u.engine().Container.Reserved()[1], u.atRest()
 			pages := min(extent.Size, pagesEnd(file)-firstPage) / container.PageSize
 			for trial := range 20 {
 				damaged, stale := bytes.Clone(file), trial%2 == 1
@@ -103,7 +103,7 @@ func (u *user) replayLog() error {
 		return err
 	}
 	defer to.Close()
-	return u.engine.Catalog.Read(u.Context(), catalog.Live, func(v *catalog.View) error {
+	return u.engine().Catalog.Read(u.Context(), catalog.Live, func(v *catalog.View) error {
 		return to.Write(u.Context(), func(tx *catalog.Tx) error {
 			var all []error
 			ok := func(err error) bool { all = append(all, err); return err == nil }

@@ -77,7 +77,7 @@ func newArchive(t *testing.T, count int) *archive {
 		}
 	}
 	a := &archive{files: treeOf(t, db), payloads: make(map[Digest]bool), spans: make(map[Digest][]heap.Location)}
-	err = db.engine.Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+	err = db.engine().Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
 		return v.Transactions(0, func(tr *catalog.Transaction) bool {
 			for _, f := range tr.Facts {
 				if f.Value.Kind == catalog.DigestValue {
@@ -99,7 +99,7 @@ func newArchive(t *testing.T, count int) *archive {
 			a.spans[d] = append(a.spans[d], payload.Place(&row))
 		}
 	}
-	for _, e := range db.engine.Container.Reserved() {
+	for _, e := range db.engine().Container.Reserved() {
 		a.pages = append(a.pages, [2]int64{e.Offset, e.End()})
 	}
 	if err := db.Close(); err != nil {
@@ -113,7 +113,7 @@ func newArchive(t *testing.T, count int) *archive {
 
 func chunkRow(t *testing.T, db *DB, d Digest) (c catalog.Chunk) {
 	t.Helper()
-	err := db.engine.Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
+	err := db.engine().Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
 		c, _, err = v.ChunkByDigest(d)
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 type Scratch struct{ held *engine.Scratch }
 
 // NewScratch returns a scratch that holds nothing yet.
-func (db *DB) NewScratch() Scratch { return Scratch{db.engine.NewScratch()} }
+func (db *DB) NewScratch() Scratch { return Scratch{db.engine().NewScratch()} }
 
 // Context returns a context for [Tree.WithContext]: the scratch holds the uploads that
 // finish with it.

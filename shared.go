@@ -8,6 +8,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/system"
 )
 
 const (
@@ -21,14 +22,42 @@ const (
 	takeoverTimeout = 30 * time.Second
 )
 
-// openOrJoin opens a file as a guest if its writer accepts guests, and else as that writer.
+// joins reports whether a database may be opened as a guest.
+func (o *Options) joins() bool { return o.Shared || o.Guest && o.Compression == "" }
+
+// rank returns that of a database as a guest.
+func (o *Options) rank() container.Rank {
+	switch {
+	case o.Shared:
+		return container.RankShared
+	case o.SharedOnly:
+		return container.RankCommand
+	}
+	return container.RankAny
+}
+
+// admits returns the least rank that a database admits as a holder.
+func (o *Options) admits() container.Rank {
+	switch {
+	case !o.SharedOnly:
+		return container.RankAny
+	case o.Shared:
+		return container.RankCommand
+	}
+	return container.RankShared
+}
+
+// openOrJoin opens a file as a guest if its writer admits it, and else as that writer.
 func openOrJoin(path string, o Options) (db *DB, err error) {
 	timeout := o.LockTimeout
 	if o.Shared {
 		timeout = cmp.Or(timeout, sharedLockTimeout)
 	}
+	// A holder that is stopped takes the connection, and never answers.
+	answer, cancel := context.WithTimeout(context.Background(), max(cmp.Or(timeout, sharedLockTimeout), time.Second))
+	defer cancel()
 	err = whileLocked(context.Background(), timeout, func(last bool) error {
-		db, err = openAsGuest(path, o)
+		db, err = openAsGuest(answer, path, o)
 		if db == nil && err == nil {
 			db, err = hold(path, o, last)
 		}
@@ -60,11 +89,11 @@ func hold(path string, o Options, last bool) (*DB, error) {
 	}
 	o.LockTimeout = 0
 	db, err := openDatabase(path, o)
-	if err != nil || !o.Shared {
+	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err
 	}
-	_, err = db.listen()
-	if errors.Is(err, container.ErrNoGuests) {
+	_, err = db.listen(o.admits())
+	if errors.Is(err, container.ErrNoGuests) || err != nil && !o.Shared {
 		o.Logger.Warn("other programs cannot write while this one runs", "path", path, "error", err)
 		return db, nil
 	}
@@ -75,16 +104,18 @@ func hold(path string, o Options, last bool) (*DB, error) {
 }
 
 // findHolder implements engine.FindHolder for a guest.
-func (db *DB) findHolder(dial func() error) error {
-	file := db.engine.Container
+func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
+	file := db.opened.Container
 	o := db.options
 	o.Shared, o.MustExist, o.Compression = true, true, ""
+	o.SharedOnly = o.SharedOnly && admitted != container.RankAny
+	o.succeeds = db.opened
 	o.AcceptMissingLog, o.AcceptMissingContent = false, false // they were about the file as it was then
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
 	return whileLocked(db.ctx, max(o.LockTimeout, takeoverTimeout), func(last bool) error {
-		if err := dial(); err == nil || db.held != nil {
+		if err := dial(db.ctx); err == nil || db.held != nil {
 			return err
 		}
 		if err := file.Placed(); err != nil { // another file may have its path
@@ -96,6 +127,7 @@ func (db *DB) findHolder(dial func() error) error {
 		}
 		o.Logger.Debug("took over as the holder", "path", file.Path())
 		db.held = held
-		return dial()
+		db.latest.Store(held.opened)
+		return dial(db.ctx)
 	})
 }

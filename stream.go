@@ -166,10 +166,10 @@ func (s *PluginStream) Finish() (*Document, error) {
 
 func (s *PluginStream) finish() (published Published, err error) {
 	err = s.write(opUploadFinish, func(u *payload.Upload) error {
-		if u.Err() == nil && s.db.engine.Queue.Held() {
+		if u.Err() == nil && s.db.engine().Queue.Held() {
 			return commit.ErrHeld
 		}
-		p, err := u.Finish(s.request, func(d *payload.Draft) error { return s.db.engine.Publish(s.request, d) })
+		p, err := u.Finish(s.request, func(d *payload.Draft) error { return s.db.engine().Publish(s.request, d) })
 		published = Published(p)
 		return err
 	})

@@ -138,7 +138,7 @@ func (v Tree) written(place string, after, upTo int64) bool {
 
 // jobOf returns the host and the series that an import records.
 func (v Tree) jobOf(o *ImportOptions) (host, series string) {
-	run := v.db.engine.Queue.RunOf(v.context())
+	run := v.db.engine().Queue.RunOf(v.context())
 	if run != nil {
 		return run.Job()
 	}
@@ -158,7 +158,7 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 		return nil, err
 	}
 	g := &exporter.Guard{
-		Guards: guards, Database: cmp.Or(o.Source, v.db.engine.Container.Path()), Place: place,
+		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Place: place,
 		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns,
 	}
 	runs, _ := v.db.UnfinishedRuns(v.at) // damage is the export's to find
@@ -171,7 +171,7 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 // ownDirs returns the given directories and the file's local buckets, as far as they exist.
 func (v Tree) ownDirs(given []string) (dirs []string) {
 	origin, _, _ := v.db.Replica().Origin(v.context()) // damage is the export's to find
-	pushed, _ := v.db.engine.Container.Pushes()
+	pushed, _ := v.db.engine().Container.Pushes()
 	for _, place := range slices.Concat(given, pushed, []string{origin.URL}) {
 		dir := localfs.DirOf(place)
 		if dir != "" {

@@ -1,12 +1,14 @@
 package stardust
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/dust"
+	"github.com/stardustdb/stardust/internal/engine"
 )
 
 // Tree is the files and directories of one database, or of a [Snapshot] of it, and the
@@ -107,17 +109,32 @@ func (v Tree) look(fn func(*catalog.Lookup) error) error {
 		return err
 	}
 	defer v.db.calls.Done()
-	return v.db.engine.Catalog.Look(v.context(), v.at, fn)
+	return v.db.engine().Catalog.Look(v.context(), v.at, fn)
 }
 
-// commit queues a write and waits for it.
-func (v Tree) commit(plan func(*commit.Plan) error) (int64, error) {
-	return v.db.commit(v.context(), commit.Write{Plan: plan})
+// apply makes a change. It is the one way in which calls write the tree. The refusal of an edit is a *commit.EditError.
+func (v Tree) apply(c *engine.Change) (commit.Result, error) {
+	if err := v.db.enter(); err != nil {
+		return commit.Result{}, err
+	}
+	defer v.db.calls.Done()
+	return v.db.engine().Apply(v.context(), c)
 }
 
-// commitAs is commit for an operation, which may be one that gets room on a full disk.
-func (v Tree) commitAs(op string, plan func(*commit.Plan) error) (int64, error) {
-	return v.db.commit(v.context(), commit.Write{Plan: plan, Frees: op == opRemove || op == opRemoveAll})
+func changeOf(edits ...commit.Edit) *engine.Change {
+	return &engine.Change{Edits: commit.Edits{List: edits}}
+}
+
+// edit commits one edit by itself, and returns its node. badEdit is the error of its arguments.
+func (v Tree) edit(op string, edit commit.Edit, badEdit error) (Record, error) {
+	if err := cmp.Or(v.writable(), badEdit); err != nil {
+		return Record{}, withOp(op, err)
+	}
+	r, err := v.apply(changeOf(edit))
+	if err != nil {
+		return Record{}, withOp(op, err)
+	}
+	return newRecord(&r.Nodes[0]), nil
 }
 
 // Record describes one node of the tree, as [Document.Decode] and the listing

@@ -44,7 +44,7 @@ func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error
 		if err != nil {
 			return err
 		}
-		defer t.db.engine.Pin(pinned.at)()
+		defer t.db.engine().Pin(pinned.at)()
 		sides[i] = tree.Side{Read: pinned.read, At: pinned.at}
 		top, err := pinned.find(path)
 		e, _ := errors.AsType[*Error](err)

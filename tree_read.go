@@ -137,7 +137,7 @@ func (v Tree) pages(parent int64, after string, describe func(*catalog.View, []c
 		return func(yield func([]catalog.Node, error) bool) { yield(nil, err) }
 	}
 	return func(yield func([]catalog.Node, error) bool) {
-		defer v.db.engine.Pin(pinned.at)()
+		defer v.db.engine().Pin(pinned.at)()
 		tree.Reader(pinned.read).Pages(parent, after, describe)(yield)
 	}
 }
@@ -267,7 +267,7 @@ func (v Tree) Walk(entity int64) iter.Seq2[Entry, error] {
 			yield(Entry{}, withOp(opWalk, err))
 			return
 		}
-		defer v.db.engine.Pin(pinned.at)()
+		defer v.db.engine().Pin(pinned.at)()
 		for step, err := range pinned.walk(entity) {
 			entry := Entry{Path: step.Path}
 			if err == nil {

@@ -1,7 +1,10 @@
 package stardust
 
 import (
-	"github.com/stardustdb/stardust/internal/catalog"
+	"cmp"
+	"errors"
+	"fmt"
+
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/tree"
 )
@@ -42,22 +45,20 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 	if err := v.writable(); err != nil {
 		return nil, withOp(opCreate, err)
 	}
-	checked, err := v.db.checkNodes(nodes)
+	edits, err := v.db.createEdits(nodes)
 	if err != nil {
 		return nil, withOp(opCreate, err)
 	}
-	var made []catalog.Node
-	revision, err := v.commit(func(p *commit.Plan) (err error) {
-		made, err = p.Create(checked)
-		return err
-	})
+	r, err := v.apply(changeOf(edits...))
+	if refused, ok := errors.AsType[*commit.EditError](err); ok {
+		err = tree.Within(fmt.Sprintf("nodes[%d]", refused.Index), refused.Err)
+	}
 	if err != nil {
 		return nil, withOp(opCreate, err)
 	}
-	records := make([]Record, len(made))
-	for i := range made {
-		made[i].Revision = revision
-		records[i] = newRecord(&made[i])
+	records := make([]Record, len(r.Nodes))
+	for i := range r.Nodes {
+		records[i] = newRecord(&r.Nodes[i])
 	}
 	return records, nil
 }
@@ -77,23 +78,18 @@ func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 	if last, err := v.Resolve(path); err == nil && last.Kind == KindDirectory {
 		return last, false, nil
 	}
-	names, err := tree.SplitPath(path)
+	at, err := splitPath(path)
+	var r commit.Result
+	if err == nil {
+		r, err = v.apply(changeOf(commit.Edit{Verb: commit.Mkdir, At: at, MaxParents: MaxNodes - 1}))
+	}
+	if tree.ReasonOf(err) == tree.NotDirectory {
+		err = tree.Refuse(tree.OtherKind, "%v", err)
+	}
 	if err != nil {
 		return Record{}, false, withOp(opCreate, err)
 	}
-	var n catalog.Node
-	var count int
-	revision, err := v.commit(func(p *commit.Plan) (err error) {
-		n, count, err = p.MakeDirectories(path, names, MaxNodes)
-		return err
-	})
-	if err != nil {
-		return Record{}, false, withOp(opCreate, err)
-	}
-	if count > 0 {
-		n.Revision = revision
-	}
-	return newRecord(&n), count > 0, nil
+	return newRecord(&r.Nodes[0]), r.Revision != 0, nil
 }
 
 // checkCount comes first, so that a request that is too large costs no work.
@@ -107,11 +103,11 @@ func checkCount(nodes int) error {
 	return nil
 }
 
-func (db *DB) checkNodes(nodes []NewNode) ([]commit.NewNode, error) {
+func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
 	if err := checkCount(len(nodes)); err != nil {
 		return nil, err
 	}
-	checked := make([]commit.NewNode, len(nodes))
+	edits := make([]commit.Edit, len(nodes))
 	for i := range nodes {
 		n := &nodes[i]
 		if err := n.check(nodes[:i]); err != nil {
@@ -125,12 +121,13 @@ func (db *DB) checkNodes(nodes []NewNode) ([]commit.NewNode, error) {
 		if err != nil {
 			return nil, invalid("nodes[%d].%v", i, err)
 		}
-		checked[i] = commit.NewNode{Name: n.Name, Parent: n.Parent, Under: n.Under, Attributes: attributes, Changes: changes}
+		at := commit.Target{Entity: n.Parent, Under: n.Under, Names: []string{n.Name}}
+		edits[i] = commit.Edit{Verb: commit.Mkdir, At: at, New: true, File: attributes, Changes: changes}
 		if n.Digest != nil {
-			checked[i].File, checked[i].Digest = true, *n.Digest
+			edits[i].Verb, edits[i].Digest = commit.Put, *n.Digest
 		}
 	}
-	return checked, nil
+	return edits, nil
 }
 
 // check refuses a node that makes no sense after those before it.
@@ -163,9 +160,8 @@ func (n *NewNode) check(before []NewNode) error {
 // the digest is not published; StatusConflict with CodeStaleRevision when
 // expectedRevision is stale.
 func (v Tree) Update(entity int64, digest Digest, expectedRevision int64) (Record, error) {
-	return v.change(opUpdate, entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
-		return p.Update(entity, digest, expectedRevision)
-	})
+	edit := commit.Edit{Verb: commit.Put, At: commit.Target{Entity: entity}, Digest: digest, Expected: expectedRevision}
+	return v.edit(opUpdate, edit, checkWrite(entity, expectedRevision))
 }
 
 // Move renames or moves a node and returns its record. A move to the current
@@ -180,15 +176,9 @@ func (v Tree) Update(entity int64, digest Digest, expectedRevision int64) (Recor
 // when the name is taken and replace is false, with CodeStaleRevision when
 // expectedRevision is stale.
 func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, replace bool) (Record, error) {
-	check := func() error {
-		if err := checkParent("parent", parent); err != nil {
-			return err
-		}
-		return tree.CheckName(name)
-	}
-	return v.change(opMove, entity, expectedRevision, check, func(p *commit.Plan) (catalog.Node, error) {
-		return p.Move(entity, parent, name, expectedRevision, replace)
-	})
+	to := commit.Target{Entity: parent, Names: []string{name}}
+	edit := commit.Edit{Verb: commit.Move, At: commit.Target{Entity: entity}, To: to, Expected: expectedRevision, New: !replace}
+	return v.edit(opMove, edit, cmp.Or(checkWrite(entity, expectedRevision), checkParent("parent", parent), tree.CheckName(name)))
 }
 
 // Remove removes a file or an empty directory. The payload stays published and
@@ -199,41 +189,9 @@ func (v Tree) Move(entity, parent int64, name string, expectedRevision int64, re
 // the node does not exist; StatusConflict with CodeStaleRevision when
 // expectedRevision is stale.
 func (v Tree) Remove(entity, expectedRevision int64) error {
-	_, err := v.change(opRemove, entity, expectedRevision, nil, func(p *commit.Plan) (catalog.Node, error) {
-		return catalog.Node{}, p.Remove(entity, expectedRevision)
-	})
+	edit := commit.Edit{Verb: commit.Remove, At: commit.Target{Entity: entity}, Expected: expectedRevision}
+	_, err := v.edit(opRemove, edit, checkWrite(entity, expectedRevision))
 	return err
-}
-
-// change runs a write of one node and returns its record as the commit left it.
-func (v Tree) change(op string, entity, expected int64, check func() error, plan func(*commit.Plan) (catalog.Node, error)) (Record, error) {
-	err := v.writable()
-	if err == nil {
-		err = checkWrite(entity, expected)
-	}
-	if err == nil && check != nil {
-		err = check()
-	}
-	if err != nil {
-		return Record{}, withOp(op, err)
-	}
-	return v.commitOne(op, plan)
-}
-
-// commitOne commits the plan of one node, and returns its record.
-func (v Tree) commitOne(op string, plan commit.Edit) (Record, error) {
-	var n catalog.Node
-	revision, err := v.commitAs(op, func(p *commit.Plan) (err error) {
-		n, err = plan(p)
-		return err
-	})
-	if err != nil {
-		return Record{}, withOp(op, err)
-	}
-	if revision != 0 {
-		n.Revision = revision
-	}
-	return newRecord(&n), nil
 }
 
 func checkWrite(entity, expected int64) error {
@@ -246,17 +204,20 @@ func checkWrite(entity, expected int64) error {
 	return nil
 }
 
-// MaxRemoval is how many nodes [Tree.RemoveAll] removes at most in its one commit.
+// MaxRemoval is more than the number of nodes that one commit can remove.
 const MaxRemoval = 1 << 20
 
-// RemoveAll removes nodes and, for directories, everything in them, in one commit:
-// either all of it is gone or nothing. Other writes wait meanwhile, about a second for
-// a hundred thousand nodes. Payloads stay published and history keeps the versions.
+// RemoveAll removes nodes and, for directories, everything in them, as [Tree.DeleteAll] does with Recursive.
+// Payloads stay published and history keeps the versions.
 //
-// It returns StatusInvalidArgument when an entity is invalid or there are more than
-// MaxRemoval nodes, and StatusNotFound when one of the nodes does not exist.
+// It returns StatusInvalidArgument when an entity is invalid, and StatusNotFound when one of the nodes
+// does not exist.
 func (v Tree) RemoveAll(entities ...int64) error {
-	return v.several(opRemoveAll, entities, func(p *commit.Plan) error { return p.RemoveTrees(entities, MaxRemoval) })
+	edits, err := v.editsOf(entities, commit.Edit{Verb: commit.Remove, Recursive: true})
+	if err == nil {
+		_, err = v.removeAll(edits)
+	}
+	return withOp(opRemoveAll, err)
 }
 
 // MoveInto moves nodes into a directory in one commit, keeping their names.
@@ -269,22 +230,18 @@ func (v Tree) MoveInto(parent int64, entities ...int64) error {
 	if err := checkParent("parent", parent); err != nil {
 		return withOp(opMoveInto, err)
 	}
-	return v.several(opMoveInto, entities, func(p *commit.Plan) error { return p.MoveInto(entities, parent) })
+	edits, err := v.editsOf(entities, commit.Edit{Verb: commit.Move, To: commit.Target{Entity: parent}, New: true})
+	if err == nil && len(edits) > 0 {
+		_, err = v.apply(changeOf(edits...))
+	}
+	return withOp(opMoveInto, err)
 }
 
-// several runs a write of several nodes.
-func (v Tree) several(op string, entities []int64, plan func(*commit.Plan) error) error {
-	if err := v.writable(); err != nil {
-		return withOp(op, err)
+// editsOf returns an edit for each of some entities, if the tree can be written.
+func (v Tree) editsOf(entities []int64, edit commit.Edit) (edits []commit.Edit, err error) {
+	err = v.writable()
+	for _, edit.At.Entity = range entities {
+		edits, err = append(edits, edit), cmp.Or(err, checkEntity("entity", edit.At.Entity))
 	}
-	for _, entity := range entities {
-		if err := checkEntity("entity", entity); err != nil {
-			return withOp(op, err)
-		}
-	}
-	if len(entities) == 0 {
-		return nil
-	}
-	_, err := v.commitAs(op, plan)
-	return withOp(op, err)
+	return edits, err
 }

@@ -30,7 +30,7 @@ func (v Tree) Usage(entity int64) (total Usage, directories []Usage, err error) 
 	if err != nil {
 		return Usage{}, nil, withOp(opWalk, err)
 	}
-	defer v.db.engine.Pin(pinned.at)()
+	defer v.db.engine().Pin(pinned.at)()
 	m := meter{tree: pinned, chunks: make(counted), payloads: make(counted)}
 	for step, err := range pinned.walk(entity) {
 		if err == nil {

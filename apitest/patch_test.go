@@ -55,6 +55,8 @@ func TestPatchIsRFC7396(t *testing.T) {
 func TestPatchRefusesWhatItMayNotWrite(t *testing.T) {
 	f := newFixture(t)
 	digest := `{#sha256 ` + f.other.String() + `}`
+	_, err := f.db.Patch(f.dir, parse(t, `{"stardust/object/digest" `+digest+`}`), 0)
+	wantStatus(t, "content for a directory", err, stardust.StatusInvalidArgument, stardust.CodeIsDirectory)
 	for _, c := range []struct {
 		entity int64
 		patch  string
@@ -68,7 +70,6 @@ func TestPatchRefusesWhatItMayNotWrite(t *testing.T) {
 		{f.file, `{"stardust/object/digest" null}`, stardust.StatusInvalidArgument, "stardust/object/digest"},
 		{f.file, `{"stardust/object/digest" 12}`, stardust.StatusInvalidArgument, "stardust/object/digest"},
 		{f.file, `{"stardust/object/digest" {#sha256 12}}`, stardust.StatusInvalidArgument, "stardust/object/digest"},
-		{f.dir, `{"stardust/object/digest" ` + digest + `}`, stardust.StatusInvalidArgument, "directory"},
 		{f.file, `{"" 1}`, stardust.StatusInvalidArgument, "attribute"},
 		{f.file, `{"` + strings.Repeat("a", 4097) + `" 1}`, stardust.StatusInvalidArgument, "4096"},
 		{0, `{a 1}`, stardust.StatusInvalidArgument, "entity"},
@@ -80,7 +81,7 @@ func TestPatchRefusesWhatItMayNotWrite(t *testing.T) {
 			t.Errorf("%.60s: %v does not name %s", c.patch, err, c.names)
 		}
 	}
-	_, err := f.db.Patch(f.file, parse(t, `{a 1}`), -1)
+	_, err = f.db.Patch(f.file, parse(t, `{a 1}`), -1)
 	wantStatus(t, "negative revision", err, stardust.StatusInvalidArgument, "")
 	_, err = f.db.Patch(f.file, nil, 0)
 	wantStatus(t, "no document", err, stardust.StatusClosed, "")

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/gateway/mount"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // mountFlags are the flags of mount.
@@ -89,7 +90,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 		}
 		return errors.Join(show(db.DB, nil, true), db.Close())
 	}
-	return e.WriteAlone(ctx, file, true, func(s *open.Session) error {
+	return e.WriteForOthers(ctx, file, true, container.JobMount, func(s *open.Session) error {
 		defer e.Hold(ctx, s.DB)()
 		return show(s.DB, nil, false)
 	})

@@ -54,13 +54,9 @@ func moveNodes(s *open.Session, source string, d destination, replace bool) erro
 	if r.Entity == 0 {
 		return ui.About("/", errRoot)
 	}
-	name := d.name
-	if name == "" {
-		name = r.Name
-	}
-	_, err = s.Tree.Move(r.Entity, d.entity, name, 0, replace)
+	_, err = s.Tree.Rename(source, d.at(r.Name), &stardust.RenameOptions{New: !replace})
 	if e := (*stardust.Error)(nil); errors.As(err, &e) && e.Code == stardust.CodeNameTaken {
-		return ui.About(absolute(d.at(name)), errors.New("already exists; --replace replaces it"))
+		return ui.About(absolute(d.at(r.Name)), errors.New("already exists; --replace replaces it"))
 	}
 	if err != nil {
 		return ui.About(absolute(source), err)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +25,8 @@ func newRmCommand(e *env) *cobra.Command {
 and their contents.
 
 Nothing is lost: history keeps every version, which cat --at reads and restore
-brings back. With -r, all paths are removed in one commit.`,
+brings back. With -r, all paths are removed in one commit. A removal that is too large
+for that is split, and says so.`,
 		Example: `  stardust rm notes.stardust done.txt
   stardust rm notes.stardust essays -r`,
 		Args:    arguments(2, -1),
@@ -34,7 +34,7 @@ brings back. With -r, all paths are removed in one commit.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			err := writeAsOneRun(ctx, e, args[0], false, stardust.RunOptions{Command: "rm"}, func(_ context.Context, s *open.Session) error {
-				return r.remove(s.Tree, args[1:])
+				return r.remove(e, s.Tree, args[1:])
 			})
 			return ui.Stopped(ctx, err, "what was removed so far stays removed; run the same command again to continue")
 		},
@@ -45,8 +45,8 @@ brings back. With -r, all paths are removed in one commit.`,
 	return cmd
 }
 
-func (r removal) remove(tree stardust.Tree, paths []string) error {
-	var trees []int64
+func (r removal) remove(e *env, tree stardust.Tree, paths []string) error {
+	var trees []string
 	for _, path := range paths {
 		path = cleanPath(path)
 		record, err := tree.Resolve(path)
@@ -57,9 +57,10 @@ func (r removal) remove(tree stardust.Tree, paths []string) error {
 		case record.Entity == 0:
 			return ui.About("/", errRoot)
 		case r.recursive:
-			trees = append(trees, record.Entity)
+			trees = append(trees, path)
 		default:
-			if err = tree.Remove(record.Entity, 0); hasCode(err, stardust.CodeNotEmpty) {
+			err = tree.Delete(path, &stardust.DeleteOptions{IfExists: r.force})
+			if hasCode(err, stardust.CodeNotEmpty) {
 				err = errors.New("is a directory that is not empty; -r removes it with everything in it")
 			}
 			if err != nil {
@@ -67,31 +68,9 @@ func (r removal) remove(tree stardust.Tree, paths []string) error {
 			}
 		}
 	}
-	err := tree.RemoveAll(trees...)
-	if errors.Is(err, stardust.StatusInvalidArgument) { // too many for one commit
-		return removeInParts(tree, trees, stardust.MaxRemoval)
+	revisions, err := tree.DeleteAll(trees, &stardust.DeleteOptions{Recursive: true, IfExists: r.force})
+	if len(revisions) > 1 {
+		e.Notice("that was too much for one commit, so it took %d", len(revisions))
 	}
 	return err
-}
-
-// removeInParts removes trees from their leaves up, in commits of a bounded size.
-func removeInParts(tree stardust.Tree, tops []int64, size int) error {
-	for _, top := range tops {
-		var entities []int64
-		for entry, err := range tree.Walk(top) {
-			if isMissing(err) && len(entities) == 0 { // it was inside an earlier one
-				break
-			} else if err != nil {
-				return err
-			}
-			entities = append(entities, entry.Record.Entity)
-		}
-		slices.Reverse(entities)
-		for part := range slices.Chunk(entities, size) {
-			if err := tree.RemoveAll(part...); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

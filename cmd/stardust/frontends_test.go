@@ -226,14 +226,33 @@ func TestFrontEndsAgreeOnHealAndRepair(t *testing.T) {
 
 func TestTreesTooLargeForOneCommitAreRemovedInParts(t *testing.T) {
 	f := newFrontEnds(t)
-	f.command(f.api, "mkdir -p d/a/b/c/d d/e keep")
-	tree := f.open().Tree()
-	top, _ := tree.Resolve("d")
-	inner, _ := tree.Resolve("d/a")
-	if err := removeInParts(tree, []int64{top.Entity, inner.Entity}, 2); err != nil {
-		t.Fatal(err)
+	f.command(f.cli, "mkdir -p d/a/b/c/d d/e keep")
+	db, tree, err := stardust.OpenTree(f.cli, nil)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	if got := f.command(f.api, "ls"); got != "keep/\n" {
+	must(err)
+	names := make(map[string]int)
+	for i := range 240 {
+		names[fmt.Sprintf("%04000d", i)] = 1
+	}
+	text, _ := json.Marshal(names)
+	attributes, err := stardust.Parse(text, stardust.JSON)
+	must(err)
+	for i := range 40 {
+		_, err := tree.WriteFile(fmt.Sprint("d/a/", i), nil, &stardust.PutOptions{Attributes: attributes})
+		must(err)
+	}
+	must(db.Close())
+	e, _ := testEnv()
+	exit := run(t.Context(), e, []string{"rm", f.cli, "-r", "d", "d/a"})
+	if exit != ui.ExitOK || !strings.Contains(fmt.Sprint(e.Err), "too much for one commit, so it took 2") {
+		t.Errorf("exit %d, and it says %q", exit, e.Err)
+	}
+	if got := f.command(f.cli, "ls"); got != "keep/\n" {
 		t.Errorf("left: %q", got)
 	}
 }

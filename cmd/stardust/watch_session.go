@@ -49,7 +49,7 @@ func (w *watchSession) open(ctx context.Context, create bool) {
 	batches, closed := make(chan watchBatch), make(chan error, 1)
 	w.batches, w.closed = batches, closed
 	go func() {
-		closed <- w.e.Write(ctx, w.file, create, func(s *open.Session) error {
+		closed <- w.e.WriteForOthers(ctx, w.file, create, 0, func(s *open.Session) error {
 			w.serve(context.WithoutCancel(ctx), s, batches)
 			return nil
 		})

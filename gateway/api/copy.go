@@ -25,7 +25,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if g.Path(in.From) == "" {
 		return record, badRequest("from: the root cannot be copied")
 	}
-	if _, _, err := destination(ctx, h.now(ctx), in.To); err != nil {
+	if err := checkDestination(ctx, h.now(ctx), in.To); err != nil {
 		return record, err
 	}
 	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace})

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -105,28 +106,26 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 		return record, badRequest("from: the root cannot be moved")
 	}
 	tree := h.now(ctx)
-	from, err := tree.Resolve(grant.From(ctx).Path(in.From))
-	if err != nil {
+	from := grant.From(ctx).Path(in.From)
+	_, err = tree.Resolve(from) // if it is gone, that is no conflict
+	if err := cmp.Or(err, checkDestination(ctx, tree, in.To)); err != nil {
 		return record, err
 	}
-	parent, name, err := destination(ctx, tree, in.To)
-	if err != nil {
-		return record, err
-	}
-	return tree.Move(from.Entity, parent.Entity, name, in.ExpectedRevision, in.Replace)
+	to := strings.TrimRight(grant.From(ctx).Path(in.To), "/")
+	return tree.Rename(from, to, &stardust.RenameOptions{New: !in.Replace, ExpectedRevision: in.ExpectedRevision})
 }
 
-// destination returns the directory that a path is in, and its name there.
-func destination(ctx context.Context, tree stardust.Tree, path string) (parent stardust.Record, name string, err error) {
+// checkDestination refuses a path that is in no directory, in the words of a request.
+func checkDestination(ctx context.Context, tree stardust.Tree, path string) error {
 	if strings.Trim(path, "/") == "" {
-		return parent, "", badRequest("to: the root cannot be the destination")
+		return badRequest("to: the root cannot be the destination")
 	}
 	names := split(grant.From(ctx).Path(path))
-	parent, err = tree.Resolve(strings.Join(names[:len(names)-1], "/"))
+	parent, err := tree.Resolve(strings.Join(names[:len(names)-1], "/"))
 	if err == nil && parent.Kind != stardust.KindDirectory {
 		err = badRequest("to: the parent is a file")
 	}
-	return parent, names[len(names)-1], err
+	return err
 }
 
 // split returns the names of a path.

@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -41,6 +44,23 @@ type revisionOutput struct {
 	Revision string `header:"Stardust-Revision" doc:"The commit's revision, which undo takes; absent if nothing changed."`
 }
 
+// removalOutput is the answer of a removal.
+type removalOutput struct {
+	Revision  string `header:"Stardust-Revision" doc:"The commit's revision, which undo takes; absent if there were several."`
+	Revisions string `header:"Stardust-Revisions" doc:"The revisions, with commas between them, if the removal was too large for one commit."`
+}
+
+func removalOf(revisions []int64) *removalOutput {
+	texts := make([]string, len(revisions))
+	for i, revision := range revisions {
+		texts[i] = revisionHeader(revision)
+	}
+	if len(texts) == 1 {
+		return &removalOutput{Revision: texts[0]}
+	}
+	return &removalOutput{Revisions: strings.Join(texts, ",")}
+}
+
 // withoutAnswer makes an operation one that answers without a document.
 func (h *Handler) withoutAnswer(op huma.Operation) huma.Operation {
 	op.DefaultStatus, op.Responses = http.StatusNoContent, h.responses(nil, "204")
@@ -49,8 +69,8 @@ func (h *Handler) withoutAnswer(op huma.Operation) huma.Operation {
 
 func (h *Handler) addSeveral() {
 	huma.Register(h.api, h.withoutAnswer(h.operation("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
-		"One commit removes all of them or none. Earlier versions stay readable.")),
-		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*revisionOutput, error) {
+		"One commit removes all of them or none, unless a recursive removal is too large for that. Earlier versions stay readable.")),
+		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*removalOutput, error) {
 			out, err := h.removeSeveral(ctx, &in.Body)
 			return out, problemOrNil(err)
 		})
@@ -80,80 +100,58 @@ func problemOrNil(err error) error {
 	return problemOf(err)
 }
 
-func (h *Handler) removeSeveral(ctx context.Context, in *RemoveRequest) (*revisionOutput, error) {
-	tree, nodes, err := h.several(ctx, in.Paths)
+func (h *Handler) removeSeveral(ctx context.Context, in *RemoveRequest) (*removalOutput, error) {
+	paths, err := changedPaths(ctx, in.Paths)
 	if err != nil {
 		return nil, err
 	}
-	entities := make([]int64, len(nodes))
-	for i, node := range nodes {
-		entities[i] = node.Entity
-		if node.Kind != stardust.KindDirectory || in.Recursive {
-			continue
-		}
-		for _, err := range tree.Children(node.Entity) {
-			if err == nil {
-				err = newProblem(stardust.StatusInvalidArgument, stardust.CodeNotEmpty, "the directory "+in.Paths[i]+" is not empty: set recursive to remove its contents", http.StatusBadRequest)
-			}
-			return nil, err
-		}
+	revisions, err := h.now(ctx).DeleteAll(paths, &stardust.DeleteOptions{Recursive: in.Recursive})
+	e, failed := errors.AsType[*stardust.Error](err)
+	if failed && e.Code == stardust.CodeNotEmpty {
+		e.Message += ": set recursive to remove its contents"
 	}
-	if err := tree.RemoveAll(entities...); err != nil {
-		return nil, err
-	}
-	return commitOf(tree, entities[0], func(v stardust.Version) bool { return v.Removed }), nil
+	return removalOf(revisions), err
 }
 
 func (h *Handler) moveInto(ctx context.Context, in *MoveIntoRequest) (*revisionOutput, error) {
-	tree, nodes, err := h.several(ctx, in.Paths)
+	paths, err := changedPaths(ctx, in.Paths)
 	if err != nil {
 		return nil, err
 	}
-	into, err := tree.Resolve(grant.From(ctx).Path(in.Into))
-	if err != nil {
-		return nil, err
+	// What lies in another of them leaves that first.
+	slices.SortStableFunc(paths, func(a, b string) int { return strings.Count(b, "/") - strings.Count(a, "/") })
+	b := h.now(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
+	defer func() { _ = b.Close() }() // always nil
+	for _, from := range paths {
+		to := grant.From(ctx).Path(in.Into) + "/" + path.Base(from)
+		_ = b.Rename(from, to, &stardust.RenameOptions{New: true}) // the commit returns its error
 	}
-	entities := make([]int64, len(nodes))
-	for i, node := range nodes {
-		entities[i] = node.Entity
+	result, err := b.Commit()
+	refused, ok := errors.AsType[*stardust.EditError](err)
+	if ok {
+		return nil, refused.Err
 	}
-	if err := tree.MoveInto(into.Entity, entities...); err != nil {
-		return nil, err
+	if result.Revision == 0 {
+		return new(revisionOutput), err
 	}
-	i := slices.IndexFunc(nodes, func(node stardust.Record) bool { return node.Parent != into.Entity })
-	if i < 0 {
-		return new(revisionOutput), nil
-	}
-	return commitOf(tree, entities[i], func(v stardust.Version) bool { return v.Parent == nodes[i].Parent }), nil
+	return &revisionOutput{revisionHeader(result.Revision)}, nil
 }
 
-// commitOf names the commit that ended the last of a node's versions of some kind. The write
-// has succeeded, so a failure to find it is no error.
-func commitOf(tree stardust.Tree, entity int64, ended func(stardust.Version) bool) *revisionOutput {
-	versions, _ := tree.History(entity)
-	for _, v := range slices.Backward(versions) {
-		if v.Until != 0 && ended(v) {
-			return &revisionOutput{revisionHeader(v.Until)}
-		}
-	}
-	return new(revisionOutput)
-}
-
-// several returns the nodes at the paths of a request that changes them.
-func (h *Handler) several(ctx context.Context, paths []string) (stardust.Tree, []stardust.Record, error) {
-	tree := h.now(ctx)
+// changedPaths returns the paths in the database that a request changes, each once.
+func changedPaths(ctx context.Context, given []string) (paths []string, _ error) {
 	if err := mayWrite(ctx); err != nil {
-		return tree, nil, err
+		return nil, err
 	}
-	nodes := make([]stardust.Record, len(paths))
-	for i, path := range paths {
-		if trim(path) == "" {
-			return tree, nil, badRequest("paths: the root cannot be moved or removed")
+	seen := make(map[string]bool)
+	for _, one := range given {
+		if trim(one) == "" {
+			return nil, badRequest("paths: the root cannot be moved or removed")
 		}
-		var err error
-		if nodes[i], err = tree.Resolve(grant.From(ctx).Path(path)); err != nil {
-			return tree, nil, err
+		one = strings.Join(split(grant.From(ctx).Path(one)), "/")
+		if !seen[one] {
+			paths = append(paths, one)
 		}
+		seen[one] = true
 	}
-	return tree, nodes, nil
+	return paths, nil
 }

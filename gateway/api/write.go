@@ -180,33 +180,34 @@ func conditionFailed(err error) error {
 }
 
 func (h *Handler) deleteFile(w http.ResponseWriter, r *http.Request) {
-	if err := h.remove(r); err != nil {
+	revisions, err := h.remove(r)
+	if err != nil {
 		writeProblem(w, r, err)
 		return
+	}
+	if len(revisions) > 1 {
+		w.Header().Set("Stardust-Revisions", removalOf(revisions).Revisions)
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (h *Handler) remove(r *http.Request) error {
+func (h *Handler) remove(r *http.Request) (revisions []int64, _ error) {
 	if err := mayWrite(r.Context()); err != nil {
-		return err
+		return nil, err
 	}
 	if strings.Trim(r.PathValue("path"), "/") == "" {
-		return badRequest("path: the root cannot be removed")
+		return nil, badRequest("path: the root cannot be removed")
 	}
 	tree := h.now(r.Context())
 	revision, err := expected(tree, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	record, err := tree.Resolve(pathOf(r))
-	if err != nil {
-		return err
+	revisions, err = tree.DeleteAll([]string{pathOf(r)}, &stardust.DeleteOptions{Recursive: flag(r, "recursive"), ExpectedRevision: revision})
+	if revision != 0 {
+		err = preconditionFailed(r, err)
 	}
-	if record.Kind == stardust.KindDirectory && flag(r, "recursive") {
-		return tree.RemoveAll(record.Entity)
-	}
-	return preconditionFailed(r, tree.Remove(record.Entity, revision))
+	return revisions, err
 }
 
 func etag(d stardust.Digest) string { return `"` + d.String() + `"` }

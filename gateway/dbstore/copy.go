@@ -12,30 +12,36 @@ import (
 
 // Copy implements objectstore.Store. No byte of the content moves.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	return s.fail(objectstore.OpCopy, from, s.copy(ctx, from, to, options))
+	_, err := s.copy(ctx, from, to, options)
+	return s.fail(objectstore.OpCopy, from, err)
 }
 
-func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
+// copy returns the ETag of what it has copied.
+func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) (etag string, _ error) {
 	if options == nil {
 		options = &objectstore.CopyOptions{}
 	}
 	if err := check(ctx, from, to); err != nil {
-		return err
+		return "", err
 	}
 	if options.Mode == objectstore.Update {
-		return fmt.Errorf("%w: a copy over an expected version", objectstore.ErrUnsupported)
+		return "", fmt.Errorf("%w: a copy over an expected version", objectstore.ErrUnsupported)
 	}
 	tree, err := s.view(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	record, err := s.find(tree, from)
 	if err != nil {
-		return err
+		return "", err
+	}
+	source, err := s.meta(tree, from, record)
+	if err != nil {
+		return "", err
 	}
 	w := write{path: to, mode: options.Mode}
 	if w.attributes, w.tags, err = attributes(tree, record); err != nil {
-		return err
+		return "", err
 	}
 	if options.Attributes != nil {
 		w.attributes = *options.Attributes
@@ -43,10 +49,10 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 	if isFolder(from) && !isFolder(to) {
 		// A directory has no payload; as a file it is an empty one.
 		_, err = s.Put(ctx, to, objectstore.Bytes(nil), &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes, Tags: w.tags})
-		return err
+		return source.ETag, err
 	}
 	_, err = s.write(ctx, w, original{tree, record}.put, record.Size)
-	return err
+	return source.ETag, err
 }
 
 // original is a file to be copied, and the state of the tree that it was found in.
@@ -79,10 +85,11 @@ func (from original) put(to *target) (stardust.Record, error) {
 
 // Rename implements objectstore.Store: a Copy and a Delete.
 func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
-	err := s.copy(ctx, from, to, options)
+	etag, err := s.copy(ctx, from, to, options)
 	if err == nil && from != to {
-		if _, err = s.remove(ctx, from, "*"); errors.Is(err, objectstore.ErrNotFound) {
-			err = nil // another has deleted it
+		_, err = s.remove(ctx, from, etag)
+		if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrPrecondition) {
+			err = nil // another has deleted it, or written a new one
 		}
 	}
 	return s.fail(objectstore.OpRename, from, err)

@@ -52,7 +52,7 @@ func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) 
 		if !objectstore.MatchETag(etag, record.etag) {
 			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 		}
-		err = tree.Remove(record.Entity, record.Revision)
+		err = tree.Delete(s.in(path), &stardust.DeleteOptions{ExpectedRevision: record.Revision})
 		switch {
 		case err == nil:
 			s.removeEmptyParents(ctx, tree, s.in(path))

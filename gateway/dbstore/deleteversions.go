@@ -89,7 +89,8 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 	case r.returning != nil:
 		err = s.bringBack(live, path, r.returning.pathVersion, r.current)
 	case r.latestGoes && r.current.Entity != 0:
-		if err = live.Remove(r.current.Entity, r.current.Revision); err == nil {
+		err = live.Delete(s.in(path), &stardust.DeleteOptions{ExpectedRevision: r.current.Revision})
+		if err == nil {
 			s.removeEmptyParents(ctx, live, s.in(path))
 		}
 	}
@@ -217,8 +218,8 @@ func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersi
 	if attributes, err = document(members); err != nil {
 		return err
 	}
-	_, err = live.PutPublished(s.in(path), v.record.Digest, &stardust.PutOptions{
-		Attributes: attributes, Parents: true, New: current.Entity == 0, ExpectedRevision: current.Revision,
-	})
+	options := s.putOptions()
+	options.Attributes, options.New, options.ExpectedRevision = attributes, current.Entity == 0, current.Revision
+	_, err = live.PutPublished(s.in(path), v.record.Digest, &options)
 	return err
 }

@@ -1,10 +1,12 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -93,7 +95,8 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	if isFolder(w.path) {
 		return s.putFolder(ctx, w, size)
 	}
-	to := &target{write: w, tree: tree, in: s.in(w.path), options: stardust.PutOptions{Parents: true, New: w.mode == objectstore.Create}}
+	to := &target{write: w, tree: tree, in: s.in(w.path), options: s.putOptions()}
+	to.options.New = w.mode == objectstore.Create
 	if w.mode == objectstore.Update {
 		current, err := s.latest(ctx, w.path)
 		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !expects(w.update, current) {
@@ -110,10 +113,19 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 		return &objectstore.PutResult{ETag: to.etag, Version: versionOf(record)}, nil
 	case w.mode == objectstore.Update && errors.Is(err, stardust.StatusNotFound):
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrPrecondition, err)
+	case errors.Is(err, stardust.StatusNotFound):
+		_, noBucket := s.root(tree)
+		return nil, cmp.Or(noBucket, err)
 	case errors.Is(err, stardust.StatusInvalidArgument):
 		return nil, s.nesting(tree, w.path, err)
 	}
 	return nil, err
+}
+
+// putOptions make the directories of a key, but never the bucket, which may have been deleted meanwhile.
+func (s *Store) putOptions() stardust.PutOptions {
+	names := strings.FieldsFunc(s.dir, func(c rune) bool { return c == '/' })
+	return stardust.PutOptions{Parents: true, ExistingParents: len(names)}
 }
 
 // nesting explains a refused write: the name may be a directory's, or a file

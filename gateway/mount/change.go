@@ -3,6 +3,7 @@
 package mount
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -179,10 +180,11 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 		return syscall.ENOTEMPTY
 	}
 	undo := d.unlinking(&record)
-	err = d.view.tree.Remove(record.Entity, 0)
+	remove := func(revision int64) error { return d.view.tree.Remove(record.Entity, revision) }
+	err = d.view.whileNamed(record, remove)
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
 		// The file's own draft may be what fills the disk.
-		err = d.view.tree.Remove(record.Entity, 0)
+		err = d.view.whileNamed(record, remove)
 	}
 	if err != nil {
 		undo()
@@ -191,6 +193,23 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 	d.view.gone(&record)
 	d.view.touch(d.entity)
 	return 0
+}
+
+// whileNamed changes a node unless it has lost its name, which another writer may have done since
+// the lookup. change must expect the revision that it gets.
+func (v *view) whileNamed(record stardust.Record, change func(revision int64) error) error {
+	for {
+		err := change(record.Revision)
+		e, failed := errors.AsType[*stardust.Error](err)
+		if !failed || e.Code != stardust.CodeStaleRevision {
+			return err
+		}
+		now, gone := v.tree.Lookup(record.Parent, record.Name)
+		if gone != nil || now.Entity != record.Entity {
+			return cmp.Or(gone, errConflict)
+		}
+		record = now
+	}
 }
 
 // gone notes that a node no longer has a name.
@@ -284,7 +303,11 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if err == nil && replaced.Entity != record.Entity {
 		undo = to.unlinking(&replaced)
 	}
-	if _, err := d.view.tree.Move(record.Entity, to.entity, newName, 0, flags&unix.RENAME_NOREPLACE == 0); err != nil {
+	move := func(revision int64) error {
+		_, err := d.view.tree.Move(record.Entity, to.entity, newName, revision, flags&unix.RENAME_NOREPLACE == 0)
+		return err
+	}
+	if err := d.view.whileNamed(record, move); err != nil {
 		undo()
 		return errnoOf(err)
 	}

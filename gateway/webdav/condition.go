@@ -11,8 +11,9 @@ import (
 // condition is what If-Match, If-None-Match and If-Unmodified-Since ask of the file that a request changes.
 // The protocol's library supports them only for reads.
 type condition struct {
-	revision int64 // that the file must still have, when not zero
-	absent   bool  // nothing may be there
+	path     string // in the database
+	revision int64  // that the file must still have, when not zero
+	absent   bool   // nothing may be there
 }
 
 // set reports whether anything is asked.
@@ -21,9 +22,10 @@ func (c condition) set() bool { return c.revision != 0 || c.absent }
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
 
-// condition reads the headers and compares them with the current file. A put checks the
-// condition again within its commit.
+// condition reads the headers and compares them with the current file. The request's commit
+// checks the condition again.
 func (f *files) condition(r *http.Request, name string) (c condition, err error) {
+	c.path = f.grant.Path(name)
 	match, none := r.Header.Get("If-Match"), r.Header.Get("If-None-Match")
 	since, _ := http.ParseTime(r.Header.Get("If-Unmodified-Since")) // one that is not valid is ignored
 	if reads(r.Method) || match == "" && none == "" && since.IsZero() {

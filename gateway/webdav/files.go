@@ -56,6 +56,8 @@ func (f *files) fail(op, name string, err error) error {
 		return &fs.PathError{Op: op, Path: name, Err: fs.ErrNotExist}
 	case errors.Is(err, stardust.StatusInvalidArgument):
 		f.failed = http.StatusConflict
+	case isCode(err, stardust.CodeStaleRevision) && f.expected.set():
+		f.failed = http.StatusPreconditionFailed
 	case errors.Is(err, stardust.StatusConflict):
 		f.failed = http.StatusConflict
 	case errors.Is(err, stardust.StatusUnavailable) && !isCode(err, stardust.CodeNotLocal):
@@ -127,7 +129,7 @@ func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 		return f.fail("mkdir", name, err)
 	}
 	_, err = f.replace(name, stardust.KindDirectory, func(b *stardust.Batch, path string) error { return b.Mkdir(path, options) })
-	if errors.Is(err, stardust.StatusConflict) {
+	if errors.Is(err, stardust.StatusConflict) && !isCode(err, stardust.CodeStaleRevision) {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrExist} // 405, as RFC 4918 says
 	}
 	return f.fail("mkdir", name, err)
@@ -155,23 +157,18 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 func (f *files) RemoveAll(_ context.Context, name string) error {
 	record, err := f.resolve(name)
 	switch {
-	case errors.Is(err, stardust.StatusNotFound):
+	case errors.Is(err, stardust.StatusNotFound) && f.method != http.MethodDelete:
 		return nil
 	case err == nil && record.Entity == 0, err == nil && clean(name) == "":
 		err = &stardust.Error{Status: stardust.StatusUnavailable, Op: "webdav", Message: "the root cannot be removed"}
 	case err == nil && (f.method == "MOVE" || f.method == "COPY"):
 		f.replaced = clean(name)
 		return nil
-	case err == nil && record.Kind == stardust.KindFile && f.expected.revision != 0:
-		if err = f.tree.Remove(record.Entity, f.expected.revision); errors.Is(err, stardust.StatusConflict) {
-			f.failed = http.StatusPreconditionFailed
-			return &fs.PathError{Op: "remove", Path: name, Err: err}
-		}
 	case err == nil:
-		err = f.tree.RemoveAll(record.Entity)
+		err = f.tree.Delete(f.grant.Path(name), &stardust.DeleteOptions{Recursive: true, ExpectedRevision: f.expected.revision})
 	}
 	if errors.Is(err, stardust.StatusNotFound) {
-		return nil // somebody else removed it first
+		f.failed = http.StatusNotFound // another request has removed it first
 	}
 	return f.fail("remove", name, err)
 }
@@ -188,6 +185,9 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 	}
 	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
 	defer func() { _ = b.Close() }() // always nil
+	if f.expected.revision != 0 {    // of the source of a move or copy
+		_ = b.Require(f.expected.path, f.expected.revision) // as below
+	}
 	if removes {
 		_ = b.Delete(path, &stardust.DeleteOptions{Recursive: true, IfExists: true}) // the next edit returns its error
 	}

@@ -153,7 +153,7 @@ func (f *files) merge(record stardust.Record, members any) error {
 		return err
 	}
 	defer func() { _ = patch.Close() }() // always nil
-	result, err := f.handler.db.Patch(record.Entity, patch, 0)
+	result, err := f.handler.db.PatchContext(f.ctx, record.Entity, patch, f.expected.revision)
 	if err == nil {
 		_ = result.Close() // always nil
 	}

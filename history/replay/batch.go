@@ -9,15 +9,12 @@ import (
 
 // A batch is repeated whole or not at all: half of a transfer between two files is worse than none.
 //
-//  1. It clashes if the target has changed a file that it relied on, or has made one of its changes too.
+//  1. It clashes if the target has changed anything that it has read or required, or has made one of its changes too.
 //     Two withdrawals from one balance leave the same content, and are still two.
 //  2. It clashes if it builds on a change that has met a conflict.
 //  3. Otherwise it is merged on trial, and clashes if that meets any conflict.
 //
 // A batch that clashes changes no node of the target. What it wrote is kept in conflict copies.
-
-// attributeBatch is the root's attribute that a batch writes, with the files that it only relied on.
-const attributeBatch = "stardust/batch"
 
 // noteOf returns the value that a commit gave an attribute of the root, or nil.
 func noteOf(t *stardust.Transaction, attribute string) *stardust.Document {
@@ -32,33 +29,17 @@ func noteOf(t *stardust.Transaction, attribute string) *stardust.Document {
 
 // tryBatch reports whether a step has a batch, also among its forgotten commits, and whether it clashes.
 func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
-	if s.batchNote == nil {
+	reads := s.reads
+	if reads == nil {
 		return false, false, nil
 	}
-	var relied []int64
-	err = s.batchNote.Decode(&relied)
-	s.batchNote = nil
-	for i := 0; i < len(relied) && err == nil && !clashes; i++ {
-		clashes, err = s.isStale(relied[i])
-	}
+	s.reads = nil
+	clashes, err = s.readsAreStale(reads)
 	if err != nil || clashes || slices.ContainsFunc(s.changes, s.isOvertaken) {
 		return true, true, err
 	}
 	clashes, err = s.trial(ctx, t)
 	return true, clashes, err
-}
-
-// isStale reports whether a file is not in the target what it was for the source.
-func (s *step) isStale(entity int64) (bool, error) {
-	ours, err := orNil(s.before.Get(entity))
-	if ours == nil {
-		return false, err
-	}
-	now, err := s.counterpart(entity)
-	if now == nil || now.Digest != ours.Digest || s.differs[entity] {
-		return true, err
-	}
-	return s.targetTouched(now.Entity)
 }
 
 // isOvertaken reports whether a change builds on a state that the target does not have.

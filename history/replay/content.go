@@ -83,7 +83,11 @@ func (s *step) updateNode(c *change) error {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	want, clash := merged(before, after, now)
+	target := now
+	if c.rewritten() && c.before != nil { // the time belongs to the content
+		before, target = withoutTime(before), withoutTime(maps.Clone(now))
+	}
+	want, clash := merged(before, after, target)
 	// If both made the node, the target was first, and nothing was changed.
 	c.dropped = c.dropped || clash && c.before != nil
 	if !c.rewritten() && maps.EqualFunc(want, now, sameValue) {
@@ -204,7 +208,11 @@ func merged(before, after, now members) (result members, clash bool) {
 		case sameValue(now[name], before[name]), name == memberTime && before != nil:
 			result[name] = value
 		case ours != nil && theirs != nil:
-			inner, innerClash := merged(membersOf(before[name]), ours, theirs)
+			base := membersOf(before[name])
+			if base == nil && before != nil && name == attributeFile { // both gave the node its first time
+				base = members{}
+			}
+			inner, innerClash := merged(base, ours, theirs)
 			result[name], _ = json.Marshal(inner) // of valid JSON
 			clash = clash || innerClash
 		default:

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/readset"
 )
 
 // Report says what a replay did.
@@ -77,7 +78,7 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
 		told: make(map[Conflict]bool), restored: make(map[int64]bool),
-		differs: make(map[int64]bool), copies: make(map[int64]bool), origins: make(map[int64]int64),
+		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
 	}
 	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
 		if err := step(ctx); err != nil {
@@ -112,8 +113,10 @@ type replayer struct {
 	differs, copies map[int64]bool
 	// origins has the first entity of each node that a swap in the target has made anew.
 	origins map[int64]int64
-	// batchNote is that of the last batch whose step is yet to come, or nil.
-	batchNote *stardust.Document
+	// reads is what the batches have read whose step is yet to come. It is nil if there are none.
+	reads *readset.Set
+	// names has what theirNames has found.
+	names map[int64]map[readset.Name]string
 
 	// purgedVersions has the source's versions of what the target has purged. It is nil until it is needed.
 	purgedVersions map[version][]int64
@@ -193,9 +196,8 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 
 // one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
 func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
-	r.batchNote = cmp.Or(noteOf(t, attributeBatch), r.batchNote)
-	var err error
-	if !t.Forgotten {
+	err := r.noteReads(t)
+	if err == nil && !t.Forgotten {
 		err = r.tree(ctx, t)
 		r.report.Commits++
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/readset"
 )
 
 // parallelUploads is how many uploads run at a time; their commits share the wait for the disk.
@@ -36,6 +37,7 @@ type step struct {
 	*replayer
 	before, after stardust.Tree // the source's
 	target        *staged
+	carried       *readset.Set // what its batch has read, by the target's entities
 	// merged says that it stands for forgotten commits too, and so may be too large for one.
 	merged bool
 	// reason is that of its conflicts which have none of their own.
@@ -77,8 +79,10 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 	if err != nil {
 		return nil, err
 	}
+	carried := new(readset.Set)
 	s := &step{
-		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(ctx)),
+		carried:  carried,
+		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change),
 	}
 	since := before.Revision()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/readset"
 )
 
 // Where nodes take each other's names in a ring, a commit removes one of them and makes it anew
@@ -66,7 +67,7 @@ func (r *replayer) findTheirSwaps(ctx context.Context) error {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if t.Forgotten || noteOf(&t, attributeBatch) == nil {
+		if t.Forgotten || noteOf(&t, readset.NodesNote) == nil {
 			continue
 		}
 		changes, err := changesOf(r.to, &t)

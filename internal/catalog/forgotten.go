@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/readset"
 )
 
 // ForgottenError is the error of a view of a revision that was forgotten.
@@ -176,7 +178,7 @@ func (v *View) Revisions() (list []Revision, err error) {
 		err = v.Transactions(list[i+1].ID+1, func(t *Transaction) bool {
 			r.Same = !t.ofNodes()
 			r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
-				return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != AttributeBatch
+				return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesNote && f.Attribute != readset.Note
 			})
 			return r.Same && t.ID < r.ID
 		})

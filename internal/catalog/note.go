@@ -14,10 +14,6 @@ import (
 // AttributeAuthor is the note that names who made a commit.
 const AttributeAuthor = "stardust/author"
 
-// AttributeBatch is the note of a commit whose changes belong together. It lists the entities of the
-// files that the batch relied on without changing them.
-const AttributeBatch = "stardust/batch"
-
 // NoteID names one value that a note has had.
 type NoteID struct {
 	Name     string

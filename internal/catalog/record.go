@@ -67,6 +67,19 @@ func AppendRecord(b []byte, t *Transaction) []byte {
 	return b
 }
 
+// Size returns about how many bytes a fact takes in a record.
+func (f *Fact) Size() int {
+	const numbers = 6 // its entity, kinds and lengths
+	size := numbers + len(f.Value.Bytes)
+	if attributeCode(f.Attribute) == 0 {
+		size += len(f.Attribute)
+	}
+	if f.Value.Kind == DigestValue {
+		size += len(f.Value.Digest)
+	}
+	return size
+}
+
 func appendBytes(b, s []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }

@@ -47,6 +47,9 @@ func (t *Tx) version() (version int64, err error) {
 	return t.tables, err
 }
 
+// Changes returns a number that grows whenever a row is changed.
+func (t *Tx) Changes() int64 { return t.conn.sq.TotalChanges() }
+
 // AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
 func (t *Tx) AddedBytes() int64 { return t.added }
 

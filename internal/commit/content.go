@@ -10,18 +10,30 @@ import (
 	"github.com/stardustdb/stardust/internal/dust"
 )
 
-// setContent plans a file's new content. It removes what told HTTP clients how to decode and
-// check the old one, except from attributes that the same write changes.
-func (p *Plan) setContent(entity int64, d digest.Digest, given []Change) error {
+// setContent plans a file's new content, whichever call writes it. It removes what described the old one,
+// except from the attributes that the same write changes. described says that it changes attributes.NameFile.
+func (p *Plan) setContent(entity int64, d digest.Digest, given []Change, described bool) error {
 	p.add(catalog.Digest(entity, catalog.AttributeDigest, d))
 	outdated, err := p.outdated(entity, given)
-	if err == nil && len(outdated) > 0 {
-		_, _, err = p.Merge(entity, outdated, 0)
+	if err != nil {
+		return err
 	}
+	if err := p.setAttributes(entity, outdated, merge); err != nil {
+		return err
+	}
+	if described || changed(given, attributes.NameFile) {
+		return nil
+	}
+	old, err := p.state().Attribute(entity, attributes.NameFile)
+	if err != nil || old == nil {
+		return err
+	}
+	// The file is no link any more, and an old time would hide the change from programs that go by times.
+	_, err = p.describeNode(entity, []byte("{}"), attributes.MemberType|attributes.MemberMTime|attributes.MemberLink, true)
 	return err
 }
 
-// outdated returns that removal as merge patches.
+// outdated returns the merge patches that remove what told HTTP clients how to decode and check the old content.
 func (p *Plan) outdated(entity int64, given []Change) (patches []Change, err error) {
 	for _, of := range attributes.OfContent() {
 		if changed(given, of.Attribute) {

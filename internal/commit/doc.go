@@ -9,6 +9,8 @@
 //   - A [Plan] is what such a function works on: it sees the state after all
 //     earlier writes, collects facts or refuses, and changes nothing until it
 //     is done.
+//   - An [Edit] is one change of the tree, or one condition, as a value. [Plan.Apply] plans a list
+//     of them. All writes of the tree but imports are such lists.
 //
 // A plan that the tree's rules refuse returns a [tree.RefusedError].
 package commit

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -18,7 +19,7 @@ func (q *Queue) commitGroup(group []*request) {
 		q.proposeAll(group)
 		return
 	}
-	pending := runAlone(q.admit(group))
+	pending := slices.DeleteFunc(q.runAlone(group), q.refuses)
 	if len(pending) == 0 {
 		return
 	}
@@ -58,21 +59,18 @@ func (q *Queue) applyAlone(r *request) error {
 	return apply()
 }
 
-// admit refuses writes whose callers gave up, and all while writes are held.
-func (q *Queue) admit(group []*request) []*request {
-	held := q.Held()
-	pending := group[:0]
-	for _, r := range group {
-		switch err := r.ctx.Err(); {
-		case held && !r.always:
-			r.fail(ErrHeld)
-		case err != nil:
-			r.fail(err)
-		default:
-			pending = append(pending, r)
-		}
+// refuses ends a write whose turn has come, if its caller has given up or writes are held, and reports whether it did.
+func (q *Queue) refuses(r *request) bool {
+	switch err := r.ctx.Err(); {
+	case r.decided.Swap(true): // its caller has returned
+	case !r.always && q.Held():
+		r.fail(ErrHeld)
+	case err != nil:
+		r.fail(err)
+	default:
+		return false
 	}
-	return pending
+	return true
 }
 
 // beginFlush begins to make the chunks that a group publishes durable. The disk does that while the
@@ -119,9 +117,9 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 		for _, r := range group {
 			r.revision, r.err = 0, nil
 			p := &Plan{tx: tx, next: next}
-			bytes := tx.AddedBytes()
-			if err := r.Plan(p); err != nil {
-				if !tree.Refused(err) {
+			bytes, changes := tx.AddedBytes(), tx.Changes()
+			if err := p.run(&r.Write); err != nil {
+				if !tree.Refused(err) || tx.Changes() != changes { // only a rollback takes back what it wrote
 					return err
 				}
 				r.err, judged = err, judged || !r.Local

@@ -71,6 +71,9 @@ func StartGuest(c *catalog.Catalog, h Holder) *Queue {
 // proposeAll is commitGroup for a guest.
 func (q *Queue) proposeAll(group []*request) {
 	for _, r := range group {
+		if q.refuses(r) {
+			continue
+		}
 		if r.alone != nil || r.always {
 			r.fail(tree.Refuse(tree.Invalid, "only the process that holds the database can do this"))
 			continue
@@ -92,7 +95,7 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 			return err
 		}
 		p := &Plan{tx: &catalog.Tx{View: *v}, next: last + 1}
-		if err = r.Plan(p); err == nil && r.run != nil {
+		if err = p.run(&r.Write); err == nil && r.run != nil {
 			proposal.Time, err = r.run.time, r.run.sign(r, p, p.tx.AddedBytes())
 		}
 		p.noteAuthor(r.ctx)
@@ -120,6 +123,6 @@ func (p *Plan) Adopt(proposal *Proposal) error {
 	if proposal.First != p.next {
 		return tree.Refuse(tree.Stale, "the write was planned after revision %d, but the latest is %d", proposal.First-1, p.next-1)
 	}
-	p.next, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time
+	p.next, p.facts, p.time, p.adopted = proposal.Next, proposal.Facts, proposal.Time, true
 	return nil
 }

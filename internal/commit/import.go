@@ -173,7 +173,7 @@ func (p *Plan) keep(item *Item, old *catalog.Node) error {
 	if item.File && old.Digest != item.Digest {
 		item.Outcome = Updated
 		item.Speaks |= attributes.MemberLink // its hard links were those of the old content
-		if err := p.setContent(old.Entity, item.Digest, nil); err != nil {
+		if err := p.setContent(old.Entity, item.Digest, nil, item.Attributes != nil); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package commit
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -19,24 +18,70 @@ type Change struct {
 	Digest digest.Digest
 }
 
-// Merge plans a merge patch (RFC 7396) of an entity's attributes. It returns
-// the node as it will be, except for the revision, and all attributes that will
-// be written to it, in name order. The caller has checked the names.
-func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.Node, []dust.Member, error) {
-	n, err := p.expected(entity, expected)
+// MarshalBinary lets a guest send a change.
+func (c *Change) MarshalBinary() ([]byte, error) {
+	return dust.AppendJSON(slices.Clone(c.Digest[:]), dust.NewObject(dust.Member{Name: c.Name, Value: c.Value})), nil
+}
+
+// UnmarshalBinary is the reverse of MarshalBinary.
+func (c *Change) UnmarshalBinary(data []byte) error {
+	v, err := dust.Parse(data[copy(c.Digest[:], data):], dust.JSON)
+	for _, m := range v.Members() {
+		c.Name, c.Value = m.Name, m.Value
+	}
+	return err
+}
+
+// patch plans a merge patch (RFC 7396). The caller has checked the names.
+func (p *Plan) patch(e *Edit) (catalog.Node, error) {
+	n, err := p.require(&e.At, e.Expected)
 	if err != nil {
-		return n, nil, err
+		return n, err
+	}
+	changes := e.Changes
+	i := slices.IndexFunc(changes, func(c Change) bool { return c.Name == catalog.AttributeDigest })
+	if i >= 0 {
+		changes = slices.Delete(slices.Clone(changes), i, i+1)
+		if err := p.patchContent(&n, e.Changes[i].Digest, changes); err != nil {
+			return n, err
+		}
+	}
+	return n, p.setAttributes(n.Entity, changes, merge)
+}
+
+func (p *Plan) patchContent(n *catalog.Node, d digest.Digest, others []Change) (err error) {
+	if !n.File {
+		return (&Target{Entity: n.Entity}).wrongKind(n)
+	}
+	n.Size, err = p.sizeOf(&Edit{Digest: d})
+	if err != nil || n.Digest == d {
+		return err
+	}
+	n.Digest = d
+	return p.setContent(n.Entity, d, others, false)
+}
+
+// combine returns an attribute's next value, or false to remove it.
+type combine func(old, change dust.Value) (dust.Value, bool)
+
+func replacing(_, change dust.Value) (dust.Value, bool) { return change, change.Kind() != dust.Null }
+
+// setAttributes plans changes of the attributes of a node that exists.
+func (p *Plan) setAttributes(entity int64, changes []Change, how combine) error {
+	if len(changes) == 0 {
+		return nil
 	}
 	old, err := tree.Attributes(p.state(), entity)
 	if err != nil {
-		return n, nil, err
+		return err
 	}
-	if slices.ContainsFunc(changes, func(c Change) bool { return c.Name == catalog.AttributeDigest && c.Digest != n.Digest }) {
-		outdated, err := p.outdated(entity, changes) // here, so that the result shows it
-		if err != nil {
-			return n, nil, err
-		}
-		changes = slices.Concat(changes, outdated)
+	return p.changeAttributes(entity, old, changes, how)
+}
+
+// changeAttributes plans those changes that differ from the old attributes.
+func (p *Plan) changeAttributes(entity int64, old []dust.Member, changes []Change, how combine) error {
+	if len(changes) == 0 {
+		return nil
 	}
 	now := make(map[string]dust.Value, len(old)+len(changes))
 	for _, m := range old {
@@ -44,14 +89,8 @@ func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.No
 	}
 	for i := range changes {
 		c := &changes[i]
-		if c.Name == catalog.AttributeDigest {
-			if n, err = p.update(entity, c.Digest, 0, changes); err != nil {
-				return n, nil, err
-			}
-			continue
-		}
 		before, existed := now[c.Name]
-		after, keep := merge(before, c.Value)
+		after, keep := how(before, c.Value)
 		switch {
 		case keep && !(existed && dust.Equal(before, after)):
 			now[c.Name] = after
@@ -61,18 +100,10 @@ func (p *Plan) Merge(entity int64, changes []Change, expected int64) (catalog.No
 			p.add(catalog.Retract(entity, c.Name))
 		}
 	}
-	return n, inNameOrder(now), checkSize(now)
+	return checkAttributes(now)
 }
 
-func inNameOrder(attributes map[string]dust.Value) []dust.Member {
-	members := make([]dust.Member, 0, len(attributes))
-	for _, name := range slices.Sorted(maps.Keys(attributes)) {
-		members = append(members, dust.Member{Name: name, Value: attributes[name]})
-	}
-	return members
-}
-
-func checkSize(attributes map[string]dust.Value) error {
+func checkAttributes(attributes map[string]dust.Value) error {
 	size := 0
 	for name, value := range attributes {
 		size += len(name) + len(dust.AppendJSON(nil, value))

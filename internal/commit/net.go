@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/attributes"
 	"github.com/stardustdb/stardust/internal/catalog"
 )
 
@@ -38,7 +39,8 @@ func (p *Plan) net() error {
 		}
 	}
 	staying, _ := o.stayingNodes()
-	p.facts = make([]catalog.Fact, 0, factsOfFile*len(o.order))
+	p.dropFacts(0)
+	p.facts = slices.Grow(p.facts, factsOfFile*len(o.order))
 	for _, e := range o.order {
 		if e.removed && !e.isNew() {
 			p.addDifference(e)
@@ -82,7 +84,7 @@ func (o *overlay) stayingNodes() (ordered []*editedNode, rings [][]*editedNode) 
 // makeAnew puts an equal node of a new entity in a node's place.
 func (p *Plan) makeAnew(e *editedNode) error {
 	o := p.overlay
-	p.facts = p.facts[:0]
+	p.dropFacts(0)
 	if err := p.retract(&e.now); err != nil {
 		return err
 	}
@@ -91,16 +93,43 @@ func (p *Plan) makeAnew(e *editedNode) error {
 	for name, value := range e.attributes {
 		p.add(catalog.Raw(anew.Entity, name, value))
 	}
+	var children []catalog.Node
 	err := o.Children(e.now.Entity, "", func(child *catalog.Node) bool {
-		p.add(catalog.Int64(child.Entity, catalog.AttributeParent, anew.Entity))
+		children = append(children, *child)
 		return true
 	})
+	for i := 0; i < len(children) && err == nil; i++ {
+		p.add(catalog.Int64(children[i].Entity, catalog.AttributeParent, anew.Entity))
+		err = p.keepTime(&children[i])
+	}
 	if err := cmp.Or(err, o.absorb(p.facts)); err != nil {
 		return err
 	}
 	e.successor = o.nodes[anew.Entity]
 	e.successor.now.Size = anew.Size
 	return nil
+}
+
+// keepTime stores the time of a node that gets a new revision only because its directory is made anew.
+// Without a stored time, a node has that of its revision.
+func (p *Plan) keepTime(n *catalog.Node) error {
+	if p.overlay.nodes[n.Entity] != nil {
+		return nil
+	}
+	value, err := p.tx.Attribute(n.Entity, attributes.NameFile)
+	stored, bad := attributes.Decode(value)
+	if err != nil || value != nil && (bad != nil || !stored.MTime.IsZero()) {
+		return err
+	}
+	at, found, err := p.tx.Time(n.Revision)
+	if err != nil || !found {
+		return err
+	}
+	value, err = (&attributes.File{MTime: at}).Encode()
+	if err == nil {
+		_, err = p.describeNode(n.Entity, value, 0, false)
+	}
+	return err
 }
 
 // addDifference adds the facts that make a node what it now is. If there are any, the node loses

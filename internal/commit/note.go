@@ -25,9 +25,16 @@ func WithAuthor(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, authorKey{}, name)
 }
 
+// AuthorOf returns the name that WithAuthor has given a context, or nothing.
+func AuthorOf(ctx context.Context) string {
+	name, _ := ctx.Value(authorKey{}).(string)
+	return name
+}
+
 // noteAuthor adds the author that a context names to a plan that changes anything.
 func (p *Plan) noteAuthor(ctx context.Context) {
-	if name, _ := ctx.Value(authorKey{}).(string); name != "" && len(p.facts) > 0 {
+	name := AuthorOf(ctx)
+	if name != "" && len(p.facts) > 0 {
 		text, _ := json.Marshal(name) // never fails for a string
 		p.Note(tree.AttributeAuthor, text)
 	}

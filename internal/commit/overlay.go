@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -22,6 +23,11 @@ type overlay struct {
 	names map[int64]map[string]*editedNode
 	// directories has those that were read from the tables, since many paths lead through the same.
 	directories map[slot]catalog.Node
+
+	// results has the node of each edit so far, as that edit left it.
+	results []catalog.Node
+	// brought has the sizes of the content that the edits bring.
+	brought map[digest.Digest]int64
 }
 
 // slot is a name in a directory.
@@ -49,6 +55,7 @@ func newOverlay(tables *catalog.View, firstNew int64) *overlay {
 	return &overlay{
 		tables: tables, firstNew: firstNew, nodes: make(map[int64]*editedNode),
 		names: make(map[int64]map[string]*editedNode), directories: make(map[slot]catalog.Node),
+		brought: make(map[digest.Digest]int64),
 	}
 }
 
@@ -188,4 +195,18 @@ func (e *editedNode) apply(f *catalog.Fact) {
 	default:
 		e.setAttribute(f.Attribute, f.Value.Bytes)
 	}
+}
+
+// final returns what has become of a node.
+func (o *overlay) final(n catalog.Node) catalog.Node {
+	e := o.nodes[n.Entity]
+	switch {
+	case e == nil:
+		return n
+	case e.successor != nil:
+		return e.successor.now
+	case e.removed:
+		return catalog.Node{}
+	}
+	return e.now
 }

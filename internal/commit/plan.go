@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/readset"
 	"github.com/stardustdb/stardust/internal/tree"
 )
 
@@ -13,16 +14,23 @@ import (
 // nil, so a refused write changes nothing. It is valid only within the call
 // that received it.
 //
-// A plan sees the state before its own facts. Methods that plan several nodes
-// make sure that these fit together; call only one of them, and only once. [Plan.Batch]
-// joins several.
+// A plan sees the state before its own facts. So call only one of the methods that change the tree,
+// and only once.
 type Plan struct {
 	tx    *catalog.Tx
 	next  int64 // the next id of the one sequence of entities and transactions
 	facts []catalog.Fact
-	time  time.Time // of an adopted commit; zero means the present
+	// adopted says that a guest has planned it, and time is that of its commit; zero means the present.
+	adopted bool
+	time    time.Time
 	// overlay has the earlier edits of a batch; nil in any other write.
 	overlay *overlay
+	staging bool // the overlay is that of a [Staging]
+	reads   readset.Set
+	// unfinished is [Result.Unfinished].
+	unfinished bool
+	// The first so many facts take so many bytes in a record.
+	sizedFacts, sizedBytes int
 	// replayed is the last transaction that was made elsewhere, or zero.
 	replayed int64
 	// left are the nodes that earlier previews took from the place where the tables have them.
@@ -44,6 +52,9 @@ func (p *Plan) state() tree.State {
 	}
 	return &p.tx.View
 }
+
+// Changes reports whether the plan has facts. Its commit then has the revision that Next returns.
+func (p *Plan) Changes() bool { return len(p.facts) > 0 }
 
 // Next returns the next id of the sequence shared by entities and transactions.
 func (p *Plan) Next() int64 { return p.next }
@@ -89,21 +100,34 @@ func representable(t time.Time) time.Time {
 	return t.UTC()
 }
 
-// expected returns the node of an entity, and refuses when it does not exist or
-// its revision is not the expected one. Zero expects any.
-func (p *Plan) expected(entity, revision int64) (catalog.Node, error) {
-	n, err := tree.Node(p.state(), entity)
-	if err == nil && revision != 0 && revision != n.Revision {
-		err = stale(&n, revision)
+// The bounds of a commit: every release decodes so many facts, and a bucket takes twice so many bytes in
+// one object. The rest of what they take is for notes.
+const (
+	maxFacts = 1<<20 - 1<<10
+	maxBytes = 32 << 20
+)
+
+// checkSize refuses a plan whose commit could not be pushed.
+func (p *Plan) checkSize() error {
+	for ; p.sizedFacts < len(p.facts); p.sizedFacts++ {
+		p.sizedBytes += p.facts[p.sizedFacts].Size()
 	}
-	return n, err
+	if len(p.facts) > maxFacts {
+		return tree.Refuse(tree.TooLarge, "the write changes more than %d names and attributes, which is all that fits in one commit; split it", maxFacts)
+	}
+	if p.sizedBytes > maxBytes {
+		return tree.Refuse(tree.TooLarge, "the write changes more than %d bytes of names and attributes, which is all that fits in one commit; split it", maxBytes)
+	}
+	return nil
 }
 
-func taken(parent int64, name string, other *catalog.Node) error {
-	return tree.Refuse(tree.Taken, "name %s is taken in directory %d by entity %d", tree.Quote(name), parent, other.Entity)
+// run plans a write. Every commit that this release plans passes the one check of its size here.
+func (p *Plan) run(w *Write) error {
+	if err := w.Plan(p); err != nil || p.adopted {
+		return err
+	}
+	return p.checkSize()
 }
 
-func stale(n *catalog.Node, expected int64) error {
-	return tree.Refuse(tree.Stale, "entity %d has revision %d, not %d; read it again before retrying",
-		n.Entity, n.Revision, expected)
-}
+// dropFacts keeps only the first so many facts.
+func (p *Plan) dropFacts(keep int) { p.facts, p.sizedFacts, p.sizedBytes = p.facts[:keep], 0, 0 }

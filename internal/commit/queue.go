@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
@@ -43,6 +44,9 @@ type Queue struct {
 	ahead []aheadWrite
 	// holder commits in place of this queue; nil unless it is a guest's.
 	holder Holder
+	// Predecessor, if not nil, is the guest's queue that this one takes over from. Its runs go on here.
+	// Set it before the first write.
+	Predecessor *Queue
 
 	// next is the next id of the one sequence of entities and transactions;
 	// only the committing goroutine uses it.
@@ -53,7 +57,7 @@ type Queue struct {
 type Write struct {
 	// Plan refuses or collects facts. It may run more than once, when a group
 	// fails and its writes are tried one by one; only the last run counts. It
-	// may write to the Plan's Tx once it can no longer refuse.
+	// may write to the Plan's Tx. A refusal after that costs its group another try.
 	Plan func(*Plan) error
 	// Chunks says that Plan publishes chunks, which must be durable before it is committed.
 	Chunks bool
@@ -79,6 +83,9 @@ type request struct {
 	finishes bool
 	// flushed waits until its chunks are durable. It is nil if there is nothing to wait for.
 	flushed func() error
+
+	// decided is set by the queue when the write's turn comes, or by its caller, who gives up before that.
+	decided atomic.Bool
 
 	revision int64
 	err      error
@@ -135,6 +142,14 @@ func (q *Queue) commit(r *request) (int64, error) {
 		return 0, ErrClosed
 	case <-r.ctx.Done():
 		return 0, r.ctx.Err()
+	}
+	select {
+	case <-r.finished:
+	case <-q.done:
+	case <-r.ctx.Done():
+		if !r.decided.Swap(true) {
+			return 0, r.ctx.Err()
+		}
 	}
 	// From here on the write happens or not, whether ctx ends or not, and the
 	// caller must learn which: a commit takes milliseconds.

@@ -41,7 +41,7 @@ func withQueue(t *testing.T, test func(*testing.T, *testQueue)) {
 // mkdir is a write that creates a directory in the root.
 func mkdir(name string) Write {
 	return Write{Plan: func(p *Plan) error {
-		_, err := p.Create([]NewNode{{Name: name}})
+		_, err := p.plan(&Edit{Verb: Mkdir, At: Target{Names: []string{name}}, New: true})
 		return err
 	}}
 }

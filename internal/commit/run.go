@@ -42,7 +42,7 @@ func (q *Queue) NewRun(ctx context.Context, mark tree.RunMark, at time.Time) (co
 
 // RunOf returns the run of this queue that a context carries, or nil.
 func (q *Queue) RunOf(ctx context.Context) *Run {
-	if r, ok := ctx.Value(runKey{}).(*Run); ok && r.queue == q {
+	if r, ok := ctx.Value(runKey{}).(*Run); ok && (r.queue == q || r.queue == q.Predecessor) {
 		return r
 	}
 	return nil

@@ -93,11 +93,14 @@ func (q *Queue) alone(ctx context.Context, do func() error) error {
 }
 
 // runAlone runs the requests that belong outside transactions, and returns the writes.
-func runAlone(group []*request) []*request {
+func (q *Queue) runAlone(group []*request) []*request {
 	writes := group[:0]
 	for _, r := range group {
 		if r.alone == nil {
 			writes = append(writes, r)
+			continue
+		}
+		if q.refuses(r) {
 			continue
 		}
 		if err := r.alone(); err != nil {

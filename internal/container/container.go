@@ -130,6 +130,7 @@ func (c *Container) close(atRest func() error) error {
 	c.closed = true
 	vfs.Unregister(c.vfsName)
 	c.stamps.close()
+	c.DropReserve()
 	if begun || c.readOnly {
 		err = errors.Join(err, c.leave())
 	} else {
@@ -186,6 +187,7 @@ func (c *Container) leave() error {
 	if err := c.locks.Set(presentByte, true); err != nil {
 		return nil // open elsewhere, or we may not write: leave removal to others
 	}
+	c.removeSocket()
 	info, err := os.Stat(c.logPath())
 	switch {
 	case err == nil && info.Size() > 0:

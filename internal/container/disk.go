@@ -136,7 +136,7 @@ func (d *disk) truncate(size int64) error {
 
 func (d *disk) punch(off, n int64) (done bool, err error) {
 	err = d.change(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
-		done, err = punchFile(d.file, off, n)
+		done, err = system.Punch(d.file, off, n)
 		return err
 	})
 	return done, err

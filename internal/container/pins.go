@@ -26,6 +26,8 @@ const (
 	PinForget
 	// PinOpen is of the row of a payload that a reader has open.
 	PinOpen
+	// PinLease is of a lease: a random number, under which its owner keeps rows in the file for as long as it lives.
+	PinLease
 )
 
 const pinBytes = lockBase + 5*nameBytes

@@ -29,33 +29,27 @@ type reserve struct {
 	lent atomic.Bool
 }
 
-// KeepReserve keeps a reserve until end is called. If its file cannot be made, there is none.
-func (c *Container) KeepReserve() (end func()) {
+// KeepReserve keeps a reserve until DropReserve or Close, and takes what that lacks as far as the volume
+// has room. If its file cannot be made, there is none.
+func (c *Container) KeepReserve() {
+	r := &c.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.file == nil {
+		r.file, _ = system.CreateNameless(filepath.Dir(c.path), ".stardust-reserve-")
+	}
+	r.fill()
+}
+
+// DropReserve gives up the reserve, if there is one.
+func (c *Container) DropReserve() {
 	r := &c.reserve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file != nil {
-		return func() {}
+		_, _ = r.file.Truncate(0), r.file.Close() // nothing in it matters
 	}
-	f, err := system.CreateNameless(filepath.Dir(c.path), ".stardust-reserve-")
-	if err != nil {
-		return func() {}
-	}
-	r.file, r.size = f, 0
-	r.fill()
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		_, _ = f.Truncate(0), f.Close() // nothing in it matters
-		r.file = nil
-	}
-}
-
-// FillReserve takes for the reserve what it lacks, as far as the volume has room.
-func (c *Container) FillReserve() {
-	c.reserve.mu.Lock()
-	defer c.reserve.mu.Unlock()
-	c.reserve.fill()
+	r.file, r.size = nil, 0
 }
 
 func (r *reserve) fill() {

@@ -42,7 +42,8 @@ func (c *Container) Beside() []string {
 	return paths
 }
 
-// openSide is system.OpenFile for a side file. One that it makes gets the database's owner and group.
+// openSide is system.OpenFile for a side file. One that it makes gets the database's owner and group,
+// and the mode whatever the umask is: whoever may write the database must be able to take it over.
 // One that is there keeps its own, since it may be a link to anything.
 func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE == 0 {
@@ -55,6 +56,7 @@ func (c *Container) openSide(path string, flag int, mode os.FileMode) (*os.File,
 	if err := newfile.Accompany(f, c.disk.file); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+	_ = f.Chmod(mode) // some file systems have no modes
 	return f, nil
 }
 

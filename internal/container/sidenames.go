@@ -25,9 +25,12 @@ func (n logNames) memory() string { return [...]string{"-shm", "-stardust-shm"}[
 // journal is what SQLite calls a rollback journal, which no database here has.
 const journal = "-journal"
 
+// socketSuffix ends every [Container.SocketPath].
+const socketSuffix = "-guests.socket"
+
 // AllSideSuffixes returns every suffix that a database's side files may have.
 func AllSideSuffixes() []string {
-	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal, claimSuffix}
+	return []string{usualNames.log(), usualNames.memory(), otherNames.log(), otherNames.memory(), journal, claimSuffix, socketSuffix}
 }
 
 func isThere(path string) bool {

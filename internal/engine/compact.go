@@ -42,6 +42,16 @@ func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactP
 	return c.report, err
 }
 
+// KeepReserve has the file's holder keep room for withRoom, as much as the volume has, until it ends or calls
+// DropReserve. Call it now and then.
+func (e *Engine) KeepReserve() {
+	if e.guest != nil {
+		e.guest.link.tell(&message{Op: opReserve})
+		return
+	}
+	e.Container.KeepReserve()
+}
+
 // withRoom calls a write that frees space. If the disk is full, it calls it again with the room of
 // the reserve and of the log.
 func (e *Engine) withRoom(write func() error) error {

@@ -40,9 +40,10 @@ type Engine struct {
 	options  Options
 	checking chan struct{} // holds a token while a check is under way
 
-	guest       *guest // nil unless another process holds the file
-	inUse       inUse
-	needs       needs
+	guest       *guest  // nil unless another process holds the file
+	predecessor *Engine // nil unless it has taken over from a guest of this process, and shares the next two with that
+	inUse       *inUse
+	needs       *needs
 	compacted   atomic.Bool // Expire has nothing to give back
 	hasDeparted atomic.Bool // some departed rows may be this writer's own
 }
@@ -63,7 +64,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 	}
 	e := &Engine{
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
-		options: o, checking: make(chan struct{}, 1),
+		options: o, checking: make(chan struct{}, 1), inUse: new(inUse), needs: new(needs),
 	}
 	e.Payloads.SetPins(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
 	if err := e.start(context.Background()); err != nil {

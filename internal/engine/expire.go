@@ -38,12 +38,11 @@ type Expiry struct {
 // Expire is a forget by the stored rules that nobody watches, and a quick compaction if that freed
 // anything. Of the options it takes Zone, Grace and Unnamed. The result is valid after an error too.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x Expiry, err error) {
-	if e.guest != nil {
-		return x, nil // that is the holder's job
-	}
-	live, err := e.Queue.Attached(ctx)
-	if err != nil {
-		return x, err
+	live := false // a holder with an upstream has no guests
+	if e.guest == nil {
+		if live, err = e.Queue.Attached(ctx); err != nil {
+			return x, err
+		}
 	}
 	o.Unnamed = o.Unnamed && !live // other writers' uploads may be waiting for their names
 	o.Stored, o.unattended = true, true

@@ -143,6 +143,9 @@ func (f *forgetting) remove(tx *catalog.Tx) error {
 			return err
 		}
 	}
+	if err := f.engine.endLeases(tx); err != nil {
+		return err
+	}
 	if f.origin {
 		if err := tx.RemoveOrigin(); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/payload"
@@ -20,88 +21,81 @@ const guestChunks = 4
 
 // guest is the connection to the process that holds the file.
 type guest struct {
-	engine  *Engine
-	link    link
-	copies  *draftCopies  // nil if the guest ends with its holder
-	sending chan struct{} // has a token for each chunk under way
-	forgets atomic.Int32  // under way
+	engine   *Engine
+	link     link
+	copies   *draftCopies  // nil if the guest ends with its holder
+	receipts receipts      // only with copies
+	sending  chan struct{} // has a token for each chunk under way
+	forgets  atomic.Int32  // under way
 
 	// Of the plan that is running; only the queue's goroutine uses them.
 	turn  *turn
 	write guestWrite
 }
 
-// Join lets a read-only engine write through the process that holds its file. If either of the two has
-// Options.Shared, find is called when that process has ended; it must return once the engine is to be
+// Join lets a read-only engine write through the process that holds its file, if that admits a rank. If either of
+// the two has Options.Shared, find is called when that process has ended; it must return once the engine is to be
 // closed. Call Join before anything else. Its errors wrap holder.ErrNoHolder.
-func (e *Engine) Join(find FindHolder) error {
-	dial := func() (*holder.Conn[message], error) { return holder.Dial[message](e.Container, messageVersion) }
-	conn, err := dial()
+func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder) error {
+	g := &guest{engine: e, sending: make(chan struct{}, guestChunks)}
+	g.link.dial = g.dial
+	first, err := g.dial(ctx, rank)
 	if err != nil {
 		return err
 	}
-	hello, err := ask(conn, &message{Op: opHello})
-	if errors.Is(err, holder.ErrEnded) {
-		conn.Close()
-		return errors.Join(holder.ErrNoHolder, err)
-	}
-	g := &guest{engine: e, link: link{dial: dial, conn: conn}, sending: make(chan struct{}, guestChunks)}
+	g.link.holder = first
 	e.guest = g
 	e.Payloads.SetHolder(g)
 	e.Queue = commit.StartGuest(e.Catalog, g)
-	if e.options.Shared || err == nil && hello.Shared {
+	if e.options.Shared || first.hello.Shared {
 		g.copies = &draftCopies{newSpool: e.NewSpool, drafts: make(map[uint64]*draftCopy)}
+		g.receipts.lease, _ = e.newLease() // it ends with the file
 		g.link.find = find
-		g.link.watch(conn)
+		g.link.watch(first)
 	}
 	return nil
+}
+
+// dial connects to the present holder, and greets it.
+func (g *guest) dial(ctx context.Context, rank container.Rank) (*peer, error) {
+	e := g.engine
+	conn, err := holder.Dial[message](ctx, e.Container, rank, messageVersion)
+	if err != nil {
+		return nil, err
+	}
+	to := &peer{Conn: conn}
+	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, Awaited: e.inUse.waiting(e.options.Now())})
+	if errors.Is(err, holder.ErrEnded) || ctx.Err() != nil {
+		conn.Close()
+		return nil, errors.Join(holder.ErrNoHolder, err)
+	}
+	if err != nil {
+		to.hello = new(message)
+	}
+	return to, nil
 }
 
 // IsGuest reports whether the engine writes through another process.
 func (e *Engine) IsGuest() bool { return e.guest != nil }
 
-// receive returns a call's next answer, or the error in it. It waits although ctx has
-// ended: the guest must learn what was done.
-func receive(ctx context.Context, call *holder.Call[message]) (*message, error) {
-	m, err := call.Receive(context.WithoutCancel(ctx))
-	switch {
-	case err != nil:
-		return nil, &status.Error{
-			Status:  status.Unavailable,
-			Message: "the process that held the database has ended; the last write may not have been made, so run this again",
-			Err:     err,
-		}
-	case m.Late:
-		return nil, commit.ErrLate
-	case m.Failure == nil:
-		return m, nil
-	case m.Failure.Status == status.Canceled && ctx.Err() != nil:
-		return nil, ctx.Err()
-	}
-	failed := &status.Error{Status: m.Failure.Status, Code: m.Failure.Code, Message: m.Failure.Message}
-	if m.Failure.Cause != "" {
-		failed.Err = errors.New(m.Failure.Cause)
-	}
-	return nil, failed
-}
-
-// ask makes a short call with one answer.
-func ask(conn *holder.Conn[message], m *message) (*message, error) {
-	call := conn.Call(m)
-	defer call.Close()
-	return receive(context.Background(), call)
+// TakeOver tells an engine that has just been opened that it succeeds a guest of the same process. What
+// that guest has under way goes on: its drafts, runs, scratches and needs. Call it before anything else.
+func (e *Engine) TakeOver(guest *Engine) {
+	e.predecessor, e.Queue.Predecessor = guest, guest.Queue
+	e.inUse, e.needs = guest.inUse, guest.needs
+	guest.Payloads.DropCaches()
 }
 
 // addToDraft is ask for a message that adds to a draft.
 func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, err error) {
-	send := ask
-	if g.copies != nil {
-		send = g.copies.send
-	}
-	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
-		g.sending <- struct{}{}
+	select {
+	case g.sending <- struct{}{}:
 		defer func() { <-g.sending }()
-		answer, err = send(conn, m)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	err = g.link.use(ctx, func(to *peer) (err error) {
+		answer, err = g.copies.send(ctx, to, m)
 		return err
 	})
 	return answer, err
@@ -122,6 +116,21 @@ func (g *guest) Complete(ctx context.Context, draft uint64, o *payload.Outline) 
 	return err
 }
 
+// Read implements payload.Holder.
+func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error) {
+	if g.copies != nil {
+		return g.copies.chunk(draft, name)
+	}
+	m, err := g.link.ask(ctx, &message{Op: opChunk, Draft: draft, Digest: name})
+	if errors.Is(err, errOldHolder) {
+		err = &status.Error{Status: status.Unavailable, Message: "a batch can read its own content only once the process that holds the database is upgraded"}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m.Data, nil
+}
+
 // Publish implements payload.Holder.
 func (g *guest) Publish(draft uint64) { g.write.Drafts = append(g.write.Drafts, draft) }
 
@@ -129,25 +138,21 @@ func (g *guest) Publish(draft uint64) { g.write.Drafts = append(g.write.Drafts, 
 func (g *guest) Abandon(draft uint64) { g.link.tell(&message{Op: opAbandon, Draft: draft}) }
 
 // Release implements payload.Holder.
-func (g *guest) Release(draft uint64) {
-	if g.copies != nil {
-		g.copies.release(draft)
-	}
-}
+func (g *guest) Release(draft uint64) { g.copies.release(draft) }
 
 // errUnsent says that a plan publishes drafts that only an earlier holder has got.
 var errUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
 func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*commit.Proposal, error)) (revision int64, err error) {
-	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
+	err = g.link.use(ctx, func(to *peer) (err error) {
 		for {
-			revision, err = g.takeTurn(ctx, conn, patience, plan)
+			revision, err = g.takeTurn(ctx, to, patience, plan)
 			if !errors.Is(err, errUnsent) {
 				return err
 			}
 			for _, draft := range g.write.Drafts { // between two turns, when nobody waits for it
-				if err := g.copies.resend(conn, draft); err != nil {
+				if err := g.copies.resend(ctx, to, draft); err != nil {
 					return err
 				}
 			}
@@ -157,20 +162,19 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, plan func() (*
 }
 
 // takeTurn is Turn with one holder.
-func (g *guest) takeTurn(ctx context.Context, conn *holder.Conn[message], patience time.Duration, plan func() (*commit.Proposal, error)) (int64, error) {
-	if err := ctx.Err(); err != nil {
+func (g *guest) takeTurn(ctx context.Context, to *peer, patience time.Duration, plan func() (*commit.Proposal, error)) (int64, error) {
+	call, err := to.call(ctx, &message{Op: opTurn, Patience: patience, Forgets: g.forgets.Load() > 0})
+	if err != nil {
 		return 0, err
 	}
-	call := conn.Call(&message{Op: opTurn, Patience: patience, Forgets: g.forgets.Load() > 0})
 	defer call.Close()
-	defer context.AfterFunc(ctx, call.Cancel)()
 	m, err := receive(ctx, call)
 	if err != nil {
 		return 0, err
 	}
 	g.turn, g.write = m.Turn, guestWrite{}
 	proposal, err := plan()
-	if err == nil && g.copies != nil && !g.copies.areAt(conn, g.write.Drafts) {
+	if err == nil && !g.copies.areAt(to, g.write.Drafts) {
 		err = errUnsent
 	}
 	if err != nil {
@@ -188,23 +192,25 @@ func (g *guest) takeTurn(ctx context.Context, conn *holder.Conn[message], patien
 	case g.link.lost(err):
 		return g.outcome(ctx, proposal, stamped)
 	case err != nil:
-		return 0, err
+		return 0, ofSentWrite(err)
 	}
 	return m.Number, nil
 }
 
 func (g *guest) compact(ctx context.Context, quick bool, progress func(CompactProgress)) (report CompactReport, err error) {
-	err = g.link.use(ctx, func(conn *holder.Conn[message]) (err error) {
-		report, err = askToCompact(ctx, conn, quick, progress)
+	err = g.link.use(ctx, func(to *peer) (err error) {
+		report, err = askToCompact(ctx, to, quick, progress)
 		return err
 	})
 	return report, err
 }
 
-func askToCompact(ctx context.Context, conn *holder.Conn[message], quick bool, progress func(CompactProgress)) (CompactReport, error) {
-	call := conn.Call(&message{Op: opCompact, Quick: quick})
+func askToCompact(ctx context.Context, to *peer, quick bool, progress func(CompactProgress)) (CompactReport, error) {
+	call, err := to.call(ctx, &message{Op: opCompact, Quick: quick})
+	if err != nil {
+		return CompactReport{}, err
+	}
 	defer call.Close()
-	defer context.AfterFunc(ctx, call.Cancel)()
 	for {
 		switch m, err := receive(ctx, call); {
 		case err != nil:
@@ -244,6 +250,7 @@ func (f *forgetting) runAsGuest(ctx context.Context) error {
 			f.options.pins = append(f.options.pins, readerPin(revision, revision))
 		}
 		err := f.plan(p)
+		e.compacted.Store(false)
 		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.unnamed, Detach: f.origin}
 		return err
 	}})

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"slices"
 	"sync"
 
@@ -10,18 +11,22 @@ import (
 	"github.com/stardustdb/stardust/internal/spool"
 )
 
-// spoolBytes is how much a spool takes before the next one begins. Drafts share spools, since a
-// batch has thousands, and a spool's space is free only when its last draft has ended.
-const spoolBytes = 64 << 20
+// Drafts share spools, since a batch has thousands. A spool takes spoolBytes, or a part of all that the drafts
+// have, before the next one begins. Where a file cannot have holes, its space is free only with its last chunk.
+const (
+	spoolBytes = 4 << 20
+	spoolPart  = 8
+)
 
 // draftCopies has what a guest has sent of its drafts, to send it to the next holder too. It may be
-// used concurrently.
+// used concurrently. A nil one keeps nothing.
 type draftCopies struct {
 	newSpool func() *spool.Spool
 
 	mu      sync.Mutex // guards the spools, too
 	drafts  map[uint64]*draftCopy
 	current *sharedSpool // takes new chunks; nil when there is none
+	bytes   int64        // of all drafts
 }
 
 type sharedSpool struct {
@@ -33,8 +38,8 @@ type sharedSpool struct {
 type draftCopy struct {
 	mu    sync.Mutex
 	parts []draftPart
-	// The holder behind conn has got so many of the parts.
-	conn *holder.Conn[message]
+	// This holder has got so many of the parts.
+	to   *peer
 	sent int
 }
 
@@ -57,18 +62,18 @@ func (c *draftCopies) of(draft uint64) *draftCopy {
 }
 
 // send is ask for a message that adds to a draft. It first sends what the holder lacks of that draft.
-func (c *draftCopies) send(conn *holder.Conn[message], m *message) (*message, error) {
-	if err := c.resend(conn, m.Draft); err != nil {
+func (c *draftCopies) send(ctx context.Context, to *peer, m *message) (*message, error) {
+	if err := c.resend(ctx, to, m.Draft); err != nil {
 		return nil, err
 	}
-	answer, err := ask(conn, m)
-	if err != nil {
-		return nil, err
+	answer, err := to.ask(ctx, m)
+	if err != nil || c == nil {
+		return answer, err
 	}
 	d := c.of(m.Draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.conn != conn { // another of its chunks has reached the next holder meanwhile
+	if d.to != to { // another of its chunks has reached the next holder meanwhile
 		return nil, holder.ErrEnded
 	}
 	part, err := c.store(m)
@@ -81,20 +86,23 @@ func (c *draftCopies) send(conn *holder.Conn[message], m *message) (*message, er
 }
 
 // resend sends the parts of a draft that only an earlier holder has got.
-func (c *draftCopies) resend(conn *holder.Conn[message], draft uint64) error {
+func (c *draftCopies) resend(ctx context.Context, to *peer, draft uint64) error {
+	if c == nil {
+		return nil
+	}
 	d := c.of(draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if conn.Ended() {
+	if to.Ended() {
 		return holder.ErrEnded
 	}
-	if d.conn != conn {
-		d.conn, d.sent = conn, 0
+	if d.to != to {
+		d.to, d.sent = to, 0
 	}
 	for ; d.sent < len(d.parts); d.sent++ {
 		m, err := c.load(draft, &d.parts[d.sent])
 		if err == nil {
-			_, err = ask(conn, m)
+			_, err = to.ask(ctx, m)
 		}
 		if err != nil {
 			return err
@@ -104,13 +112,43 @@ func (c *draftCopies) resend(conn *holder.Conn[message], draft uint64) error {
 }
 
 // areAt reports whether a holder has all parts of some drafts.
-func (c *draftCopies) areAt(conn *holder.Conn[message], drafts []uint64) bool {
-	return !slices.ContainsFunc(drafts, func(draft uint64) bool {
+func (c *draftCopies) areAt(to *peer, drafts []uint64) bool {
+	return c == nil || !slices.ContainsFunc(drafts, func(draft uint64) bool {
 		d := c.of(draft)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return d.conn != conn || d.sent < len(d.parts)
+		return d.to != to || d.sent < len(d.parts)
 	})
+}
+
+// each calls fn with the messages that made a draft.
+func (c *draftCopies) each(draft uint64, fn func(*message) error) error {
+	d := c.of(draft)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := range d.parts {
+		m, err := c.load(draft, &d.parts[i])
+		if err == nil {
+			err = fn(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// chunk returns the bytes of one of a draft's chunks.
+func (c *draftCopies) chunk(draft uint64, name digest.Digest) ([]byte, error) {
+	d := c.of(draft)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i := slices.IndexFunc(d.parts, func(part draftPart) bool { return part.digest == name })
+	if i < 0 {
+		return nil, payload.ErrClosed
+	}
+	m, err := c.load(draft, &d.parts[i])
+	return m.Data, err
 }
 
 func (c *draftCopies) store(m *message) (draftPart, error) {
@@ -119,11 +157,12 @@ func (c *draftCopies) store(m *message) (draftPart, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.current == nil || c.current.Size() >= spoolBytes {
+	if c.current == nil || c.current.Size() >= max(spoolBytes, c.bytes/spoolPart) {
 		c.current = &sharedSpool{Spool: c.newSpool()}
 	}
 	part := draftPart{digest: m.Digest, spool: c.current, offset: c.current.Size(), size: int64(len(m.Data))}
 	part.spool.chunks++
+	c.bytes += part.size
 	_, err := part.spool.Write(m.Data)
 	if err != nil {
 		c.current = nil
@@ -145,22 +184,30 @@ func (c *draftCopies) load(draft uint64, part *draftPart) (*message, error) {
 
 // release drops the copy of a draft that nothing uses any more.
 func (c *draftCopies) release(draft uint64) {
+	if c == nil {
+		return
+	}
 	d := c.of(draft)
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.drafts, draft)
 	for i := range d.parts {
 		c.free(&d.parts[i])
 	}
+	d.parts = nil
 }
 
-// free closes a spool with its last chunk. c.mu is held.
+// free gives up the space of a part, and closes a spool with its last chunk. c.mu is held.
 func (c *draftCopies) free(part *draftPart) {
 	if part.spool == nil {
 		return
 	}
 	part.spool.chunks--
+	c.bytes -= part.size
 	if part.spool.chunks > 0 {
+		part.spool.Free(part.offset, part.size)
 		return
 	}
 	part.spool.Close()

@@ -3,13 +3,14 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/clock"
 	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/holder"
-	"github.com/stardustdb/stardust/internal/status"
 )
 
 // A guest of a shared file outlasts its holder.
@@ -20,28 +21,30 @@ import (
 // Invariants:
 //
 //   - The guest has a copy of each draft until that ends (guest_drafts.go).
-//   - It proposes a write again only when the log shows that the first proposal was not committed.
-//   - It reads that log only once there is a new holder, when the old one can commit nothing more.
+//   - It sends a write again only when the file shows that the first one was not committed.
+//   - It looks only once there is a new holder, which has settled the fate of the old one's last commit.
 //
 // Steps:
 //
-//  1. When the connection ends, the guest looks for the next holder, and tries to become it. Then
-//     its process opens the file a second time, for writing, and is its own guest. So open files
-//     and snapshots go on undisturbed.
+//  1. When the connection ends, the guest looks for the next holder, and tries to become it. Its
+//     process then opens the file a second time, for writing, and makes all new calls there. The
+//     first engine becomes a guest of the second, so what it has under way goes on undisturbed.
 //  2. A draft is sent again before it is next used.
-//  3. A commit without an answer is looked up by its id, time and facts.
+//  3. Edits without an answer are looked up by their receipt (receipt.go). The proposal of a turn is
+//     looked up by its id, time and facts.
 
-// FindHolder returns once dial has succeeded. It may make this process the holder first.
-type FindHolder func(dial func() error) error
+// FindHolder returns once dial has succeeded. It may make this process the holder first. admitted is the
+// least rank that the last holder admitted: its other guests may have that rank.
+type FindHolder func(admitted container.Rank, dial func(context.Context) error) error
 
 // link is a guest's connection to whichever process holds the file. It may be used concurrently.
 type link struct {
-	dial func() (*holder.Conn[message], error)
+	dial func(context.Context, container.Rank) (*peer, error)
 	find FindHolder // nil if the guest ends with its holder
 	work sync.WaitGroup
 
 	mu     sync.Mutex
-	conn   *holder.Conn[message]
+	holder *peer
 	search *search // the one under way, or nil
 	closed bool
 }
@@ -56,33 +59,34 @@ type search struct {
 func (l *link) lost(err error) bool { return l.find != nil && errors.Is(err, holder.ErrEnded) }
 
 // watch begins a search as soon as a connection ends, so that the file has a holder for commands too.
-func (l *link) watch(conn *holder.Conn[message]) {
+func (l *link) watch(to *peer) {
 	l.work.Go(func() {
-		<-conn.Done()
+		<-to.Done()
 		_, _, _ = l.state() // the next write searches again, and reports a failure
 	})
 }
 
 // state returns the connection, or the search for the next one, which it begins if need be.
-func (l *link) state() (*holder.Conn[message], *search, error) {
+func (l *link) state() (*peer, *search, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.find == nil || !l.conn.Ended():
-		return l.conn, nil, nil
+	case l.find == nil || !l.holder.Ended():
+		return l.holder, nil, nil
 	case l.closed:
 		return nil, nil, commit.ErrClosed
 	case l.search == nil:
 		l.search = &search{done: make(chan struct{})}
-		l.work.Go(l.reconnect)
+		admitted := l.holder.Admits
+		l.work.Go(func() { l.reconnect(admitted) })
 	}
 	return nil, l.search, nil
 }
 
-func (l *link) reconnect() {
-	var next *holder.Conn[message]
-	err := l.find(func() (err error) {
-		next, err = l.dial()
+func (l *link) reconnect(admitted container.Rank) {
+	var next *peer
+	err := l.find(admitted, func(ctx context.Context) (err error) {
+		next, err = l.dial(ctx, container.RankShared) // it has been admitted before
 		return err
 	})
 	l.mu.Lock()
@@ -95,14 +99,14 @@ func (l *link) reconnect() {
 	case l.closed:
 		next.Close()
 	default:
-		l.conn.Close()
-		l.conn = next
+		l.holder.Close()
+		l.holder = next
 		l.watch(next)
 	}
 }
 
 // connect returns the connection to the present holder, and waits for one if there is none.
-func (l *link) connect(ctx context.Context) (*holder.Conn[message], error) {
+func (l *link) connect(ctx context.Context) (*peer, error) {
 	for {
 		conn, search, err := l.state()
 		if search == nil {
@@ -120,7 +124,7 @@ func (l *link) connect(ctx context.Context) (*holder.Conn[message], error) {
 }
 
 // use calls fn with the connection, and with the next one whenever the holder ends under it.
-func (l *link) use(ctx context.Context, fn func(*holder.Conn[message]) error) error {
+func (l *link) use(ctx context.Context, fn func(*peer) error) error {
 	for {
 		conn, err := l.connect(ctx)
 		if err != nil {
@@ -135,16 +139,62 @@ func (l *link) use(ctx context.Context, fn func(*holder.Conn[message]) error) er
 // tell sends a message that needs no answer, and means nothing to a later holder.
 func (l *link) tell(m *message) {
 	l.mu.Lock()
-	conn := l.conn
+	to := l.holder
 	l.mu.Unlock()
-	conn.Call(m).Close()
+	to.Tell(m)
+}
+
+// ask makes a call that may be repeated, and that only holders know which take edits.
+func (l *link) ask(ctx context.Context, m *message) (answer *message, err error) {
+	err = l.use(ctx, func(to *peer) (err error) {
+		if !to.hello.TakesEdits {
+			return errOldHolder
+		}
+		answer, err = to.ask(ctx, m)
+		return err
+	})
+	return answer, err
+}
+
+// While an engine closes, its holder must answer so often and so soon.
+const (
+	leavingPoll     = 100 * time.Millisecond
+	leavingPatience = 2 * time.Second
+)
+
+// Leaving keeps a holder that is stopped from holding up a guest's Close. Until stop is called, it hangs up
+// on one that does not answer, which ends the calls that wait for it.
+func (e *Engine) Leaving() (stop func()) {
+	if e.guest == nil {
+		return func() {}
+	}
+	l := &e.guest.link
+	ctx, cancel := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	work.Go(func() {
+		for clock.Sleep(ctx, leavingPoll) == nil {
+			patient, cancel := context.WithTimeout(ctx, leavingPatience)
+			to, _, _ := l.state()
+			if to != nil {
+				_, _ = to.ask(patient, &message{Op: opHello}) // any answer will do
+			}
+			if errors.Is(patient.Err(), context.DeadlineExceeded) {
+				l.close()
+			}
+			cancel()
+		}
+	})
+	return func() {
+		cancel()
+		work.Wait()
+	}
 }
 
 // close ends the connection, and waits for a search that is under way.
 func (l *link) close() {
 	l.mu.Lock()
 	l.closed = true
-	l.conn.Close()
+	l.holder.Close()
 	l.mu.Unlock()
 	l.work.Wait()
 }
@@ -172,12 +222,4 @@ func (g *guest) outcome(ctx context.Context, p *commit.Proposal, unique bool) (i
 		return 0, unknownOutcome(errors.New("the log has an equal commit"))
 	}
 	return p.Next, nil
-}
-
-// unknownOutcome has its cause as text alone: a canceled context must not pass for a write that was not made.
-func unknownOutcome(cause error) error {
-	return &status.Error{
-		Status: status.Unavailable, Code: status.CodeUnknownOutcome,
-		Message: fmt.Sprintf("the process that held the database has ended, and the outcome of this write is unknown (%v); read before writing it again", cause),
-	}
 }

@@ -6,20 +6,23 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/commit"
 	"github.com/stardustdb/stardust/internal/container"
+	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/holder"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
-// AcceptGuests writes for other processes until the server is shut down, which must be before
-// the engine is closed. explain gives an error its status.
-func (e *Engine) AcceptGuests(explain func(error) error) (*holder.Server, error) {
-	return holder.Listen(e.Container, messageVersion, func() (holder.Handler[message], func()) {
-		v := &visit{engine: e, explain: explain, drafts: make(map[uint64]*payload.Draft)}
+// AcceptGuests writes for other processes, from a rank on, until the server is shut down. That must be
+// before the engine is closed. explain gives an error its status.
+func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) (*holder.Server, error) {
+	return holder.Listen(e.Container, admits, messageVersion, func(excuse func()) (holder.Handler[message], func()) {
+		v := &visit{engine: e, explain: explain, excuse: excuse, served: e.Serve(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
 }
@@ -27,11 +30,21 @@ func (e *Engine) AcceptGuests(explain func(error) error) (*holder.Server, error)
 // visit is the holder's side of one guest's connection. A guest may write the file itself, so
 // what it sends is trusted.
 type visit struct {
-	engine  *Engine
-	explain func(error) error
+	engine         *Engine
+	explain        func(error) error
+	excuse, served func()
+	receipted      atomic.Bool // the guest has asked for a receipt before
 
 	mu     sync.Mutex
-	drafts map[uint64]*payload.Draft
+	drafts map[uint64]*guestDraft
+}
+
+// guestDraft is the holder's side of a draft.
+type guestDraft struct {
+	*payload.Draft
+	// inUse is shared by the calls that use it. A guest that has given up on one may abandon the draft meanwhile.
+	inUse sync.RWMutex
+	taken bool
 }
 
 // end frees what the guest did not publish.
@@ -39,61 +52,146 @@ func (v *visit) end() {
 	for _, d := range v.drafts {
 		d.Abandon()
 	}
+	v.served()
 }
 
 // draft returns the draft of a number, which is new at its first use.
-func (v *visit) draft(number uint64) *payload.Draft {
+func (v *visit) draft(number uint64) *guestDraft {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.drafts[number] == nil {
-		v.drafts[number] = v.engine.Payloads.NewGuestDraft()
+		v.drafts[number] = &guestDraft{Draft: v.engine.Payloads.NewGuestDraft()}
 	}
 	return v.drafts[number]
 }
 
-// take returns a draft that is about to end.
+// use calls fn with a draft, unless that is about to end.
+func (v *visit) use(number uint64, fn func(*payload.Draft) error) error {
+	d := v.draft(number)
+	d.inUse.RLock()
+	defer d.inUse.RUnlock()
+	if d.taken {
+		return payload.ErrClosed
+	}
+	return fn(d.Draft)
+}
+
+// take returns a draft that is about to end. Only the first caller gets its content.
 func (v *visit) take(number uint64) *payload.Draft {
 	d := v.draft(number)
 	v.mu.Lock()
-	defer v.mu.Unlock()
 	delete(v.drafts, number)
-	return d
+	v.mu.Unlock()
+	d.inUse.Lock()
+	defer d.inUse.Unlock()
+	if d.taken {
+		return v.engine.Payloads.NewGuestDraft()
+	}
+	d.taken = true
+	return d.Draft
+}
+
+// addToDraft obeys an opKeep or an opComplete.
+func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64, err error) {
+	if m.Op == opComplete {
+		return 0, d.Arrange(ctx, m.Outline)
+	}
+	return d.Receive(ctx, m.Digest, m.Data)
 }
 
 func (v *visit) handle(ctx context.Context, call *holder.Call[message], m *message) {
-	answer := &message{Op: m.Op}
+	e, answer := v.engine, &message{Op: m.Op}
 	var err error
 	switch m.Op {
-	case opKeep:
-		answer.Number, err = v.draft(m.Draft).Receive(ctx, m.Digest, m.Data)
-	case opComplete:
-		err = v.draft(m.Draft).Arrange(ctx, m.Outline)
+	case opKeep, opComplete:
+		err = v.use(m.Draft, func(d *payload.Draft) (err error) {
+			answer.Number, err = addToDraft(ctx, d, m)
+			return err
+		})
+	case opChunk:
+		err = v.use(m.Draft, func(d *payload.Draft) (err error) {
+			answer.Data, err = d.Chunk(ctx, m.Digest)
+			return err
+		})
 	case opAbandon:
 		v.take(m.Draft).Abandon()
 		return
 	case opPin:
-		defer v.engine.Pin(m.Number)()
+		defer e.Pin(m.Number)()
 		<-ctx.Done()
 		return
 	case opCompact:
-		answer.Compacted, err = v.engine.Compact(ctx, m.Quick, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
+		answer.Compacted, err = e.Compact(ctx, m.Quick, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
 	case opTurn:
 		answer.Number, err = v.lend(ctx, call, m)
+	case opApply:
+		answer.Result, err = v.apply(ctx, m)
+	case opNeeds:
+		err = e.storeNeeds(ctx, m.Reason, m.Needs)
+	case opReserve:
+		e.KeepReserve()
+		return
 	case opHello:
-		answer.Shared = v.engine.options.Shared
+		if m.Shared {
+			v.excuse()
+		}
+		e.inUse.await(m.Awaited, e.options.Now())
+		answer.Shared, answer.TakesEdits = e.options.Shared, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
 	}
-	if answer.Late = errors.Is(err, commit.ErrLate); err != nil {
-		answer.Failure = &failure{Status: status.IO, Cause: err.Error()}
-		if e, ok := errors.AsType[*status.Error](v.explain(err)); ok {
-			answer.Failure = &failure{Status: e.Status, Code: e.Code, Message: e.Message}
-			if e.Err != nil {
-				answer.Failure.Cause = e.Err.Error()
-			}
-		}
+	if err != nil {
+		answer.Late, answer.Failure = errors.Is(err, commit.ErrLate), v.failureOf(err)
 	}
 	call.Send(answer)
+}
+
+func (v *visit) failureOf(err error) *failure {
+	f := &failure{Status: status.IO, Cause: err.Error()}
+	if e, ok := errors.AsType[*status.Error](v.explain(err)); ok {
+		f = &failure{Status: e.Status, Code: e.Code, Message: e.Message}
+		if e.Err != nil {
+			f.Cause = e.Err.Error()
+		}
+	}
+	f.Refusal, _ = errors.AsType[*tree.RefusedError](err)
+	if refused, ok := errors.AsType[*commit.EditError](err); ok {
+		f.Edit = refused.Index + 1
+	}
+	return f
+}
+
+// apply makes a guest's change as if it were the holder's own.
+func (v *visit) apply(ctx context.Context, m *message) (*commit.Result, error) {
+	sent := m.Change
+	c := &Change{Edits: sent.Edits, Drafts: make([]*payload.Draft, len(sent.Edits.List)), receipt: sent.Receipt}
+	if sent.Inline {
+		c.Bytes = append([]byte{}, m.Data...) // which is not nil
+	}
+	if c.receipt != nil && !v.receipted.Swap(true) {
+		c.receipt.first = v.engine.endLeases
+	}
+	var err error
+	for _, d := range sent.Drafts {
+		c.Drafts[d.Index] = v.take(d.Number)
+		if c.Drafts[d.Index].Digest() != c.List[d.Index].Digest { // the guest has given up
+			err = payload.ErrClosed
+		}
+	}
+	if err != nil {
+		c.end(new(commit.Result), err)
+		return nil, err
+	}
+	if !sent.Deadline.IsZero() { // a holder that was stopped must not make it long after
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, sent.Deadline)
+		defer cancel()
+	}
+	r, err := v.engine.Apply(commit.WithAuthor(ctx, sent.Author), c)
+	if err != nil {
+		return nil, err
+	}
+	return &r, nil
 }
 
 // lend gives the guest a turn in the queue, and commits what it plans.
@@ -104,8 +202,6 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 			return 0, err
 		}
 	}
-	var sending sync.WaitGroup // the queue must not wait for a guest that does not read
-	defer sending.Wait()
 	err = e.Queue.Lend(ctx, func(write func(commit.Write) (int64, error)) error {
 		t := new(turn)
 		if m.Forgets {
@@ -113,7 +209,7 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 				return err
 			}
 		}
-		sending.Go(func() { call.Send(&message{Op: opTurn, Turn: t}) })
+		call.Send(&message{Op: opTurn, Turn: t})
 		patient, cancel := context.WithTimeout(ctx, m.Patience)
 		defer cancel()
 		switch planned, err := call.Receive(patient); {
@@ -122,7 +218,7 @@ func (v *visit) lend(ctx context.Context, call *holder.Call[message], m *message
 		case err != nil || planned.Write == nil:
 			return err
 		default:
-			revision, err = v.commit(ctx, planned.Write, write)
+			revision, err = v.commit(planned.Write, write)
 			return err
 		}
 	})
@@ -150,14 +246,20 @@ func (e *Engine) describeUse(ctx context.Context, t *turn) error {
 
 // commit makes a guest's write. After an error its drafts stay, for the guest to publish again
 // or abandon.
-func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Write) (int64, error)) (int64, error) {
+func (v *visit) commit(w *guestWrite, write func(commit.Write) (int64, error)) (int64, error) {
+	drafts := make(map[uint64]*payload.Draft)
+	for _, number := range w.Drafts {
+		if drafts[number] == nil {
+			drafts[number] = v.take(number)
+		}
+	}
 	f := forgetting{engine: v.engine}
 	revision, err := write(commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
 		if err := p.Adopt(&w.Proposal); err != nil {
 			return err
 		}
 		for _, number := range w.Drafts {
-			if err := v.publish(ctx, p, v.draft(number), w.Proposal.Local); err != nil {
+			if err := v.publish(p, drafts[number], w); err != nil {
 				return err
 			}
 		}
@@ -171,17 +273,24 @@ func (v *visit) commit(ctx context.Context, w *guestWrite, write func(commit.Wri
 		}
 		return f.remove(p.Tx())
 	}})
-	for _, number := range w.Drafts {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for number, d := range drafts {
 		if err == nil {
-			v.take(number).Settle()
+			d.Settle()
+		} else {
+			v.drafts[number] = &guestDraft{Draft: d}
 		}
 	}
 	return revision, err
 }
 
-func (v *visit) publish(ctx context.Context, p *commit.Plan, d *payload.Draft, unnamed bool) error {
-	if unnamed {
-		if err := v.engine.notePublished(ctx, p, d.Digest()); err != nil {
+func (v *visit) publish(p *commit.Plan, d *payload.Draft, w *guestWrite) error {
+	if d.Digest() == (digest.Digest{}) { // the guest has given up
+		return payload.ErrClosed
+	}
+	if w.Proposal.Local { // it gets no name
+		if err := v.engine.notePublished(p, d.Digest(), w.Scratch); err != nil {
 			return err
 		}
 	}

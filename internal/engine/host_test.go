@@ -29,11 +29,11 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 		return e
 	}
 	host := open(false)
-	server, err := host.AcceptGuests(func(err error) error { return err })
+	server, err := host.AcceptGuests(container.RankAny, func(err error) error { return err })
 	must(err)
 	t.Cleanup(func() { server.Shutdown(context.Background()) })
 	e := open(true)
-	must(e.Join(nil))
+	must(e.Join(t.Context(), container.RankAny, nil))
 	note := commit.Write{Plan: func(p *commit.Plan) error { p.Note("note", []byte("1")); return nil }}
 	var own int64
 	_, err = e.guest.Turn(t.Context(), time.Millisecond, func() (_ *commit.Proposal, err error) {

@@ -241,7 +241,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	if gone != nil {
 		moves = &commit.Moves{Into: t.into, Gone: gone}
 	}
-	revision, err := t.write(ctx, commit.Write{Chunks: true, Plan: func(p *commit.Plan) error {
+	write := commit.Write{Chunks: true, Plan: func(p *commit.Plan) error {
 		for _, item := range items {
 			if c, ok := item.Content.(*storedContent); ok && !c.settled {
 				if err := c.Publish(p.Tx()); err != nil {
@@ -254,8 +254,14 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 			p.FinishRun()
 		}
 		return err
-	}})
+	}}
+	revision, err := t.write(ctx, write)
 	t.ending = false
+	apart := tree.ReasonOf(err) == tree.TooLarge && len(removals) > 0
+	if apart {
+		removals = nil
+		revision, err = t.write(ctx, write)
+	}
 	for _, item := range items {
 		if c, ok := item.Content.(*storedContent); ok && !c.settled {
 			c.settled = true
@@ -267,6 +273,9 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	}
 	for i, item := range items {
 		t.outcome(item, &brought[i], revision)
+	}
+	if apart {
+		return t.Remove(ctx, nodes)
 	}
 	setRemoved(nodes, removals)
 	return nil
@@ -303,10 +312,14 @@ func (t *ImportTarget) outcome(item *importer.Item, n *commit.Item, revision int
 	}
 }
 
-// Remove removes nodes.
+// Remove removes nodes, in several commits if one cannot hold that.
 func (t *ImportTarget) Remove(ctx context.Context, nodes []importer.Gone) error {
 	removals := newRemovals(nodes)
 	_, err := t.write(ctx, commit.Write{Plan: func(p *commit.Plan) error { return p.RemoveAll(removals) }})
+	half := len(nodes) / 2
+	if tree.ReasonOf(err) == tree.TooLarge && half > 0 {
+		return cmp.Or(t.Remove(ctx, nodes[:half]), t.Remove(ctx, nodes[half:]))
+	}
 	setRemoved(nodes, removals)
 	return err
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -22,9 +23,8 @@ const (
 // inUse has the payloads that calls under way need, although no file names them.
 type inUse struct {
 	mu       sync.Mutex
-	held     map[digest.Digest]int // by how many scratches
-	released int64                 // counts the scratches that ended
-	// serving counts the callers of Serve. While there are any, and in a live database, fresh and
+	released int64 // counts the scratches that ended
+	// serving counts the callers of Serve. While there are any, in a guest and in a live database, fresh and
 	// older have the payloads that wait for a name, each with the first revision that could give it.
 	serving      int
 	fresh, older map[digest.Digest]int64
@@ -34,7 +34,7 @@ type inUse struct {
 // Serve says that the engine has clients whom a forget must not surprise: until end is called,
 // it spares the payloads that were just uploaded.
 func (e *Engine) Serve() (end func()) {
-	u := &e.inUse
+	u := e.inUse
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.serving++
@@ -47,15 +47,6 @@ func (e *Engine) Serve() (end func()) {
 	}
 }
 
-func addCount[K comparable](counts *map[K]int, key K, n int) {
-	if *counts == nil {
-		*counts = make(map[K]int)
-	}
-	if (*counts)[key] += n; (*counts)[key] == 0 {
-		delete(*counts, key)
-	}
-}
-
 // age drops the payloads that have waited too long for a name. u.mu is held.
 func (u *inUse) age(now time.Time) {
 	if u.fresh == nil || len(u.fresh) >= namingCount || now.Sub(u.freshSince) > namingTime {
@@ -63,17 +54,44 @@ func (u *inUse) age(now time.Time) {
 	}
 }
 
-// Scratch holds temporary payloads. Its methods may be called concurrently.
+// waiting returns the payloads that may wait for a name.
+func (u *inUse) waiting(now time.Time) map[digest.Digest]int64 {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.age(now)
+	since := make(map[digest.Digest]int64)
+	maps.Copy(since, u.older)
+	maps.Copy(since, u.fresh)
+	return since
+}
+
+// await adds to them.
+func (u *inUse) await(since map[digest.Digest]int64, now time.Time) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.age(now)
+	maps.Copy(u.fresh, since)
+}
+
+// Scratch holds temporary payloads, under a lease: so it holds them against the forgets of every process.
+// Its methods may be called concurrently.
 type Scratch struct {
-	use     *inUse
-	digests []digest.Digest // guarded by use.mu, as is ended
-	ended   bool
+	use   *inUse
+	lease int64
+	end   func()
 }
 
 type scratchKey struct{}
 
+// heldKey, followed by a digest in hexadecimal, is what a scratch keeps under its lease.
+const heldKey = "held/"
+
 // NewScratch returns a scratch that holds nothing yet.
-func (e *Engine) NewScratch() *Scratch { return &Scratch{use: &e.inUse} }
+func (e *Engine) NewScratch() *Scratch {
+	s := &Scratch{use: e.inUse}
+	s.lease, s.end = e.newLease()
+	return s
+}
 
 // Context returns a context whose uploads the scratch holds.
 func (s *Scratch) Context(ctx context.Context) context.Context {
@@ -82,58 +100,79 @@ func (s *Scratch) Context(ctx context.Context) context.Context {
 
 // Release lets the payloads expire. It may be called again.
 func (s *Scratch) Release() {
+	s.end()
 	s.use.mu.Lock()
 	defer s.use.mu.Unlock()
-	for _, d := range s.digests {
-		addCount(&s.use.held, d, -1)
-	}
-	s.digests, s.ended = nil, true
 	s.use.released++
 }
 
-// notePublished records why a payload is about to be published without a name. Content that
-// anybody else has published is not temporary.
-func (e *Engine) notePublished(ctx context.Context, p *commit.Plan, d digest.Digest) error {
-	if e.guest != nil {
-		return nil // its holder does
+// scratchOf returns the lease of a context's scratch, if that is of this database, or zero.
+func (e *Engine) scratchOf(ctx context.Context) int64 {
+	s, ok := ctx.Value(scratchKey{}).(*Scratch)
+	if !ok || s.use != e.inUse {
+		return 0
 	}
-	u := &e.inUse
-	s, _ := ctx.Value(scratchKey{}).(*Scratch)
-	temporary := s != nil && s.use == u
+	return s.lease
+}
+
+// notePublished records why a payload is about to be published without a name. scratch is the lease of
+// the one that holds it, or zero. Content that anybody else has published is not temporary.
+func (e *Engine) notePublished(p *commit.Plan, d digest.Digest, scratch int64) error {
+	u := e.inUse
 	u.mu.Lock()
-	switch {
-	case temporary && s.ended:
-		u.released++
-	case temporary:
-		s.digests = append(s.digests, d)
-		addCount(&u.held, d, 1)
-	case u.serving > 0 || e.Queue.HasUpstream(): // see DepartForOthers
+	if scratch != 0 {
+		u.released++ // it may have ended
+	} else if u.serving > 0 || e.guest != nil || e.Queue.HasUpstream() { // see DepartForOthers
 		u.age(e.options.Now())
 		u.fresh[d] = p.Next()
 	}
 	u.mu.Unlock()
-	if temporary {
+	if e.guest != nil {
+		e.guest.write.Scratch = scratch
+		return nil
+	}
+	if scratch != 0 {
+		if err := p.Tx().SetLeased(scratch, heldKey+d.String(), "1"); err != nil {
+			return err
+		}
 		if _, found, err := p.Tx().Payload(d); err != nil || found {
 			return err
 		}
 	}
-	return p.Tx().SetTemporary(d, temporary)
+	return p.Tx().SetTemporary(d, scratch != 0)
+}
+
+// scratched returns the payloads that the scratches of all processes hold.
+func (e *Engine) scratched(v *catalog.View) (map[digest.Digest]bool, error) {
+	held := make(map[digest.Digest]bool)
+	leases, err := e.leases()
+	for i := 0; i < len(leases) && err == nil; i++ {
+		var keys []string
+		keys, err = v.LeasedKeys(leases[i], heldKey)
+		for _, key := range keys {
+			d, _ := digest.Parse(key) // the row has a checksum
+			held[d] = true
+		}
+	}
+	return held, err
 }
 
 // awaited returns the rows of the payloads that a scratch holds, and of those that wait for
 // a name.
 func (e *Engine) awaited(v *catalog.View) (held, waiting map[int64]digest.Digest, err error) {
-	u := &e.inUse
+	u := e.inUse
+	scratched, err := e.scratched(v)
+	if err != nil {
+		return nil, nil, err
+	}
+	since := u.waiting(e.options.Now())
 	u.mu.Lock()
-	u.age(e.options.Now())
-	scratched, since := slices.Collect(maps.Keys(u.held)), make(map[digest.Digest]int64)
-	if u.serving > 0 {
-		maps.Copy(since, u.older)
-		maps.Copy(since, u.fresh)
+	if u.serving == 0 {
+		since = nil
 	}
 	u.mu.Unlock()
 	held, waiting = make(map[int64]digest.Digest), make(map[int64]digest.Digest)
-	for _, d := range scratched {
+	for d := range scratched {
 		if p, found, err := v.Payload(d); err != nil {
 			return nil, nil, err
 		} else if found {
@@ -170,7 +209,6 @@ func (u *inUse) named(d digest.Digest, since int64) {
 // released returns the temporary payloads that no scratch holds.
 func (e *Engine) released(v *catalog.View) ([]digest.Digest, error) {
 	all, err := v.Temporaries()
-	e.inUse.mu.Lock()
-	defer e.inUse.mu.Unlock()
-	return slices.DeleteFunc(all, func(d digest.Digest) bool { return e.inUse.held[d] > 0 }), err
+	held, failed := e.scratched(v)
+	return slices.DeleteFunc(all, func(d digest.Digest) bool { return held[d] }), cmp.Or(err, failed)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/payload"
 	"github.com/stardustdb/stardust/internal/status"
+	"github.com/stardustdb/stardust/internal/tree"
 )
 
 // messageVersion must be raised with any change to a message that the other side could
@@ -26,7 +27,14 @@ const (
 	// opTurn has Patience and Forgets. It is answered with Turn; the guest sends Write, which is nil if it
 	// has nothing; the last answer has Number, the revision.
 	opTurn
-	opHello // answered with Shared; holders up to release a38e37b7 answer with a Failure
+	// opHello has Shared and Awaited. It is answered with Shared and TakesEdits; holders up to release a38e37b7
+	// answer with a Failure.
+	opHello
+	// Only a holder that takes edits knows the rest.
+	opApply   // Change, Data; answered with Result
+	opChunk   // Draft, Digest; answered with Data
+	opNeeds   // Reason, Needs
+	opReserve // not answered
 )
 
 // message is what a guest and its holder send each other.
@@ -40,7 +48,16 @@ type message struct {
 	Quick    bool
 	Patience time.Duration
 	Forgets  bool
-	Shared   bool // the holder expects a guest to take over when it ends
+	// Shared says of a holder that it expects a guest to take over when it ends, and of a guest that it will.
+	Shared     bool
+	TakesEdits bool
+	// Awaited has the payloads that the guest has published, and may yet name; see inUse.fresh.
+	Awaited map[digest.Digest]int64
+	Reason  string
+	Needs   []Need
+
+	Change *guestChange
+	Result *commit.Result
 
 	Turn      *turn
 	Write     *guestWrite
@@ -62,6 +79,23 @@ type guestWrite struct {
 	Proposal commit.Proposal
 	Drafts   []uint64 // to publish
 	Forget   *guestForget
+	Scratch  int64 // the lease of the one that holds the drafts, or zero
+}
+
+// guestChange is a [Change] on its way to the holder.
+type guestChange struct {
+	Edits    commit.Edits
+	Drafts   []editDraft
+	Inline   bool // the message's Data are the change's Bytes
+	Author   string
+	Deadline time.Time // or zero
+	Receipt  *receipt
+}
+
+// editDraft says which draft the edit with an index brings.
+type editDraft struct {
+	Index  int
+	Number uint64
 }
 
 // guestForget is what a guest has chosen to keep.
@@ -72,8 +106,11 @@ type guestForget struct {
 	Detach  bool
 }
 
-// failure is a status.Error, with its cause as text.
+// failure is a status.Error, with its cause as text. For a guest that sends edits, it may also be a refusal.
 type failure struct {
 	Status               status.Status
 	Code, Message, Cause string
+
+	Refusal *tree.RefusedError
+	Edit    int // the position of the edit that is refused, from 1; or zero
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -36,7 +37,7 @@ type needSource struct {
 // AddNeeds has ask consulted by UpdateNeeds, and so before every forget, until remove is called.
 // Its last answer stays in the file, for the forgets of later processes.
 func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
-	n, source := &e.needs, &needSource{reason: reason, ask: ask}
+	n, source := e.needs, &needSource{reason: reason, ask: ask}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sources == nil {
@@ -52,15 +53,23 @@ func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
 }
 
 // UpdateNeeds asks the sources, and stores the answers that have changed. An engine that does not
-// hold the file pins their revisions instead.
+// hold the file pins their revisions: it may be read-only, or have a holder of an earlier release.
 func (e *Engine) UpdateNeeds(ctx context.Context) error {
-	n := &e.needs
+	n := e.needs
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for source := range n.sources {
+		list := source.ask()
 		if e.Queue == nil || e.guest != nil {
-			source.pin(e, source.ask())
-		} else if err := e.storeNeeds(ctx, source.reason, source.ask()); err != nil {
+			source.pin(e, list)
+		} else {
+			source.pin(e, nil) // those of the guest that it succeeds
+		}
+		if e.Queue == nil {
+			continue
+		}
+		err := e.storeNeeds(ctx, source.reason, list)
+		if err != nil && !errors.Is(err, errOldHolder) {
 			return err
 		}
 	}
@@ -94,6 +103,10 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 		return err
 	})
 	if err != nil || old == value {
+		return err
+	}
+	if e.guest != nil {
+		_, err = e.guest.link.ask(ctx, &message{Op: opNeeds, Reason: reason, Needs: list})
 		return err
 	}
 	_, err = e.Queue.Commit(ctx, commit.Write{Local: true, Plan: func(p *commit.Plan) error {

@@ -11,8 +11,12 @@ import (
 // which content was just uploaded here and still waits for its name. Such content is published again
 // ahead of the next write, as if it had been uploaded after the forget.
 func (e *Engine) DepartForOthers(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
+	scratched, err := e.scratched(&tx.View)
+	if err != nil {
+		return err
+	}
 	for i := range payloads {
-		waits, temporary, err := e.inUse.awaits(&tx.View, &payloads[i])
+		waits, temporary, err := e.inUse.awaits(&tx.View, &payloads[i], scratched[payloads[i].Digest])
 		if err == nil && waits {
 			err = e.republish(tx, &payloads[i], temporary)
 		}
@@ -24,9 +28,9 @@ func (e *Engine) DepartForOthers(tx *catalog.Tx, payloads []catalog.Payload, chu
 }
 
 // awaits reports whether a payload waits for a name or is held by a scratch, and whether only the latter.
-func (u *inUse) awaits(v *catalog.View, p *catalog.Payload) (waits, temporary bool, err error) {
+func (u *inUse) awaits(v *catalog.View, p *catalog.Payload, held bool) (waits, temporary bool, err error) {
 	u.mu.Lock()
-	held, since := u.held[p.Digest] > 0, cmp.Or(u.fresh[p.Digest], u.older[p.Digest])
+	since := cmp.Or(u.fresh[p.Digest], u.older[p.Digest])
 	u.mu.Unlock()
 	if since == 0 {
 		return held, true, nil

@@ -1,11 +1,14 @@
 package holder
 
 import (
+	"bytes"
 	"context"
 	"encoding/gob"
 	"errors"
 	"net"
 	"sync"
+
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // ErrEnded says that the other process has ended, or closed the connection.
@@ -20,12 +23,19 @@ type frame[M any] struct {
 
 // Conn carries calls with messages of type M. Its methods may be called concurrently.
 type Conn[M any] struct {
+	// Admits is the least rank that the holder admits. Only a guest knows it.
+	Admits container.Rank
+
 	conn  net.Conn
 	work  sync.WaitGroup
 	ended chan struct{}
 
-	sending sync.Mutex
+	// Frames wait in unsent for one goroutine to write them. So no sender waits for a process that is stopped.
+	sending sync.Mutex // guards these three
 	encoder *gob.Encoder
+	unsent  bytes.Buffer
+	taken   chan struct{} // closed when unsent is emptied
+	wake    chan struct{} // has a token while unsent has frames
 
 	mu    sync.Mutex
 	calls map[uint64]*Call[M]
@@ -46,12 +56,15 @@ type Call[M any] struct {
 type Handler[M any] func(ctx context.Context, call *Call[M], first *M)
 
 func newConn[M any](conn net.Conn) *Conn[M] {
-	return &Conn[M]{conn: conn, ended: make(chan struct{}), encoder: gob.NewEncoder(conn), calls: make(map[uint64]*Call[M])}
+	c := &Conn[M]{conn: conn, ended: make(chan struct{}), taken: make(chan struct{}), wake: make(chan struct{}, 1), calls: make(map[uint64]*Call[M])}
+	c.encoder = gob.NewEncoder(&c.unsent)
+	c.work.Go(c.write)
+	return c
 }
 
 // Close ends all calls.
 func (c *Conn[M]) Close() {
-	_ = c.conn.Close() // nothing is buffered
+	_ = c.conn.Close() // what is unsent gets no answer any more
 	c.work.Wait()
 }
 
@@ -106,23 +119,74 @@ func (c *Conn[M]) open(id uint64) *Call[M] {
 	return call
 }
 
-// send ends the connection if it fails, which Receive then reports.
+// send queues a frame. It ends the connection if it fails, which Receive then reports.
 func (c *Conn[M]) send(f frame[M]) {
 	c.sending.Lock()
 	defer c.sending.Unlock()
 	if c.encoder.Encode(f) != nil {
 		_ = c.conn.Close() // it is broken
 	}
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
 }
 
-// Call begins a call, which the caller closes.
-func (c *Conn[M]) Call(first *M) *Call[M] {
+// write writes the queued frames until the connection ends.
+func (c *Conn[M]) write() {
+	var frames bytes.Buffer
+	for {
+		select {
+		case <-c.wake:
+		case <-c.ended:
+			return
+		}
+		c.sending.Lock()
+		frames, c.unsent = c.unsent, frames
+		close(c.taken)
+		c.taken = make(chan struct{})
+		c.sending.Unlock()
+		if _, err := frames.WriteTo(c.conn); err != nil {
+			_ = c.conn.Close() // it is broken
+			return
+		}
+	}
+}
+
+// mostUnsent is how many bytes may wait to be written before a new call waits too.
+const mostUnsent = 4 << 20
+
+// Call begins a call, which the caller closes. After an error, which is ctx's or ErrEnded, nothing was sent.
+func (c *Conn[M]) Call(ctx context.Context, first *M) (*Call[M], error) {
+	for ctx.Err() == nil {
+		c.sending.Lock()
+		unsent, taken := c.unsent.Len(), c.taken
+		c.sending.Unlock()
+		switch {
+		case c.Ended():
+			return nil, ErrEnded
+		case unsent < mostUnsent:
+			call := c.open(0)
+			c.send(frame[M]{Call: call.id, First: true, Message: first})
+			return call, nil
+		}
+		select {
+		case <-taken:
+		case <-c.ended:
+		case <-ctx.Done():
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// Tell sends a message that gets no answer. It does not wait.
+func (c *Conn[M]) Tell(m *M) {
 	call := c.open(0)
-	c.send(frame[M]{Call: call.id, First: true, Message: first})
-	return call
+	defer call.Close()
+	c.send(frame[M]{Call: call.id, First: true, Message: m})
 }
 
-// Send sends another message. It waits while the other process does not read.
+// Send sends another message. It does not wait.
 func (c *Call[M]) Send(m *M) { c.conn.send(frame[M]{Call: c.id, Message: m}) }
 
 // Cancel ends the context of the call's handler, which may still answer.

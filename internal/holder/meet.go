@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"runtime"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/container"
@@ -23,40 +21,29 @@ var ErrNoHolder = errors.New("no holder accepts this process as a guest")
 
 // File is the database's file, as [container.Container] has it.
 type File interface {
-	Announce(address int64) (withdraw func(), err error)
-	Announced() (address int64, found bool)
+	Announce(address int64, admits container.Rank) (withdraw func(), err error)
+	Announced(rank container.Rank) (address int64, admits container.Rank, found bool)
 	Prove(challenge []byte) (end func(), err error)
 	Proved(challenge []byte) bool
+	SocketPath() string
+	AskForSocket() (end func(), err error)
+	SocketAsked() bool
 }
 
-// socketName returns a short name whatever the file's path. Linux has names outside the
-// file system, which end with their process.
-func socketName(address int64) string {
-	if runtime.GOOS == "linux" {
-		return fmt.Sprintf("@stardust-%014x", address)
-	}
-	return fmt.Sprintf("/tmp/stardust-%014x.socket", address)
-}
-
-// listen binds a random name, and only then announces it, so that nobody else can have it.
-func listen(file File) (l net.Listener, address int64, withdraw func(), err error) {
+// listen binds a random address, and only then announces it, so that nobody else can have it.
+func listen(file File, admits container.Rank) (s socket, address int64, withdraw func(), err error) {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // it never fails
 	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.Addresses))
-	name := socketName(address)
-	if l, err = new(net.ListenConfig).Listen(context.Background(), "unix", name); err != nil {
-		return nil, 0, nil, err
-	}
-	if name[0] != '@' {
-		err = os.Chmod(name, 0o666) // the proofs decide who gets in
-	}
-	if err == nil {
-		withdraw, err = file.Announce(address)
-	}
+	s, err = listenAt(socketName(address))
 	if err != nil {
-		return nil, 0, nil, errors.Join(err, l.Close())
+		return s, 0, nil, err
 	}
-	return l, address, withdraw, nil
+	withdraw, err = file.Announce(address, admits)
+	if err != nil {
+		s.close()
+	}
+	return s, address, withdraw, err
 }
 
 // meeting is the exchange of proofs on a new connection.
@@ -127,21 +114,24 @@ func (m meeting) answer(role string) error {
 	return err
 }
 
-// Dial connects to the file's holder, if that has the same version of the messages. Every
-// error wraps ErrNoHolder.
-func Dial[M any](file File, version int) (*Conn[M], error) {
-	address, found := file.Announced()
+// Dial connects to the file's holder, if that admits a rank and has the same version of the messages.
+// Every error wraps ErrNoHolder.
+func Dial[M any](ctx context.Context, file File, rank container.Rank, version int) (*Conn[M], error) {
+	address, admits, found := file.Announced(rank)
 	if !found {
 		return nil, ErrNoHolder
 	}
-	conn, err := (&net.Dialer{Timeout: meetTimeout}).Dial("unix", socketName(address))
+	conn, err := connect(ctx, file, admits, address)
 	if err != nil {
 		return nil, errors.Join(ErrNoHolder, err)
 	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // the meeting reports it
+	defer stop()
 	if err := (meeting{conn, file, address, version}).enter(); err != nil {
 		return nil, errors.Join(ErrNoHolder, err, conn.Close())
 	}
 	c := newConn[M](conn)
+	c.Admits = admits
 	c.work.Go(func() { c.receive(nil) })
 	return c, nil
 }

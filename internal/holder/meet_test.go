@@ -37,16 +37,17 @@ func TestBothSidesMustProveThemselves(t *testing.T) {
 		"another version": {writer, reader, 2, false},
 	} {
 		var welcomed atomic.Bool
-		server, err := Listen(c.holder, 1, func() (Handler[string], func()) {
+		server, err := Listen(c.holder, container.RankAny, 1, func(func()) (Handler[string], func()) {
 			welcomed.Store(true)
 			return func(_ context.Context, call *Call[string], first *string) { call.Send(new(*first + "!")) }, func() {}
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := Dial[string](c.guest, c.version)
+		conn, err := Dial[string](t.Context(), c.guest, container.RankAny, c.version)
 		if err == nil {
-			if answer, err := conn.Call(new("hello")).Receive(t.Context()); err != nil || *answer != "hello!" {
+			call, _ := conn.Call(t.Context(), new("hello"))
+			if answer, err := call.Receive(t.Context()); err != nil || *answer != "hello!" {
 				t.Errorf("%s: answer %v, %v", name, answer, err)
 			}
 			conn.Close()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/container"
 )
 
 // acceptRetry is the pause after a failed accept, as when descriptors are short.
@@ -15,7 +16,6 @@ const acceptRetry = 100 * time.Millisecond
 
 // Server accepts guests.
 type Server struct {
-	listener net.Listener
 	withdraw func()
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -27,39 +27,53 @@ type Server struct {
 	full   bool          // no more are admitted
 }
 
-// Listen accepts the guests of a file that this process writes. For each it calls welcome,
-// which returns the handler of its calls, and what to do after the last.
-func Listen[M any](file File, version int, welcome func() (_ Handler[M], leave func())) (*Server, error) {
-	listener, address, withdraw, err := listen(file)
+// Welcome is called for each guest. It returns the handler of its calls, and what to do after the
+// last. After a call of excuse, [Server.Shutdown] does not wait for this guest.
+type Welcome[M any] func(excuse func()) (_ Handler[M], leave func())
+
+// Listen accepts the guests of a file that this process writes, from a rank on.
+func Listen[M any](file File, admits container.Rank, version int, welcome Welcome[M]) (*Server, error) {
+	first, address, withdraw, err := listen(file, admits)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s := &Server{listener: listener, withdraw: withdraw, stop: stop}
+	s := &Server{withdraw: withdraw, stop: stop}
+	serve := func(conn net.Conn) {
+		m := meeting{conn, file, address, version}
+		// A stranger gets no proof, and cannot delay a shutdown.
+		if m.ask(asGuest) != nil || !s.arrive() {
+			return
+		}
+		depart := sync.OnceFunc(s.depart)
+		defer depart()
+		if m.answer(asHolder) != nil {
+			return
+		}
+		handle, leave := welcome(depart)
+		defer leave()
+		c := newConn[M](conn)
+		defer c.Close()
+		c.receive(handle)
+	}
+	s.work.Go(func() { s.accept(ctx, first, serve) })
 	s.work.Go(func() {
-		s.accept(ctx, func(conn net.Conn) {
-			m := meeting{conn, file, address, version}
-			// A stranger gets no proof, and cannot delay a shutdown.
-			if m.ask(asGuest) != nil || !s.arrive() {
-				return
-			}
-			defer s.depart()
-			if m.answer(asHolder) != nil {
-				return
-			}
-			handle, leave := welcome()
-			defer leave()
-			c := newConn[M](conn)
-			defer c.Close()
-			c.receive(handle)
-		})
+		second, ok := listenWhenAsked(ctx, file, address)
+		if ok {
+			s.accept(ctx, second, serve)
+		}
 	})
 	return s, nil
 }
 
-func (s *Server) accept(ctx context.Context, serve func(net.Conn)) {
+// accept serves a socket until ctx ends, and closes it.
+func (s *Server) accept(ctx context.Context, listener socket, serve func(net.Conn)) {
+	s.work.Go(func() {
+		<-ctx.Done()
+		listener.close()
+	})
 	for {
-		conn, err := s.listener.Accept()
+		conn, err := listener.Accept()
 		switch {
 		case err == nil:
 			s.work.Go(func() {
@@ -112,7 +126,6 @@ func (s *Server) Shutdown(ctx context.Context) {
 	}
 	s.ending.Do(func() {
 		s.withdraw()
-		_ = s.listener.Close() // it only stops listening
 		s.stop()
 		s.work.Wait()
 	})

@@ -31,7 +31,7 @@ type Draft struct {
 	store     *Store
 	published Published
 	surplus   []heap.Location // records that the last Publish did not need
-	ended     bool
+	ended     atomic.Bool
 	number    uint64 // by which a holder knows it
 
 	newBytes atomic.Int64 // see NewBytes
@@ -68,6 +68,12 @@ func newDraft(s *Store) *Draft {
 
 // Digest returns the payload's digest.
 func (d *Draft) Digest() digest.Digest { return d.published.Digest }
+
+// Number returns what a guest's holder knows the draft by.
+func (d *Draft) Number() uint64 { return d.number }
+
+// IsOf reports whether a store has made the draft.
+func (d *Draft) IsOf(s *Store) bool { return d.store == s }
 
 // Size returns the payload's size in bytes.
 func (d *Draft) Size() int64 { return d.published.Size }
@@ -257,7 +263,7 @@ func (d *Draft) Settle() { d.end(d.surplus) }
 // Abandon ends a draft that is not to be published. Its records become free space. Free space
 // at the file's end goes back to the disk, which it may have filled.
 func (d *Draft) Abandon() {
-	if d.ended {
+	if d.ended.Load() {
 		return
 	}
 	if d.store.holder != nil {
@@ -275,10 +281,9 @@ func (d *Draft) Abandon() {
 
 // end gives back some of the draft's records, once.
 func (d *Draft) end(records []heap.Location) {
-	if d.ended {
+	if d.ended.Swap(true) {
 		return
 	}
-	d.ended = true
 	if d.store.holder != nil {
 		d.store.holder.Release(d.number)
 	}

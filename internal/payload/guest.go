@@ -14,6 +14,8 @@ type Holder interface {
 	Keep(ctx context.Context, draft uint64, name digest.Digest, data []byte) (stored int64, err error)
 	// Complete calls [Draft.Arrange].
 	Complete(ctx context.Context, draft uint64, o *Outline) error
+	// Read calls [Draft.Chunk].
+	Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error)
 	// Publish adds the draft to the write that is being planned.
 	Publish(draft uint64)
 	// Abandon calls [Draft.Abandon].

@@ -13,10 +13,13 @@ import (
 // ReadAll fills data, of the payload's size, with all of it. Chunks are verified in place, several at
 // a time, so it takes nothing of the memory budget. After an error, data is all zeros.
 func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
-	if r.only != nil {
+	switch {
+	case r.draft != nil:
+		_, err = r.draft.readAt(ctx, data, 0)
+	case r.only != nil:
 		r.store.expect(ctx, r.onlySpan())
 		_, err = r.store.readChunk(ctx, r.onlySpan(), data)
-	} else {
+	default:
 		err = r.readChunks(ctx, data)
 	}
 	if err == nil {

@@ -17,6 +17,9 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 	if offset < 0 {
 		return 0, fail(ErrArgument, "offset: %d is negative", offset)
 	}
+	if r.draft != nil {
+		return r.draft.readAt(ctx, p, offset)
+	}
 	for total < len(p) {
 		at := offset + int64(total)
 		if at >= r.payload.Size {

@@ -18,6 +18,7 @@ type Reader struct {
 	store   *Store
 	payload catalog.Payload
 	only    *catalog.Chunk // the row of its one chunk when it was opened, or nil
+	draft   *draftContent  // nil unless the payload is not published yet
 
 	waits     bool        // see waiting.go
 	downloads atomic.Bool // see downloadShare
@@ -226,7 +227,9 @@ func (r *Reader) Close() {
 	r.mu.Lock()
 	r.prefetches.Wait()
 	r.mu.Unlock()
-	r.store.countPin(r.payload.ID, -1)
+	if r.draft == nil {
+		r.store.countPin(r.payload.ID, -1)
+	}
 	if r.writing {
 		r.ahead.closeNext(r.store)
 	} else {

@@ -113,6 +113,12 @@ func (s *Store) Uncache(chunks []catalog.Chunk) {
 	}
 }
 
+// DropCaches gives back the memory of a store that has little left to do.
+func (s *Store) DropCaches() {
+	for s.uncache() || s.forgetVouched() || s.catalog.DropCache() {
+	}
+}
+
 // Cached returns how many bytes of memory the caches have.
 func (s *Store) Cached() int64 { return s.cache.size() + s.vouched.size() }
 

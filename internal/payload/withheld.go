@@ -62,7 +62,9 @@ func (d *Draft) recover(v *catalog.View) error {
 		if err != nil {
 			return err
 		}
+		d.mu.Lock()
 		c.stored, c.location = stored{}, location
+		d.mu.Unlock()
 	}
 	if data == nil {
 		return nil

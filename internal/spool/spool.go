@@ -42,7 +42,8 @@ type Spool struct {
 	tail   []byte
 	file   *os.File
 	cipher cipher.AEAD
-	noFile error // why it could not be made
+	noFile error         // why it could not be made
+	freed  map[int]int64 // how many bytes of some blocks were given to Free
 
 	mu     sync.Mutex // guards these during reads
 	cached []byte     // the block that was last read from the file, or empty
@@ -190,6 +191,27 @@ func (s *Spool) block(number int) (_ []byte, err error) {
 	}
 	s.number = number
 	return s.cached, nil
+}
+
+// Free says that a range will not be read again. The file gives back the space of each block that is
+// free as a whole, where it can have holes. It may not be called concurrently with anything.
+func (s *Spool) Free(offset, size int64) {
+	if s.freed == nil {
+		s.freed = make(map[int]int64)
+	}
+	for end := offset + size; offset < end; {
+		number := int(offset / BlockSize)
+		part := min(end, int64(number+1)*BlockSize) - offset
+		offset += part
+		s.freed[number] += part
+		if s.freed[number] < BlockSize {
+			continue
+		}
+		delete(s.freed, number)
+		if s.blocks[number] == nil {
+			_, _ = system.Punch(s.file, s.offset(number), sealedSize) // or else the space stays until Close
+		}
+	}
 }
 
 // Close gives up the file. The Spool must not be used afterward.

@@ -31,6 +31,8 @@ const (
 	NotDirectory
 	// IsDirectory: a path names a directory where a file must be.
 	IsDirectory
+	// TooLarge: the write does not fit in one commit.
+	TooLarge
 )
 
 // RefusedError is the error of a request that the tree's rules or its present state
@@ -38,6 +40,8 @@ const (
 type RefusedError struct {
 	Reason  Reason
 	Message string // which thing, and why
+	// Gone says why there is no such node at all, if one was expected at a path. It is zero otherwise.
+	Gone Reason
 }
 
 // Error implements error.
@@ -45,7 +49,7 @@ func (r *RefusedError) Error() string { return r.Message }
 
 // Refuse makes a RefusedError.
 func Refuse(reason Reason, format string, args ...any) error {
-	return &RefusedError{reason, fmt.Sprintf(format, args...)}
+	return &RefusedError{Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
 // Refused reports whether err is a RefusedError, rather than a failure to read.
@@ -64,7 +68,7 @@ func ReasonOf(err error) Reason {
 // Other errors stay as they are.
 func Within(place string, err error) error {
 	if r, ok := errors.AsType[*RefusedError](err); ok {
-		return &RefusedError{r.Reason, place + ": " + r.Message}
+		return &RefusedError{r.Reason, place + ": " + r.Message, r.Gone}
 	}
 	return err
 }

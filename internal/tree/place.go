@@ -39,7 +39,7 @@ func Find(v Nodes, path string, names []string) (Place, error) {
 	var at Place
 	for _, name := range names {
 		if at.Node.File {
-			return at, Refuse(Invalid, "path %s: %s is a file, not a directory", Quote(path), join(names[:at.Depth]))
+			return at, Refuse(NotDirectory, "path %s: %s is a file, not a directory", Quote(path), join(names[:at.Depth]))
 		}
 		n, found, err := v.Child(at.Node.Entity, name)
 		if err != nil || !found {
@@ -54,11 +54,8 @@ func Find(v Nodes, path string, names []string) (Place, error) {
 // At returns the node that the names of a path lead to. It refuses with Missing or NotDirectory.
 func At(v Nodes, path string, names []string) (catalog.Node, error) {
 	at, err := Find(v, path, names)
-	switch {
-	case err == nil && at.Depth < len(names):
+	if err == nil && at.Depth < len(names) {
 		err = Absent(path, names, at.Depth)
-	case err != nil && Refused(err):
-		err = Refuse(NotDirectory, "%v", err)
 	}
 	return at.Node, err
 }

@@ -693,7 +693,7 @@ export interface paths {
         put?: never;
         /**
          * Remove several files and directories.
-         * @description One commit removes all of them or none. Earlier versions stay readable.
+         * @description One commit removes all of them or none, unless a recursive removal is too large for that. Earlier versions stay readable.
          */
         post: operations["remove"];
         delete?: never;
@@ -3155,6 +3155,7 @@ export interface operations {
             204: {
                 headers: {
                     "Stardust-Revision"?: string;
+                    "Stardust-Revisions"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;

@@ -284,7 +284,7 @@ func isClaimed(in *openDir, name string) bool {
 // isSideSuffix reports whether Stardust appends suffix to a database's name: for a server's
 // uploads and locks, a claim, the files of a repair, and logs, including those that were set aside.
 func isSideSuffix(suffix string) bool {
-	if slices.Contains([]string{".uploads", ".locks", ".locks.new", claimSuffix}, suffix) {
+	if slices.Contains([]string{".uploads", ".locks", ".locks.new", claimSuffix, localfs.SocketSuffix}, suffix) {
 		return true
 	}
 	for _, repair := range []string{".damaged", ".repaired.partial", ".repaired"} {

@@ -22,6 +22,8 @@ const (
 	batchBytes = 256 << 20
 	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.
 	batchMetadata = 4 << 20
+	// mostMetadata bounds those of fewer items too. It is half of what fits in a commit.
+	mostMetadata = 16 << 20
 )
 
 // nextCommit has the items that wait for one.
@@ -41,7 +43,7 @@ func (p *nextCommit) add(item *Item) {
 // isFull reports whether items should be committed without waiting for more.
 func (im *importer) isFull(p *nextCommit) bool {
 	switch {
-	case p.content >= batchBytes:
+	case p.content >= batchBytes, p.metadata >= mostMetadata:
 		return true
 	case len(p.items) < batchItems:
 		return false

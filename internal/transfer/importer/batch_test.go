@@ -11,7 +11,8 @@ func TestCommitsGrowWithTheDatabaseWithinBounds(t *testing.T) {
 		{120_000, 100, 10_000},
 		{10_000_000, 100, mostBatchItems},
 		{10_000_000, 2048, 2048},
-		{10_000_000, 64 << 10, 1024},
+		{10_000_000, 8 << 10, 1024},
+		{10_000_000, 64 << 10, 256},
 	} {
 		im := importer{lastEntity: c.entities}
 		item := &Item{Attributes: make([]byte, c.attributes)}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -172,7 +173,9 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 		im.skip(item.path, errors.New("is a junction or a mounted volume, which is not followed; to import it, name it as a source"))
 		return nil, nil
 	}
-	im.skip(item.path, fmt.Errorf("is a %s, which is not imported", localfs.KindOf(mode)))
+	if mode.Type() != fs.ModeSocket || !strings.HasSuffix(item.Name, localfs.SocketSuffix) {
+		im.skip(item.path, fmt.Errorf("is a %s, which is not imported", localfs.KindOf(mode)))
+	}
 	return nil, nil
 }
 

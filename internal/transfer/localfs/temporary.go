@@ -96,3 +96,6 @@ func TemporaryOf(w io.Writer) string {
 	}
 	return filepath.Base(w.(*os.File).Name())
 }
+
+// SocketSuffix ends the name of the socket that lies beside a shared database.
+const SocketSuffix = "-guests.socket"

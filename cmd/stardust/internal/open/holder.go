@@ -2,11 +2,14 @@ package open
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/clock"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/system"
 )
 
@@ -41,4 +44,38 @@ func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(c
 		return func(context.Context) {}
 	}
 	return stop
+}
+
+// jobPoll is how long one try to open a file for a job waits for its lock.
+const jobPoll = 100 * time.Millisecond
+
+// openForJob is openToWrite for a server or a mount, unless the job is zero. Beside shared programs it becomes one
+// of them. Only one process at a time has each job, since it keeps files of its own beside the database.
+func (o *Opener) openForJob(ctx context.Context, file string, job container.Job, options *stardust.Options) (db *Database, err error) {
+	if job == 0 || o.Upstream != "" || o.UsesBucket(file) || system.Windows {
+		return o.openToWrite(ctx, file, options)
+	}
+	patience, cancel := context.WithTimeout(ctx, options.LockTimeout)
+	defer cancel()
+	options.LockTimeout = min(options.LockTimeout, jobPoll)
+	for {
+		options.Shared = container.AcceptsGuests(file, container.RankShared) && !container.HasJob(file, job)
+		db, err = o.openToWrite(ctx, file, options)
+		if err == nil {
+			err = takeJob(db, job)
+		}
+		if !errors.Is(err, container.ErrLocked) || container.RefusedAtOnce(err) || clock.Sleep(patience, jobPoll) != nil {
+			return db, err
+		}
+	}
+}
+
+// takeJob closes the database if another process has the job.
+func takeJob(db *Database, job container.Job) error {
+	end, err := container.TakeJob(db.File, job)
+	if err != nil {
+		return errors.Join(&stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeInUse, Err: err}, db.Close())
+	}
+	db.ends = append([]func() error{end}, db.ends...)
+	return nil
 }

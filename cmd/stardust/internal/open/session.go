@@ -89,22 +89,37 @@ func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Sessio
 }
 
 // Write opens a database for writing and calls fn with its latest state. Only
-// with create does it make a missing file, and says so. If a server or a mount holds the
-// file, it writes through that.
+// with create does it make a missing file, and says so. If a server, a mount or a shared program
+// holds the file, it writes through that. Otherwise shared programs may write through this process.
 func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*Session) error) error {
-	return o.write(ctx, file, create, o.Upstream == "", fn)
+	return o.write(ctx, file, create, role{guest: true, sharedOnly: true}, fn)
 }
 
 // WriteAlone is Write for a command that must hold the file itself.
 func (o *Opener) WriteAlone(ctx context.Context, file string, create bool, fn func(*Session) error) error {
-	return o.write(ctx, file, create, false, fn)
+	return o.write(ctx, file, create, role{sharedOnly: true}, fn)
 }
 
-func (o *Opener) write(ctx context.Context, file string, create, guest bool, fn func(*Session) error) (err error) {
+// WriteForOthers is Write for a command that calls AcceptGuests. Its job, unless that is zero, makes it one that
+// runs for long: see OpenToServe.
+func (o *Opener) WriteForOthers(ctx context.Context, file string, create bool, job container.Job, fn func(*Session) error) error {
+	return o.write(ctx, file, create, role{guest: job == 0, job: job}, fn)
+}
+
+// role says how a command shares a file, unless it has a bucket behind it.
+type role struct {
+	guest, sharedOnly bool // see stardust.Options
+	job               container.Job
+}
+
+func (o *Opener) write(ctx context.Context, file string, create bool, as role, fn func(*Session) error) (err error) {
 	_, missing := os.Stat(file)
 	options := o.Options(false)
-	options.MustExist, options.Guest = !create, guest
-	db, err := o.openToWrite(ctx, file, options)
+	options.MustExist = !create
+	if o.Upstream == "" && !o.UsesBucket(file) {
+		options.Guest, options.SharedOnly = as.guest, as.sharedOnly
+	}
+	db, err := o.openForJob(ctx, file, as.job, options)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/container"
 	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
@@ -197,7 +198,7 @@ func (o *Opener) storeOnDemand(url string, db *Database) func(context.Context) (
 // until it is closed, unless another process has the file open for writing.
 func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
 	if !options.ReadOnly {
-		return o.openToWrite(ctx, file, options)
+		return o.openForJob(ctx, file, container.JobServe, options)
 	}
 	if o.UsesBucket(file) {
 		o.Notice("it does not follow later writes to the bucket; a replica from stardust clone --lazy does, with --upstream")

@@ -1,4 +1,4 @@
-package container
+package system
 
 import (
 	"errors"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// punchFile gives a range of a file back to the file system; it reads as zeros
+// Punch gives a range of a file back to the file system; it reads as zeros
 // then. It reports false where that cannot be done.
-func punchFile(f *os.File, off, n int64) (bool, error) {
+func Punch(f *os.File, off, n int64) (bool, error) {
 	for {
 		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 		switch {

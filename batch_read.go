@@ -1,0 +1,236 @@
+package stardust
+
+import (
+	"cmp"
+	"errors"
+	"iter"
+
+	"github.com/stardustdb/stardust/internal/attributes"
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/payload"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// MaxReads is how much a [Batch] may read. Each path counts as one, and so does each name in a listing.
+const MaxReads = commit.MaxReads
+
+// batchView is what a batch reads: one revision, with the batch's edits over it.
+type batchView struct {
+	snapshot Tree
+	unpin    func()
+	staging  *commit.Staging
+	count    int // toward MaxReads
+	// recent has the reads since the last edit. Repeating one adds nothing to check.
+	recent map[readKey]bool
+}
+
+type readKey struct {
+	verb commit.Verb
+	path string
+}
+
+// read makes a Stat or a List a part of the batch, and calls use with what it has found. b.mu is held meanwhile.
+func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
+	at, err := splitPath(path)
+	if err != nil {
+		return withOp(opBatch, err)
+	}
+	if err := b.tree.db.enter(); err != nil {
+		return withOp(opBatch, err)
+	}
+	defer b.tree.db.calls.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil {
+		return b.err
+	}
+	var answer error // which does not end the batch
+	err = b.beginReading()
+	if err == nil {
+		err = b.view.snapshot.read(func(view *catalog.View) error {
+			found, err := b.record(view, commit.Edit{Verb: verb, At: at})
+			if err == nil && found.Absent == nil {
+				found.Absent = use(view, &found)
+			}
+			answer = found.Absent
+			return err
+		})
+	}
+	if errors.As(err, new(*catalog.ForgottenError)) {
+		err = conflict(CodeStaleRevision, "the revision that the batch reads has been forgotten; run the transaction again")
+	}
+	if err != nil {
+		b.abandon(b.explain(err))
+		return b.err
+	}
+	return withOp(opBatch, answer)
+}
+
+// beginReading takes the snapshot, at the first read. b.mu is held.
+func (b *Batch) beginReading() error {
+	if b.view != nil {
+		return nil
+	}
+	snapshot, err := b.tree.pin()
+	if err != nil {
+		return err
+	}
+	b.view = &batchView{
+		snapshot: snapshot.Waiting(), unpin: b.tree.db.engine().Pin(snapshot.at),
+		staging: commit.NewStaging(snapshot.at), recent: make(map[readKey]bool),
+	}
+	return nil
+}
+
+// record answers a read, and adds it to the list that the commit checks. b.mu is held.
+func (b *Batch) record(view *catalog.View, read commit.Edit) (commit.Found, error) {
+	v, key := b.view, readKey{read.Verb, read.At.Path}
+	if v.recent[key] {
+		return v.staging.Read(view, b.edits, &read, MaxReads)
+	}
+	found, err := v.staging.Read(view, b.edits, &read, MaxReads-v.count)
+	v.count += 1 + len(found.Children)
+	if err == nil && v.count > MaxReads {
+		err = tree.Refuse(tree.TooLarge, "path %s: a batch reads at most %d paths and listed names", tree.Quote(key.path), MaxReads)
+	}
+	v.recent[key] = true
+	b.edits, b.labels, b.drafts = append(b.edits, read), append(b.labels, editLabel{}), append(b.drafts, nil)
+	return found, err
+}
+
+// recordOf returns the record of a staged node. Entities that the batch makes are negative.
+func (v *batchView) recordOf(n *catalog.Node) Record {
+	r := newRecord(n)
+	if v.staging.IsNew(r.Entity) {
+		r.Entity = -r.Entity
+	}
+	if v.staging.IsNew(r.Parent) {
+		r.Parent = -r.Parent
+	}
+	return r
+}
+
+// describe describes a staged node. Unless it has a stored time, one that the batch has changed has the present one.
+func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, error) {
+	info := plainInfo(v.recordOf(n))
+	if n.Entity == catalog.Root {
+		return info, nil
+	}
+	value, err := v.staging.Tree().Attribute(n.Entity, attributes.NameFile)
+	if err != nil {
+		return info, err
+	}
+	kept := decodeKept(value)
+	if v.staging.IsEdited(n.Entity) {
+		kept.MTime = cmp.Or(kept.MTime, v.snapshot.db.options.Now().UTC())
+	}
+	summary, err := summarize(view, &info, &kept)
+	info.mode, info.modified = summary.Mode, summary.Modified
+	return info, err
+}
+
+// Stat is [Tree.Stat] of what the batch sees. A node keeps the revision that it had before the batch. One
+// that the batch has made has none, and a negative entity.
+func (b *Batch) Stat(path string) (info FileInfo, err error) {
+	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
+		info, err = b.view.describe(view, &found.Node)
+		return err
+	})
+	return info, err
+}
+
+// Attributes is [Tree.Attributes] of the node at a path, as the batch sees it.
+func (b *Batch) Attributes(path string) (document *Document, err error) {
+	err = b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
+		if found.Node.Entity == catalog.Root {
+			return invalid("path %s: the root has no attributes", tree.Quote(path))
+		}
+		written, err := tree.Attributes(b.view.staging.Tree(), found.Node.Entity)
+		if err == nil {
+			document = newDocument(attributesValue(&found.Node, written))
+		}
+		return err
+	})
+	return document, err
+}
+
+// List is [Tree.List] of what the batch sees when the iteration begins. The commit depends on all
+// children, however many are used.
+func (b *Batch) List(path string) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		var records []Record
+		err := b.read(commit.List, path, func(_ *catalog.View, found *commit.Found) error {
+			for i := range found.Children {
+				records = append(records, b.view.recordOf(&found.Children[i]))
+			}
+			return nil
+		})
+		if err != nil {
+			yield(Record{}, err)
+		}
+		for _, r := range records {
+			if !yield(r, nil) {
+				return
+			}
+		}
+	}
+}
+
+// ReadDir is [Batch.List] with what [Batch.Stat] says of each child.
+func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
+	err = b.read(commit.List, path, func(view *catalog.View, found *commit.Found) (err error) {
+		children = make([]FileInfo, len(found.Children))
+		for i := 0; i < len(children) && err == nil; i++ {
+			children[i], err = b.view.describe(view, &found.Children[i])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return children, nil
+}
+
+// OpenFile is [Tree.OpenFile] of what the batch sees. Content that the batch itself brings can be read
+// only until the batch ends.
+func (b *Batch) OpenFile(path string) (*File, error) {
+	reader, info, err := b.open(path)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := b.tree.newStream(opOpen, &PluginStream{reader: reader})
+	if err != nil {
+		return nil, err
+	}
+	return &File{&Reader{stream}, info}, nil
+}
+
+// ReadFile is [Tree.ReadFile] of what the batch sees.
+func (b *Batch) ReadFile(path string) (data []byte, err error) {
+	reader, _, err := b.open(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.tree.readWith(reader, readAllInto(&data)); err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+func (b *Batch) open(path string) (reader *payload.Reader, info FileInfo, err error) {
+	var snapshot Tree
+	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
+		info, err = b.view.describe(view, &found.Node)
+		snapshot = b.view.snapshot
+		own := b.content[found.Node.Digest]
+		if own != nil && err == nil {
+			reader = own.NewReader()
+		}
+		return cmp.Or(err, checkFile(path, &info.Record))
+	})
+	if err == nil && reader == nil {
+		reader, err = snapshot.newReader(func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })
+	}
+	return reader, info, withOp(opOpen, err)
+}

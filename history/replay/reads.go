@@ -1,0 +1,138 @@
+package replay
+
+import (
+	"cmp"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/readset"
+)
+
+// noteReads remembers what a commit has read, if it is a batch, for the step that it is part of.
+func (r *replayer) noteReads(t *stardust.Transaction) error {
+	nodes := noteOf(t, readset.NodesNote)
+	if nodes == nil {
+		return nil
+	}
+	var set readset.Set
+	err := nodes.Decode(&set.Nodes)
+	rest := noteOf(t, readset.Note)
+	if rest != nil {
+		err = cmp.Or(err, rest.Decode(&set))
+	}
+	r.reads = cmp.Or(r.reads, new(readset.Set))
+	r.reads.Add(&set)
+	return err
+}
+
+// readsAreStale reports whether the target differs from the source in anything that a batch has read. If not,
+// the step carries that along: its commit may have to be replayed again.
+func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
+	stale = reads.Everything
+	// check runs a test on a node of the source that the target knows, and returns its entity there.
+	check := func(entity int64, isStale func(source, target int64) (bool, error)) (target int64) {
+		if stale || err != nil {
+			return 0
+		}
+		target, err = s.targetEntity(entity)
+		if err == nil {
+			stale, err = isStale(entity, target)
+		}
+		return target
+	}
+	for _, entity := range reads.Nodes {
+		target := check(entity, func(source, _ int64) (bool, error) { return s.isStale(source) })
+		s.carried.Nodes = append(s.carried.Nodes, max(target, 0))
+	}
+	for _, directory := range reads.Listed {
+		target := check(directory, s.isListingStale)
+		if target != noEntity {
+			s.carried.Listed = append(s.carried.Listed, target)
+		}
+	}
+	for _, name := range reads.Absent {
+		name.Parent = check(name.Parent, func(_, target int64) (bool, error) { return s.isTaken(readset.Name{Parent: target, Hash: name.Hash}) })
+		s.carried.Absent = append(s.carried.Absent, name)
+	}
+	return stale, err
+}
+
+// noEntity stands for the entity of a node that the target lacks.
+const noEntity = -1
+
+func (s *step) targetEntity(entity int64) (int64, error) {
+	if entity == 0 {
+		return 0, nil
+	}
+	now, err := s.counterpart(entity)
+	if now == nil {
+		return noEntity, err
+	}
+	return now.Entity, nil
+}
+
+// isStale reports whether a node is not in the target what it was for the source.
+func (s *step) isStale(entity int64) (bool, error) {
+	ours, err := orNil(s.before.Get(entity))
+	if ours == nil {
+		return false, err
+	}
+	now, err := s.counterpart(entity)
+	if now == nil || now.Digest != ours.Digest || s.differs[entity] {
+		return true, err
+	}
+	return s.targetTouched(now.Entity)
+}
+
+// isListingStale reports whether a directory has other children in the target than it had for the source.
+func (s *step) isListingStale(source, target int64) (bool, error) {
+	if target == noEntity {
+		return false, nil // the directory itself is stale, or the batch has made it
+	}
+	ours := 0
+	for child, err := range s.before.Children(source) {
+		stale := false
+		if err == nil {
+			stale, err = s.isStale(child.Entity)
+		}
+		if stale || err != nil {
+			return true, err
+		}
+		ours++
+	}
+	for _, err := range s.target.Children(target) {
+		ours--
+		if ours < 0 || err != nil {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// isTaken reports whether the target has a name that the source lacked.
+func (s *step) isTaken(name readset.Name) (bool, error) {
+	if name.Parent == noEntity {
+		return false, nil
+	}
+	names, err := s.theirNames(name.Parent)
+	if err != nil || names[name] == "" {
+		return false, err
+	}
+	occupant, err := s.target.occupant(slot{name.Parent, names[name]})
+	return occupant != nil, err
+}
+
+// theirNames returns the names that a directory of the target had before the replay.
+func (r *replayer) theirNames(directory int64) (map[readset.Name]string, error) {
+	if r.names[directory] != nil {
+		return r.names[directory], nil
+	}
+	names := make(map[readset.Name]string)
+	for child, err := range r.theirs.Children(directory) {
+		if _, err := orNil(child, err); err != nil { // the replay may have made the directory
+			return nil, err
+		}
+		names[readset.NewName(directory, child.Name)] = child.Name
+	}
+	r.names[directory] = names
+	return names, nil
+}

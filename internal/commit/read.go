@@ -1,0 +1,192 @@
+package commit
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/catalog"
+	"github.com/stardustdb/stardust/internal/readset"
+	"github.com/stardustdb/stardust/internal/tree"
+)
+
+// A batch that reads is serializable.
+//
+// The problem: a batch reads one snapshot with its own edits over it, and locks nothing. When it commits,
+// it must be as if it had read the tree of that moment.
+//
+// Invariant: each read is an edit of the list, at the place where it was made, and has a fingerprint of
+// what it found.
+//
+// Steps:
+//
+//  1. A read plans the edits so far on the snapshot, looks at the result, and joins the list.
+//  2. The commit plans the whole list on the latest tree. At each read it looks again, and refuses unless
+//     it finds the same. So it sees a node that has changed, one that has appeared, and a path that leads elsewhere.
+//  3. The commit notes what was read, so that a replay on another replica can check it too.
+
+// Fingerprint stands for what a read has found.
+type Fingerprint [16]byte
+
+// Found is the answer to a read.
+type Found struct {
+	Node     catalog.Node
+	Children []catalog.Node // of a List, in name order
+	// Absent says why there is no node, or no directory to list.
+	Absent error
+}
+
+// Staging is a snapshot with the edits of a batch over it. It belongs to one goroutine at a time.
+type Staging struct {
+	overlay *overlay
+	next    int64
+}
+
+// NewStaging returns that of a revision.
+func NewStaging(revision int64) *Staging {
+	return &Staging{overlay: newOverlay(nil, revision+1), next: revision + 1}
+}
+
+// Read answers a Stat or a List that follows some edits, and sets its Seen. The view must be of the
+// staging's revision, and the edits must begin with those of the last call. A List ends after most
+// children. The refusal of one of the edits is an [*EditError], which ends the staging.
+func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit, most int) (Found, error) {
+	s.overlay.tables = v
+	p := &Plan{tx: &catalog.Tx{View: *v}, next: s.next, overlay: s.overlay, staging: true}
+	err := p.stage(edits)
+	s.next = p.next
+	if err != nil {
+		return Found{}, err
+	}
+	var found Found
+	found, read.Seen, err = p.read(read, most)
+	return found, err
+}
+
+// Tree returns the staged tree. It is valid as long as the view of the last Read.
+func (s *Staging) Tree() tree.State { return s.overlay }
+
+// IsNew reports whether the edits have made an entity. Its commit may give it another.
+func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew }
+
+// IsEdited reports whether the edits have made or changed a node.
+func (s *Staging) IsEdited(entity int64) bool { return s.overlay.nodes[entity] != nil }
+
+// read looks at what a Stat or a List names.
+func (p *Plan) read(e *Edit, most int) (found Found, seen Fingerprint, err error) {
+	found.Node, err = p.lookUp(&e.At)
+	if err == nil && e.Verb == List && found.Node.File {
+		err = e.At.wrongKind(&found.Node)
+	}
+	hash := sha256.New()
+	add := func(n *catalog.Node) {
+		var entity int64 // those of new nodes depend on what others commit
+		if !p.isNew(n.Entity) {
+			entity = n.Entity
+		}
+		numbers := [3]int64{entity, n.Revision, int64(len(n.Name))}
+		_ = binary.Write(hash, binary.LittleEndian, numbers[:]) // a hash never fails
+		hash.Write([]byte(n.Name))
+	}
+	switch {
+	case tree.Refused(err):
+		found.Absent, err = err, nil
+		hash.Write([]byte{byte(tree.ReasonOf(found.Absent))})
+	case err != nil:
+	case e.Verb == Stat:
+		add(&found.Node)
+	default:
+		p.reads.Listed = append(p.reads.Listed, found.Node.Entity)
+		err = p.state().Children(found.Node.Entity, "", func(n *catalog.Node) bool {
+			found.Children = append(found.Children, *n)
+			return len(found.Children) <= most
+		})
+		slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
+		for i := range found.Children {
+			add(&found.Children[i])
+		}
+	}
+	return found, Fingerprint(hash.Sum(nil)), err
+}
+
+// MaxReads is how many paths and listed names a batch may read.
+const MaxReads = 100_000
+
+// recheck plans a read.
+func (p *Plan) recheck(e *Edit) error {
+	if p.staging {
+		return nil // the snapshot is the same
+	}
+	_, seen, err := p.read(e, MaxReads)
+	if err != nil || seen == e.Seen {
+		return err
+	}
+	if e.Verb == List {
+		return e.At.refuse(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
+	}
+	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")
+}
+
+func (p *Plan) isNew(entity int64) bool { return p.overlay != nil && entity >= p.overlay.firstNew }
+
+// recorder is a tree that adds its lookups to some reads.
+type recorder struct {
+	tree.Nodes
+	reads *readset.Set
+}
+
+// Child implements tree.Nodes.
+func (r recorder) Child(parent int64, name string) (catalog.Node, bool, error) {
+	n, found, err := r.Nodes.Child(parent, name)
+	if found {
+		r.reads.Nodes = append(r.reads.Nodes, n.Entity)
+	} else {
+		r.reads.Absent = append(r.reads.Absent, readset.NewName(parent, name))
+	}
+	return n, found, err
+}
+
+// lookUp returns the node at a path, and remembers the dependency.
+func (p *Plan) lookUp(t *Target) (catalog.Node, error) {
+	return tree.At(recorder{p.state(), &p.reads}, t.Path, t.Names)
+}
+
+// maxNoted bounds each list in the notes of a batch.
+const maxNoted = 4096
+
+// noteBatch says that the planned changes belong together, and what they depend on. The nodes are those of
+// its edits. carried may be nil.
+func (p *Plan) noteBatch(nodes []catalog.Node, carried *readset.Set) {
+	s := &p.reads
+	if carried != nil {
+		s.Add(carried)
+	}
+	for i := range nodes {
+		if nodes[i].File && nodes[i].Revision != 0 {
+			s.Nodes = append(s.Nodes, nodes[i].Entity)
+		}
+	}
+	relied := slices.DeleteFunc(p.known(s.Nodes), func(entity int64) bool { return entity == catalog.Root })
+	s.Listed = p.known(s.Listed)
+	s.Absent = slices.DeleteFunc(s.Absent, func(name readset.Name) bool { return p.isNew(name.Parent) })
+	slices.SortFunc(s.Absent, readset.Name.Compare)
+	s.Absent = slices.Compact(s.Absent)
+	if max(len(relied), len(s.Listed), len(s.Absent)) > maxNoted {
+		*s = readset.Set{Everything: true}
+	}
+	text, _ := json.Marshal(relied[:min(len(relied), maxNoted)]) // never fails for numbers
+	p.Note(readset.NodesNote, text)
+	if s.Everything || len(s.Listed)+len(s.Absent) > 0 {
+		text, _ := json.Marshal(s) // as above
+		p.Note(readset.Note, text)
+	}
+}
+
+// known returns the entities that the tables have, in order and each once. The result is not nil.
+func (p *Plan) known(entities []int64) []int64 {
+	entities = slices.DeleteFunc(append([]int64{}, entities...), p.isNew)
+	slices.Sort(entities)
+	return slices.Compact(entities)
+}

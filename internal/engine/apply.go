@@ -1,0 +1,166 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/digest"
+	"github.com/stardustdb/stardust/internal/payload"
+)
+
+// Change is a list of edits, with the content that they bring.
+type Change struct {
+	commit.Edits
+	// Drafts has the content of each edit that brings any, and nil for the others. It may be shorter.
+	Drafts []*payload.Draft
+	// Bytes, unless it is nil, is the content of the only edit. It takes the place of a draft.
+	Bytes []byte
+
+	receipt *receipt // nil unless a guest wants one
+}
+
+// Apply makes a change one durable commit, or nothing. It ends the drafts either way. The refusal of an
+// edit is a [*commit.EditError].
+func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err error) {
+	defer func() { c.end(&r, err) }()
+	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > inlineBytes) {
+		if err := e.draftBytes(ctx, c); err != nil {
+			return r, err
+		}
+	}
+	if e.guest != nil && e.Queue.RunOf(ctx) == nil { // a run signs its commits in this process
+		r, err = e.guest.apply(ctx, c)
+		if !errors.Is(err, errOldHolder) {
+			return r, err
+		}
+	}
+	if err := e.draftBytes(ctx, c); err != nil {
+		return r, err
+	}
+	write := commit.Write{Frees: c.Frees(), Plan: func(p *commit.Plan) (err error) {
+		r, err = c.plan(p)
+		return err
+	}}
+	for i, d := range c.Drafts {
+		if d == nil {
+			continue
+		}
+		write.Chunks = true
+		if err := e.ready(ctx, &c.Drafts[i]); err != nil {
+			return r, err
+		}
+	}
+	revision, err := e.Queue.Commit(ctx, write)
+	r.Committed(revision)
+	return r, err
+}
+
+// draftBytes stores the change's Bytes, if it has any.
+func (e *Engine) draftBytes(ctx context.Context, c *Change) error {
+	if c.Bytes == nil {
+		return nil
+	}
+	d, err := e.Payloads.DraftOf(ctx, c.Bytes)
+	if err != nil {
+		return err
+	}
+	c.Bytes, c.Drafts = nil, []*payload.Draft{d}
+	Bring(&c.List[0], d)
+	return nil
+}
+
+// Bring makes a draft the content of an edit.
+func Bring(edit *commit.Edit, d *payload.Draft) {
+	edit.Digest, edit.Size, edit.Brings = d.Digest(), d.Size(), true
+}
+
+// ready prepares a draft for its commit. One from before this engine took over is replaced by a copy.
+func (e *Engine) ready(ctx context.Context, d **payload.Draft) error {
+	if (*d).IsOf(e.Payloads) {
+		return (*d).CommitSpilled(ctx)
+	}
+	own := e.Payloads.NewGuestDraft()
+	err := e.predecessor.guest.copies.each((*d).Number(), func(m *message) error {
+		_, err := addToDraft(ctx, own, m)
+		return err
+	})
+	(*d).Abandon()
+	*d = own
+	return err
+}
+
+func (c *Change) plan(p *commit.Plan) (commit.Result, error) {
+	r, err := p.Apply(&c.Edits)
+	if err != nil {
+		return r, err
+	}
+	named := namedContent(&r)
+	for _, d := range c.Drafts {
+		if d == nil || !named(d.Digest()) {
+			continue
+		}
+		if err := d.Publish(p.Tx()); err != nil {
+			return r, err
+		}
+		r.Deduplicated = d.Deduplicated()
+	}
+	if c.receipt != nil && p.Changes() {
+		err = c.receipt.write(p, &r)
+	}
+	return r, err
+}
+
+// namedContent returns a test for the content that the files of a result have. A later edit may
+// have replaced or removed what an earlier one brought.
+func namedContent(r *commit.Result) func(digest.Digest) bool {
+	if len(r.Nodes) == 1 {
+		return func(d digest.Digest) bool { return d == r.Nodes[0].Digest }
+	}
+	named := make(map[digest.Digest]bool, len(r.Nodes))
+	for i := range r.Nodes {
+		named[r.Nodes[i].Digest] = true
+	}
+	return func(d digest.Digest) bool { return named[d] }
+}
+
+// end ends the drafts of a change whose commit returned err.
+func (c *Change) end(r *commit.Result, err error) {
+	named := namedContent(r)
+	for _, d := range c.Drafts {
+		switch {
+		case d == nil:
+		case named(d.Digest()):
+			settle(d, err)
+		default:
+			d.Abandon()
+		}
+	}
+}
+
+// settle ends a draft whose commit returned err.
+func settle(d *payload.Draft, err error) {
+	if err == nil {
+		d.Settle()
+	} else {
+		d.Abandon()
+	}
+}
+
+// Publish makes a draft's payload readable, atomically and durably. After an error
+// the draft may be published again.
+func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
+	if !d.IsOf(e.Payloads) {
+		return e.predecessor.Publish(ctx, d)
+	}
+	if err := d.CommitSpilled(ctx); err != nil {
+		return err
+	}
+	_, err := e.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
+		if err := e.notePublished(p, d.Digest(), e.scratchOf(ctx)); err != nil {
+			return err
+		}
+		return d.Publish(p.Tx())
+	}})
+	return err
+}

@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/stardustdb/stardust/internal/commit"
+	"github.com/stardustdb/stardust/internal/holder"
+)
+
+// inlineBytes is the size up to which content travels with its edit.
+const inlineBytes = 64 << 10
+
+// errOldHolder says that the holder takes no edits, as those up to release 39de5140 do not.
+var errOldHolder = errors.New("the holder takes no edits")
+
+// apply sends a change, which the holder plans and commits together with other writes.
+func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err error) {
+	m := &message{Op: opApply, Change: &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}, Data: c.Bytes}
+	m.Change.Deadline, _ = ctx.Deadline()
+	for i, d := range c.Drafts {
+		if d != nil {
+			m.Change.Drafts = append(m.Change.Drafts, editDraft{i, d.Number()})
+		}
+	}
+	if g.copies != nil {
+		m.Change.Receipt = g.receipts.take()
+	}
+	err = g.link.use(ctx, func(to *peer) (err error) {
+		r, err = g.applyAt(ctx, to, m)
+		return err
+	})
+	if g.copies != nil && !isUnknown(err) {
+		g.receipts.giveBack(m.Change.Receipt)
+	}
+	return r, err
+}
+
+// applyAt is apply with one holder.
+func (g *guest) applyAt(ctx context.Context, to *peer, m *message) (commit.Result, error) {
+	if !to.hello.TakesEdits {
+		return commit.Result{}, errOldHolder
+	}
+	for _, d := range m.Change.Drafts {
+		if err := g.copies.resend(ctx, to, d.Number); err != nil {
+			return commit.Result{}, err
+		}
+	}
+	call, err := to.call(ctx, m)
+	if err != nil {
+		return commit.Result{}, err
+	}
+	defer call.Close()
+	answer, err := receive(ctx, call)
+	if err == nil {
+		return *answer.Result, nil
+	}
+	if !g.link.lost(err) {
+		return commit.Result{}, ofSentWrite(err)
+	}
+	if _, err := g.link.connect(ctx); err != nil {
+		return commit.Result{}, unknownOutcome(err)
+	}
+	r, made, err := m.Change.Receipt.read(g.engine.Catalog, m.Change.Edits.Describe)
+	switch {
+	case err != nil:
+		return r, unknownOutcome(err)
+	case !made:
+		return r, holder.ErrEnded
+	}
+	return r, nil
+}
