@@ -83,6 +83,12 @@ func transact(tree stardust.Tree, steps string) error {
 			_ = b.Delete(words[1], nil)
 		case "read":
 			_ = b.Require(words[1], must(tree.Resolve(words[1])).Revision)
+		case "stat":
+			_, _ = b.Stat(words[1]) // it may be absent
+		case "list":
+			_, _ = b.ReadDir(words[1])
+		case "free":
+			_ = b.RequireFree(words[1])
 		}
 	}
 	_, err := b.Commit()
@@ -171,6 +177,13 @@ func TestBothSidesAreKept(t *testing.T) {
 		"the same claim":           {"batch put n 1, put f 2", "put n 1", "d/ d/g=0 f~=2 f=0 n~=1 n=1", 2},
 		"the same removal":         {"batch rm f, put n 2", "rm f", "d/ d/g=0 n~=2", 2},
 		"a batch that read":        {"batch read f, put n 2", "put f 3", "d/ d/g=0 f=3 n~=2", 1},
+		"what it saw has changed":  {"batch stat f, put n 2", "put f 3", "d/ d/g=0 f=3 n~=2", 1},
+		"what it missed has come":  {"batch stat d/x, put n 2", "put d/x 3", "d/ d/g=0 d/x=3 f=0 n~=2", 1},
+		"what had to be free":      {"batch free x, put n 2", "put x 3", "d/ d/g=0 f=0 n~=2 x=3", 1},
+		"its listing has grown":    {"batch list d, put n 2", "put d/x 3", "d/ d/g=0 d/x=3 f=0 n~=2", 1},
+		"its listing has shrunk":   {"batch list d, put n 2", "rm d/g", "d/ f=0 n~=2", 1},
+		"its path leads elsewhere": {"batch stat d/g, put n 2", "mv d e; put d/g 3", "d/ d/g=3 e/ e/g=0 f=0 n~=2", 1},
+		"its reads still hold":     {"put d/h 1; batch list d, stat x, stat d/h, put n 2", "put f 3; put y 4", "d/ d/g=0 d/h=1 f=3 n=2 y=4", 0},
 		"a batch upon a batch":     {"batch put f 1, put n 2; batch put n 3, put d/g 4", "put f 5", "d/ d/g~=4 d/g=0 f~=1 f=5 n~=3", 3},
 		"a forgotten batch":        {"batch put f 1, put n 2; put m 4; forget", "put f 3", "d/ d/g=0 f~=1 f=3 m~=4 n~=2", 3},
 		"swapped here":             {"batch mv f t, mv d/g f, mv t d/g", "put f 1; put d/g 2", "d/ d/g=1 f=2", 0},
