@@ -31,7 +31,7 @@ type selection struct {
 // newFootprint takes the footprint of a manifest of the database at root.
 func newFootprint(m *Manifest, root objectstore.Path, owners *owners) *footprint {
 	resolver := m.Resolver(root)
-	home := owners.number(root)
+	home := owners.number(resolver.root)
 	f := &footprint{partial: m.isNewerFormat()}
 	for prefix, tree := range m.Trees() {
 		refs := make([]sstRef, 0, tree.size())

@@ -76,3 +76,11 @@ func TestExternalSSTsResolveUnderTheirOwner(t *testing.T) {
 		}
 	}
 }
+
+func TestARootHasThreeSpellings(t *testing.T) {
+	root := slatedb.RootOf("/my db/bücher~")
+	equal(t, "root", root, "my db/b%C3%BCcher%7E")
+	equal(t, "SST root", slatedb.SSTRoot(root), "my db/b%25C3%25BCcher%257E")
+	id := ulid.ULID{1}
+	equal(t, "path", (&slatedb.Manifest{}).Resolver(root).SSTPath(id), slatedb.SSTPath(slatedb.SSTRoot(root), id))
+}

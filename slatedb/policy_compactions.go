@@ -41,7 +41,7 @@ func (p *Policy) observeCompactions(ctx context.Context, name Name, data []byte,
 // outputs collects those outputs of compactions whose segment is selected.
 // Outputs lie under the database's own root.
 func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID], selects func(segment []byte) bool) sstSet {
-	home := p.state.owners.number(root)
+	home := p.state.owners.number(SSTRoot(root))
 	var refs []sstRef
 	for segment, id := range ssts {
 		if selects(segment) {
@@ -53,8 +53,12 @@ func (p *Policy) outputs(root objectstore.Path, ssts iter.Seq2[[]byte, ulid.ULID
 
 // pollCompactions downloads the output of active compactions, until ctx ends.
 func (p *Policy) pollCompactions(ctx context.Context, handle mirror.Handle) error {
-	poll := compactionsPoll{policy: p, root: p.state.view().root}
+	poll := compactionsPoll{policy: p}
 	for {
+		root := p.state.view().root
+		if root != poll.root { // it has been settled
+			poll = compactionsPoll{policy: p, root: root}
+		}
 		if err := poll.once(ctx, handle); err != nil && ctx.Err() == nil {
 			p.options.Logger.Warn("cannot read compactions; will try again",
 				slog.String("root", string(poll.root)), slog.Any("error", err))

@@ -72,6 +72,9 @@ func (p *Policy) Warm(ctx context.Context, handle mirror.Handle) error {
 
 // observeLatest processes the newest manifest after a known one, which may be nil.
 func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known *Manifest) error {
+	if err := p.settleRoot(ctx, handle); err != nil {
+		return err
+	}
 	from := Name{Root: p.state.view().root, Kind: KindManifest}
 	if known != nil {
 		from.Number = known.ID
@@ -88,4 +91,16 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 		return err
 	}
 	return p.Observe(ctx, path, data, handle)
+}
+
+// settleRoot looks which of its possible roots the database has. Without a manifest that stays open.
+func (p *Policy) settleRoot(ctx context.Context, handle mirror.Handle) error {
+	root, err := firstWithManifest(ctx, handle.ListRemote, p.state.view().unsettled)
+	if errors.Is(err, ErrNoDatabase) {
+		return nil
+	}
+	if err == nil {
+		p.state.settle(root)
+	}
+	return err
 }

@@ -42,9 +42,9 @@ type PolicyOptions struct {
 	Clock mirror.Clock
 	// Logger gets what an operator may want to know; nil discards it.
 	Logger *slog.Logger
-	// Root is the root of the database; nil means that of the first manifest
-	// or compactions object seen. An empty root means that the database fills
-	// the whole store.
+	// Root is the name under which its program opens the database, or its root
+	// (see [RootOf]). nil means the root of the first manifest or compactions
+	// object seen. An empty root means that the database fills the whole store.
 	Root *objectstore.Path
 	// PathTags derives the tags of calls that have none from their paths. It
 	// is for an endpoint such as S3, over which a SlateDB in another process

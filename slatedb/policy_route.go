@@ -124,7 +124,7 @@ func (p *Policy) ownsWrite(path objectstore.Path) bool {
 }
 
 func (p *Policy) owns(v *policyView, name Name) bool {
-	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.root == name.Root)
+	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.sstRoot == name.Root)
 }
 
 // ownsRead reports whether an untagged read is for an SST of the database or

@@ -3,6 +3,7 @@ package slatedb
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,8 +32,10 @@ type policyState struct {
 
 // policyView is one state of a policy. It is immutable.
 type policyView struct {
-	root      objectstore.Path
-	rootKnown bool
+	root, sstRoot objectstore.Path
+	rootKnown     bool
+	// unsettled has the roots that PolicyOptions.Root may stand for, until a manifest shows which.
+	unsettled []objectstore.Path
 	// newest is the newest manifest processed, nil before the first.
 	newest *Manifest
 	// retained must not be evicted: the selected SSTs of the newest manifest
@@ -45,39 +48,63 @@ func (s *policyState) init(root *objectstore.Path) {
 	s.checkpoints = make(map[uint64]*footprint)
 	s.current.Store(&policyView{})
 	if root != nil {
-		s.current.Store(&policyView{root: *root, rootKnown: true})
+		roots := possibleRoots(*root)
+		v := s.view().at(roots[0])
+		if len(roots) > 1 {
+			v.unsettled = roots
+		}
+		s.current.Store(v)
 		close(s.rooted)
 	}
 }
 
 func (s *policyState) view() *policyView { return s.current.Load() }
 
+// at returns the view with a root that is settled.
+func (v *policyView) at(root objectstore.Path) *policyView {
+	next := *v
+	next.root, next.sstRoot = root, SSTRoot(root)
+	next.rootKnown, next.unsettled = true, nil
+	return &next
+}
+
+// admits reports whether a root may yet become the database's.
+func (v *policyView) admits(root objectstore.Path) bool {
+	return !v.rootKnown || slices.Contains(v.unsettled, root)
+}
+
 // checkRoot returns ErrOtherRoot for a metadata object under another root than
 // the known one. If its name shows no root, it must lie below the known one.
 func (s *policyState) checkRoot(path objectstore.Path) error {
 	v := s.view()
 	name, ok := metadataName(path)
-	if !v.rootKnown || ok && v.root == name.Root || !ok && (v.root == "" || strings.HasPrefix(string(path), string(v.root)+"/")) {
+	if v.admits(name.Root) || ok && v.root == name.Root || !ok && (v.root == "" || strings.HasPrefix(string(path), string(v.root)+"/")) {
 		return nil
 	}
 	return fmt.Errorf("%w: %q does not belong to the database under %q", ErrOtherRoot, string(path), string(v.root))
 }
 
 // recordRoot makes the root of a metadata object the database's, unless one is
-// known already or the name shows none.
+// settled already or the name shows none.
 func (s *policyState) recordRoot(path objectstore.Path) error {
-	if name, ok := metadataName(path); ok && !s.view().rootKnown {
-		root := name.Root
-		s.mu.Lock()
-		if v := s.view(); !v.rootKnown {
-			next := *v
-			next.root, next.rootKnown = root, true
-			s.current.Store(&next)
-			close(s.rooted)
-		}
-		s.mu.Unlock()
+	name, ok := metadataName(path)
+	if ok && s.view().admits(name.Root) {
+		s.settle(name.Root)
 	}
 	return s.checkRoot(path)
+}
+
+func (s *policyState) settle(root objectstore.Path) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.view()
+	if !v.admits(root) {
+		return
+	}
+	s.current.Store(v.at(root))
+	if !v.rootKnown {
+		close(s.rooted)
+	}
 }
 
 // newer reports whether a manifest is newer than all processed.

@@ -1,8 +1,6 @@
 package slatedb
 
 import (
-	"strings"
-
 	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -19,13 +17,13 @@ type Resolver struct {
 
 // Resolver returns the resolver for a manifest of the database at root.
 func (m *Manifest) Resolver(root objectstore.Path) *Resolver {
-	r := &Resolver{root: root}
+	r := &Resolver{root: SSTRoot(root)}
 	for i := range m.ExternalDBs {
 		e := &m.ExternalDBs[i]
 		if r.external == nil {
 			r.external = make(map[ulid.ULID]objectstore.Path)
 		}
-		path := cleanRoot(e.Path)
+		path := SSTRoot(objectstore.Path(e.Path))
 		for _, id := range e.SSTIDs {
 			r.external[id] = path
 		}
@@ -33,7 +31,7 @@ func (m *Manifest) Resolver(root objectstore.Path) *Resolver {
 	return r
 }
 
-// Root returns the root of the database that owns the SST.
+// Root returns the [SSTRoot] of the database that owns the SST.
 func (r *Resolver) Root(id ulid.ULID) objectstore.Path {
 	if root, ok := r.external[id]; ok {
 		return root
@@ -43,31 +41,3 @@ func (r *Resolver) Root(id ulid.ULID) objectstore.Path {
 
 // SSTPath returns the path of the SST's object.
 func (r *Resolver) SSTPath(id ulid.ULID) objectstore.Path { return SSTPath(r.Root(id), id) }
-
-// cleanRoot turns the path of an external database, which the manifest has as
-// plain text, into the path that SlateDB makes of it (Path::from of Rust's
-// object_store): empty segments are dropped, and bytes that it does not allow
-// are percent-encoded. The result has no "." or ".." segments and no control
-// characters, whatever the manifest says.
-func cleanRoot(text string) objectstore.Path {
-	var b strings.Builder
-	for segment := range strings.SplitSeq(text, "/") {
-		if segment == "" {
-			continue
-		}
-		if b.Len() > 0 {
-			b.WriteByte('/')
-		}
-		dots := segment == "." || segment == ".."
-		for i := range len(segment) {
-			c := segment[i]
-			if dots || c < 0x20 || c >= 0x7f || strings.IndexByte("\\{^}%`]\">[~<#|*?", c) >= 0 {
-				const digits = "0123456789ABCDEF"
-				b.Write([]byte{'%', digits[c>>4], digits[c&15]})
-			} else {
-				b.WriteByte(c)
-			}
-		}
-	}
-	return objectstore.Path(b.String())
-}

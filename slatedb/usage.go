@@ -78,7 +78,7 @@ func Usage(ctx context.Context, store objectstore.Store, root objectstore.Path, 
 			u.inFlight = append(u.inFlight, id)
 		}
 	}
-	return u.report, u.list(ctx, store, root)
+	return u.report, u.list(ctx, store, SSTRoot(root))
 }
 
 // usage is a report in the making.
@@ -101,7 +101,7 @@ func (u *usage) need(m *Manifest, root objectstore.Path, class *Amount) {
 		if u.needed[path] != nil {
 			continue
 		}
-		if owner == root {
+		if owner == resolver.root {
 			u.needed[path] = class
 			continue
 		}
@@ -116,7 +116,7 @@ func (u *usage) addExternal(root objectstore.Path) {
 	}
 }
 
-// list finds the sizes.
+// list finds the sizes. root is the database's SST root.
 func (u *usage) list(ctx context.Context, store objectstore.Store, root objectstore.Path) error {
 	inFlight := make(map[objectstore.Path]bool, len(u.inFlight))
 	for _, id := range u.inFlight {

@@ -50,11 +50,19 @@ func (f *slateFlags) addRootFlag(cmd *cobra.Command) {
 // withDatabase opens the store at a URL and calls fn with it and the database's
 // root in it.
 func (f *slateFlags) withDatabase(ctx context.Context, e *env, url string, fn func(objectstore.Store, objectstore.Path) error) error {
-	root, err := parseRoot(f.root)
+	name, err := parseRoot(f.root)
 	if err != nil {
 		return err
 	}
-	return e.WithStore(ctx, url, func(store objectstore.Store) error {
+	at := slateLocation{url, name}
+	if f.root == "" {
+		at = locateSlateDB(ctx, e, url)
+	}
+	return e.WithStore(ctx, at.url, func(store objectstore.Store) error {
+		root, err := slatedb.FindRoot(ctx, store, at.name)
+		if err != nil {
+			return open.AboutStore(url, err)
+		}
 		return open.AboutStore(url, fn(store, root))
 	})
 }

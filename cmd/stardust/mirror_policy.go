@@ -27,7 +27,7 @@ type policyFlags struct {
 func (p *policyFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
-	flags.StringVar(&p.root, "root", "", "slatedb: the database's path in the store, / for its top; warms at startup")
+	flags.StringVar(&p.root, "root", "", "slatedb: the database's path as its program gives it, / for the store's top; warms at startup")
 	flags.StringArrayVar(&p.segments, "segment", nil,
 		"slatedb: keep only segments that begin with this text or these 0xHEX bytes, '' for the root segment; may be repeated")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")

@@ -25,6 +25,7 @@ func TestWhatSlateDBDoes(t *testing.T) {
 		"idle, policy all":                        func(r *rig) { idle(r, "--policy", "all") },
 		"idle, policy slatedb":                    func(r *rig) { idle(r, "--compactions-poll", "1h", "--scan-interval", "1h") },
 		"large SSTs with checksums":               largeSSTs,
+		"roots that SlateDB encodes":              encodedRoots,
 		"version 0.12.1":                          oldVersion,
 	})
 }

@@ -114,7 +114,7 @@ func (s *Sidecar) reach(ctx context.Context) error {
 func (o *Options) prefix() string {
 	switch retention := o.Mirror.Retention; {
 	case o.Database != nil && o.Database.Root != nil:
-		return slatedb.ManifestPath(*o.Database.Root, 0).Parent() + "/"
+		return slatedb.ManifestPath(slatedb.RootOf(string(*o.Database.Root)), 0).Parent() + "/"
 	case !o.Warm && retention != nil && len(retention.Prefixes) > 0:
 		return retention.Prefixes[0]
 	}
