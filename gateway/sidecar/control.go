@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stardustdb/stardust/internal/system"
 	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -92,7 +92,13 @@ func (c control) write(name string) error {
 	if err != nil {
 		return err
 	}
-	return system.WritePrivate(name, append(data, '\n'))
+	_ = os.Remove(name) // another user may have left it; Create reports what matters
+	file, err := vfs.OS{}.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(append(data, '\n'), 0)
+	return errors.Join(err, file.Close())
 }
 
 func (c control) handler(m Maintainer) http.HandlerFunc {

@@ -14,7 +14,7 @@ import (
 
 // OS is the operating system's file system. The zero value is ready to use.
 // Writes are not synced to disk, as RFC 0034 says: local copies are
-// disposable.
+// disposable. What root creates gets the owner of the directory that it is in.
 type OS struct{}
 
 // listBatch is how many names List reads at a time, so that a directory of
@@ -23,7 +23,7 @@ const listBatch = 4096
 
 // MkdirAll implements FS. What a mirror keeps is as private as the bucket that it comes
 // from: directories and files are accessible only to their owner.
-func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o700) }
+func (OS) MkdirAll(dir string) error { return mkdirForOwner(filepath.Clean(dir)) }
 
 // Open implements FS; the File is an [OSFile].
 func (OS) Open(name string) (File, error) {
@@ -36,7 +36,7 @@ func (OS) Open(name string) (File, error) {
 
 // Create implements FS.
 func (OS) Create(name string) (Writer, error) {
-	f, err := system.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := openForOwner(name, os.O_TRUNC)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (w *osWriter) Close() error {
 
 // Lock implements FS.
 func (OS) Lock(name string) (Lock, error) {
-	f, err := system.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := openForOwner(name, 0)
 	if err != nil {
 		return nil, err
 	}

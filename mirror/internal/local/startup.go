@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"runtime"
 	"slices"
@@ -221,7 +222,7 @@ func (r *Recovery) settle(f found) error {
 	err := f.err
 	switch {
 	case f.unread && errors.Is(err, fs.ErrPermission):
-		return Fail("read "+r.d.Join(f.name.Meta()), f.path, err)
+		return Fail("read "+r.d.Join(f.name.Meta()), f.path, fmt.Errorf("%w; give all files of the directory to this user, as with chown -R", err))
 	case f.unread:
 		// A transient disk or network file system error must not destroy copies. This
 		// one is unusable for now; the next download replaces it, the next startup
