@@ -18,12 +18,27 @@ func Transient(err error, after time.Duration) error {
 	if err == nil {
 		return nil
 	}
-	return &transientError{err, max(0, after)}
+	return &transientError{err: err, after: max(0, after)}
+}
+
+// Throttled is [Transient] for the answer of a server that is there, and wants fewer calls.
+func Throttled(err error, after time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return &transientError{err: err, after: max(0, after), throttled: true}
+}
+
+// IsThrottled reports whether err is marked by [Throttled], or has a [RetryAfter].
+func IsThrottled(err error) bool {
+	marked, ok := errors.AsType[*transientError](err)
+	return ok && (marked.throttled || marked.after > 0)
 }
 
 type transientError struct {
-	err   error
-	after time.Duration
+	err       error
+	after     time.Duration
+	throttled bool
 }
 
 func (t *transientError) Error() string { return t.err.Error() }

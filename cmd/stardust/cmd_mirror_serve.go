@@ -36,6 +36,7 @@ type serveFlags struct {
 	anonymous bool
 	readOnly  bool
 	writeOnce bool
+	strict    bool // --no-outage-fallback
 	region    string
 	certFile  string
 	keyFile   string
@@ -66,7 +67,7 @@ requests, the mirror, and upstream calls), /status and /status.json. --verbose l
 every request and every upstream call. On SIGINT or SIGTERM, the server finishes
 active requests and exits.`,
 		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --listen 127.0.0.1:9000
-  stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --anonymous`,
+  stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --no-outage-fallback`,
 		Args: arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
@@ -96,6 +97,7 @@ active requests and exits.`,
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
 	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
+	flags.BoolVar(&f.strict, "no-outage-fallback", false, "in an outage, fail HEADs and conditional GETs instead of answering from a copy; use it if other clients change objects")
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")
 	flags.StringArrayVar(&f.origins, "cors-origin", nil, "let web pages from this origin, such as https://example.com, use the bucket with their keys; may be repeated")
 	flags.StringVar(&f.certFile, "tls-cert", "", "TLS certificate chain file")
@@ -155,6 +157,10 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	if f.anonymous && !f.readOnly {
 		fmt.Fprintf(e.Err, "with --anonymous, every user of this machine can write and delete the objects of %s; --read-only prevents that\n", open.Redacted(f.upstream))
 	}
+	if options.AnswersInOutages() {
+		fmt.Fprintln(e.Err, "in an outage of the upstream, copies answer HEADs, so a move can lose a file that another client has changed; "+
+			"--no-outage-fallback prevents that, and --write-once says that no other client changes objects")
+	}
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
@@ -178,7 +184,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 	options := sidecar.Options{
 		Upstream: store, Dir: f.dir, Bucket: f.bucket,
 		Credentials: credentials, Anonymous: f.anonymous, Region: f.region, CORSOrigins: f.origins,
-		WithoutVerification: f.unchecked, ReadOnly: f.readOnly, WriteOnce: f.writeOnce,
+		WithoutVerification: f.unchecked, ReadOnly: f.readOnly, WriteOnce: f.writeOnce, WithoutOutageFallback: f.strict,
 		Mirror: mirror.Options{
 			Identity: f.identity, DownloadConcurrency: f.downloads, RemoteScanInterval: max(f.scan, 0), WithoutRemoteScan: f.scan < 0,
 		},

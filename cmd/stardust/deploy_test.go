@@ -41,22 +41,34 @@ func TestWhatIsDeployedCanBeStarted(t *testing.T) {
 			t.Errorf("%s: %q: %v", name, args, err)
 		}
 	}
+	const unit = "stardust-mirror.service"
+	flags := strings.Replace(read(unit, "ExecStart=/usr/local/bin/stardust mirror serve "), "$MIRROR_FLAGS", read(unit, "#   MIRROR_FLAGS="), 1)
+	sidecar := newMirrorServeCommand(newEnv())
+	if err := sidecar.ParseFlags(strings.Fields(flags)); err != nil || !sidecar.Flags().Changed("no-outage-fallback") {
+		t.Errorf("%s: %q: %v", unit, flags, err)
+	}
 }
 
 func TestSystemdAcceptsTheUnit(t *testing.T) {
+	wantSystemdToAccept(t, "stardust.service")
+	wantSystemdToAccept(t, "stardust-mirror.service")
+}
+
+func wantSystemdToAccept(t *testing.T, name string) {
+	t.Helper()
 	analyze := need.Program(t, need.Systemd)
-	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "stardust.service"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The unit must name a program that exists; it is not started.
-	unit := filepath.Join(t.TempDir(), "stardust.service")
+	unit := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/local/bin/stardust", analyze)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	// A misspelled setting is only a warning.
 	out, err := exec.CommandContext(t.Context(), analyze, "verify", unit).CombinedOutput()
-	if err != nil || strings.Contains(string(out), "stardust.service") {
+	if err != nil || strings.Contains(string(out), name) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

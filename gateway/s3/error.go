@@ -26,6 +26,9 @@ func asFailure(err error) *Failure {
 		return failure
 	}
 	row := s3err.InternalError
+	if objectstore.IsThrottled(err) {
+		row = s3err.BehindTooSlow
+	}
 	for _, known := range [...]struct {
 		err error
 		row s3err.Row

@@ -3,9 +3,12 @@ package sidecar
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net/http"
+	"sync"
 	"time"
 
+	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/retry"
 	"github.com/stardustdb/stardust/slatedb"
@@ -15,16 +18,21 @@ import (
 //
 // Clients decide by such answers: to skip an upload, to delete what they have moved, to join ranges.
 // So a copy that another client has made stale must not give them. There are two exceptions. An
-// object that is written once cannot be stale. And in an outage the copy is all that there is.
-// Neither holds for SlateDB's boundary files, by which a writer learns that it is fenced.
+// object that is written once cannot be stale. And in an outage (outage.go) the copy is all that there
+// is, unless Options.WithoutOutageFallback is set. Neither holds for SlateDB's boundary files, by which
+// a writer learns that it is fenced.
 
 const (
-	// The bucket counts as down once it has failed a question confirmTries times, or has left it
-	// unanswered for confirmTimeout. Some clients give up after three seconds of silence.
-	confirmTimeout = 2 * time.Second
-	confirmTries   = 3
-	confirmPause   = 50 * time.Millisecond
+	// confirmPatience is how long a question is repeated before its client gets the error. It is longer
+	// than it takes to notice an outage.
+	confirmPatience = 15 * time.Second
+	// outageLook is how often a question that has no answer yet looks whether the bucket is down. So it
+	// is also how long the bucket has, in an outage, to show that it is back.
+	outageLook = time.Second
 )
+
+// confirmBackoff gives the pauses between the tries of a question.
+var confirmBackoff = objectstore.Backoff{Init: 100 * time.Millisecond, Max: 2 * time.Second}
 
 var errOutage = errors.New("the upstream does not answer")
 
@@ -98,18 +106,46 @@ func (c *fallback) isWrittenOnce(path objectstore.Path) bool {
 // confirm returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
 // has no bytes and will ask by itself. It returns errOutage if the bucket is down.
 func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
-	defer cancel()
+	asking, cancel := context.WithCancelCause(ctx)
+	var looking sync.WaitGroup
+	defer looking.Wait()
+	defer cancel(nil)
+	looking.Go(func() {
+		for (mirror.SystemClock{}).Sleep(asking, outageLook) == nil {
+			c.outage.doubt()
+			if c.outage.isDown() {
+				cancel(errOutage)
+			}
+		}
+	})
+	now, err := c.ask(asking, path, options)
+	if errors.Is(err, errOutage) || errors.Is(err, context.Canceled) && errors.Is(context.Cause(asking), errOutage) {
+		c.metrics.unconfirmed.Inc()
+		c.logger.Warn("the upstream does not answer; a copy answers in its place", "path", path.String(), "error", c.outage.calls.Failure())
+		return nil, errOutage
+	}
+	return now, err
+}
+
+// ask repeats a HEAD until the bucket answers it, is down, or has failed it for confirmPatience.
+func (c *fallback) ask(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	clock := mirror.SystemClock{}
+	deadline := clock.Now().Add(confirmPatience)
 	once := &objectstore.GetOptions{Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, retry.Once{})}
-	for try := 1; ; try++ {
-		now, err := c.Confirm(bounded, path, once)
-		if err == nil || ctx.Err() != nil || !objectstore.IsTransient(err) && bounded.Err() == nil {
+	for try := 0; ; try++ {
+		now, err := c.Confirm(ctx, path, once)
+		if !objectstore.IsTransient(err) {
 			return now, err
 		}
-		if try == confirmTries || c.clock.Sleep(bounded, confirmPause) != nil {
-			c.metrics.unconfirmed.Inc()
-			c.logger.Warn("the upstream does not answer; a copy answers in its place", "path", path.String(), "error", err)
+		if isNoAnswer(err) && c.outage.isDown() {
 			return nil, errOutage
+		}
+		pause := max(confirmBackoff.Delay(try, rand.Float64()), objectstore.RetryAfter(err))
+		if clock.Now().Add(pause).After(deadline) {
+			return nil, err
+		}
+		if err := clock.Sleep(ctx, pause); err != nil {
+			return nil, err
 		}
 	}
 }

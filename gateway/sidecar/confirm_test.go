@@ -90,46 +90,6 @@ func TestARestoredDatabaseGetsNoneOfItsOldNumberedFiles(t *testing.T) {
 	}
 }
 
-// silent is a store whose reads can stop answering.
-type silent struct {
-	objectstore.Store
-	on atomic.Bool
-}
-
-func (s *silent) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if s.on.Load() {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	return s.Store.Get(ctx, path, options)
-}
-
-func TestInAnOutageTheCopyAnswersPromptlyButNotForABoundary(t *testing.T) {
-	for _, hangs := range []bool{false, true} {
-		inScene(t, func(s *scene) {
-			s.write("plain", 10)
-			s.write(boundary, 1)
-			link := &silent{Store: s.given.Upstream}
-			s.given.Upstream, s.given.UpstreamRetries = link, 8
-			s.startKeepingAll()
-			s.fail("", errSlowDown)
-			link.on.Store(hangs)
-			s.impatient = true
-			for key, answered := range map[string]bool{"plain": true, boundary: false} {
-				for _, r := range []request{{method: "HEAD"}, {method: "GET"}, {method: "GET", header: http.Header{"If-None-Match": {`"other"`}}}} {
-					got := s.call(r.method, "/mirror/"+key, r.header, nil)
-					if (got.status == http.StatusOK) != answered {
-						s.Errorf("hangs %v: %s of %s with %v got %d; answered: want %v", hangs, r.method, key, r.header, got.status, answered)
-					}
-				}
-			}
-			if !strings.Contains(s.call("GET", "/metrics", nil, nil).body, "\nstardust_sidecar_unconfirmed_reads_total 2\n") {
-				s.Error("the two answers without the bucket are not counted")
-			}
-		})
-	}
-}
-
 func TestOneFailedCallIsNoOutage(t *testing.T) {
 	inScene(t, func(s *scene) {
 		s.write("plain", 10)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"log/slog"
 	"strings"
 
@@ -30,6 +29,7 @@ type fallback struct {
 	metrics   *metrics
 	logger    *slog.Logger
 
+	outage      *outage // nil if no copy answers in one
 	unconfirmed *unconfirmed
 }
 
@@ -100,18 +100,6 @@ func (b arrivingBody) WriteN(w io.Writer, n int64) (written int64, err error) {
 		}
 	}
 	return written, nil
-}
-
-// List implements objectstore.Store.
-func (c *fallback) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
-	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		for object, err := range c.Mirror.List(ctx, options) {
-			c.unconfirmed.shown(object.Path, object.ETag)
-			if !yield(object, err) {
-				return
-			}
-		}
-	}
 }
 
 // Put implements objectstore.Store.

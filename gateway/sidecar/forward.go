@@ -47,14 +47,6 @@ func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Re
 	return response, err
 }
 
-// Compare implements s3.Upstream.
-func (b mirroredBucket) Compare(ctx context.Context, objects ...objectstore.ObjectMeta) {
-	for _, object := range objects {
-		b.unconfirmed.shown(object.Path, object.ETag)
-	}
-	b.Mirror.Compare(ctx, objects...)
-}
-
 // CompareETag implements s3.Upstream.
 func (b mirroredBucket) CompareETag(path objectstore.Path, etag string) {
 	b.unconfirmed.shown(path, etag)

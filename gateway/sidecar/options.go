@@ -36,6 +36,10 @@ type Options struct {
 	// WriteOnce says that no other client overwrites or deletes an object that is mirrored. A copy
 	// then answers HEADs and conditional GETs too, which otherwise ask the upstream.
 	WriteOnce bool
+	// WithoutOutageFallback gives a HEAD or a conditional GET the upstream's error in an outage. By
+	// default a copy answers them once no call has been answered for ten seconds. That copy may be
+	// stale, and a client that moves a file by its answer can lose the file.
+	WithoutOutageFallback bool
 	// Region is the region that signatures must name; empty means us-east-1.
 	Region string
 	// CORSOrigins are the sites whose pages may use the bucket; see
@@ -111,6 +115,12 @@ func (o *Options) check() error {
 		return errors.New("sidecar: no credentials; set some, or allow anonymous requests")
 	}
 	return nil
+}
+
+// AnswersInOutages reports whether a copy that others may have made stale answers HEADs and conditional
+// GETs in an outage. Under Database none does, since only SSTs have copies.
+func (o *Options) AnswersInOutages() bool {
+	return o.Database == nil && !o.WriteOnce && !o.WithoutOutageFallback
 }
 
 // policy returns the mirror's policy, and the SlateDB policy if it is one.

@@ -26,7 +26,8 @@ import (
 
 // Errors of a bucket.
 var (
-	errSlowDown = objectstore.Transient(errors.New("SlowDown"), 0)
+	errSlowDown = objectstore.Throttled(errors.New("SlowDown"), 0)
+	errDown     = objectstore.Transient(errors.New("connection refused"), 0)
 	errExpired  = errors.Join(objectstore.ErrUnauthenticated, errors.New("ExpiredToken"))
 )
 

@@ -27,6 +27,7 @@ type Sidecar struct {
 	mirror   *mirror.Mirror
 	database *slatedb.Policy // nil with another policy
 	calls    *objectmetrics.Collectors
+	outage   *outage // nil if no copy answers in one
 	endpoint *s3.Handler
 	pages    map[string]http.Handler
 
@@ -49,7 +50,8 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	options.Logger = limitLog(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
-	options.Upstream = options.upstream(calls)
+	counted := options.counted(calls)
+	options.Upstream = options.bounded(counted)
 	policy, database := options.policy()
 	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror(database))
 	if err != nil {
@@ -57,12 +59,15 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	s := &Sidecar{options: options, mirror: m, database: database, calls: calls, ready: make(chan struct{})}
 	s.start.Store(&startup{})
+	if options.AnswersInOutages() {
+		s.outage = &outage{bucket: counted, calls: calls, after: outageAfter}
+	}
 	metrics, err := newMetrics(s)
 	if err == nil {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, clock: options.clock(), metrics: metrics, logger: options.Logger,
-			unconfirmed: newUnconfirmed(options.clock()),
+			outage: s.outage, unconfirmed: newUnconfirmed(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {
 			metrics.observe(o)
@@ -76,6 +81,9 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	background, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.work.Go(func() { s.warmUp(background) })
+	if s.outage != nil {
+		s.work.Go(func() { s.outage.watch(background) })
+	}
 	return s, nil
 }
 

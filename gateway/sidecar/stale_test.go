@@ -36,7 +36,8 @@ func withStaleCopyOf(t *testing.T, store objectstore.Store, overS3 bool, now str
 		})
 		upstream = upstreamOf(t, server.URL, "bucket")
 	}
-	_, _, endpoint := serve(t, mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true}))
+	s, _, endpoint := serve(t, mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true}))
+	s.outage.after = 0 // these tests run in real time
 	client := sidecarParty(t, endpoint)
 	client.must("PUT", "from", "", "old")
 	err := store.Delete(t.Context(), "from")

@@ -13,7 +13,8 @@ import (
 
 // A move out is a HEAD, a GET and a DELETE. If a stale copy answers the first two in an outage, the
 // third would remove a version that nobody has read. So the question that the bucket missed is asked
-// before the DELETE. That is needless once a client has been shown another version, or has written one.
+// before the DELETE. That is needless once a client has read another version, or has written one. A
+// listing does not count: movers list at any time, and do not read again what it shows.
 
 // unconfirmedLifetime is how long after an answer a DELETE may belong to the same move.
 const unconfirmedLifetime = time.Hour

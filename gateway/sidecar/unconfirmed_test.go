@@ -19,7 +19,7 @@ func afterOutage(t *testing.T, overS3 bool, now string) *party {
 	var down atomic.Bool
 	store := storetest.Faulty(memory.New(nil), storetest.FaultyOptions{Script: func(string, objectstore.Path) (f storetest.Fault) {
 		if down.Load() {
-			f.Before = errSlowDown
+			f.Before = errDown
 		}
 		return f
 	}})
@@ -37,6 +37,8 @@ func TestAMoveOutAcrossAnOutageKeepsANewerVersion(t *testing.T) {
 	for _, overS3 := range []bool{true, false} {
 		for _, r := range [][4]string{{"DELETE", "from"}, {"POST", "", "delete", batch}} {
 			client := afterOutage(t, overS3, "newer")
+			client.must("GET", "", "list-type=2", "") // which does not disarm the guard
+			client.must("GET", "", "delimiter=%2F&list-type=2", "")
 			got := client.do(r[0], r[1], r[2], r[3], "Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 			if got.text("Code") != "PreconditionFailed" || !strings.Contains(got.body, "outage") {
 				t.Errorf("over S3 %v, %s: got %d %s", overS3, r[0], got.status, got.body)
@@ -55,8 +57,6 @@ func TestSafeDeletesPassAfterAnOutage(t *testing.T) {
 		for name, between := range map[string]func(*party){
 			"a HEAD":    func(p *party) { p.must("HEAD", "from", "", "") },
 			"a PUT":     func(p *party) { p.must("PUT", "from", "", "own") },
-			"a listing": func(p *party) { p.must("GET", "", "list-type=2", "") },
-			"a level":   func(p *party) { p.must("GET", "", "delimiter=%2F&list-type=2", "") },
 			"a refusal": func(p *party) { p.do("DELETE", "from", "", "") },
 			"a copy": func(p *party) {
 				p.must("PUT", "other", "", "own")
@@ -89,7 +89,7 @@ func TestADeleteIsRefusedOnlyForARecentAnswerThatWasStale(t *testing.T) {
 		s.startKeepingAll()
 		s.write("recent", 20)
 		s.write("expired", 20)
-		s.fail("", errSlowDown)
+		s.fail("", errDown)
 		for _, key := range keys {
 			want("HEAD", key, http.StatusOK)
 		}

@@ -307,7 +307,7 @@ func TestTheUpstreamIsCalledWithinTheBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, most := storetest.Slow(memory.New(nil), time.Second)
 		o := Options{Upstream: slow, UpstreamCalls: 2, UpstreamBytesPerSecond: 1 << 20, Logger: slog.New(slog.DiscardHandler)}
-		store := o.upstream(objectmetrics.NewCollectors(nil))
+		store := o.bounded(o.counted(objectmetrics.NewCollectors(nil)))
 		begin := time.Now()
 		var puts sync.WaitGroup
 		for i := range 6 {

@@ -71,11 +71,11 @@ func classifyResponse(response *azcore.ResponseError, err error) error {
 	case bloberror.BlobArchived, bloberror.BlobBeingRehydrated:
 		return fmt.Errorf("%w: %w", objectstore.ErrArchived, err)
 	case bloberror.ContainerBeingDeleted, bloberror.ServerBusy, bloberror.OperationTimedOut, bloberror.InternalError:
-		return objectstore.Transient(err, retryAfter(response))
+		return wire.Transient(response.StatusCode, err, retryAfter(response))
 	}
 	status := response.StatusCode
 	if status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500 {
-		return objectstore.Transient(err, retryAfter(response))
+		return wire.Transient(response.StatusCode, err, retryAfter(response))
 	}
 	if sentinel := wire.Sentinel(status); sentinel != nil {
 		return fmt.Errorf("%w: %w", sentinel, err)

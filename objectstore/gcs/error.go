@@ -100,9 +100,10 @@ func classifyAnswer(answer *answerError, err error) error {
 		sentinel = objectstore.ErrNoBucket
 	case answer.reason == "retentionPolicyNotMet", answer.reason == "objectUnderActiveHold":
 		sentinel = objectstore.ErrLocked
-	case answer.status == http.StatusRequestTimeout, answer.status == http.StatusTooManyRequests, answer.status >= 500,
-		answer.status == http.StatusForbidden && (answer.reason == "rateLimitExceeded" || answer.reason == "userRateLimitExceeded"):
-		return objectstore.Transient(err, answer.retryAfter)
+	case answer.status == http.StatusRequestTimeout, answer.status == http.StatusTooManyRequests, answer.status >= 500:
+		return wire.Transient(answer.status, err, answer.retryAfter)
+	case answer.status == http.StatusForbidden && (answer.reason == "rateLimitExceeded" || answer.reason == "userRateLimitExceeded"):
+		return objectstore.Throttled(err, answer.retryAfter)
 	case sentinel == nil:
 		return err
 	}

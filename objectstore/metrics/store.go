@@ -34,7 +34,7 @@ func New(inner objectstore.Store, collectors *Collectors) objectstore.Store {
 				received.Add(float64(result.End - result.Start))
 				return
 			}
-			result.Body = &counted{result.Body, received}
+			result.Body = &counted{result.Body, received, collectors}
 		},
 	}), inner)
 }
@@ -42,11 +42,15 @@ func New(inner objectstore.Store, collectors *Collectors) objectstore.Store {
 // counted counts the bytes that are read.
 type counted struct {
 	io.ReadCloser
-	bytes prometheus.Counter
+	bytes      prometheus.Counter
+	collectors *Collectors
 }
 
 func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.ReadCloser.Read(p)
-	c.bytes.Add(float64(n))
+	if n > 0 {
+		c.bytes.Add(float64(n))
+		c.collectors.noteAnswer()
+	}
 	return n, err
 }

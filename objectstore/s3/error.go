@@ -31,6 +31,9 @@ func classify(err error) error {
 		if sentinel := sentinelOf(api.ErrorCode()); sentinel != nil {
 			return fmt.Errorf("%w: %w", sentinel, err)
 		}
+		if isThrottlingCode(api.ErrorCode()) {
+			return objectstore.Throttled(err, retryAfter(err))
+		}
 		if isTransientCode(api.ErrorCode()) {
 			return objectstore.Transient(err, retryAfter(err))
 		}
@@ -129,10 +132,19 @@ func sentinelOf(code string) error {
 	}
 }
 
+func isThrottlingCode(code string) bool {
+	switch code {
+	case "SlowDown", "ServiceUnavailable", "Throttling", "ThrottlingException", "RequestLimitExceeded", "TooManyRequests", "Busy":
+		return true
+	default:
+		return false
+	}
+}
+
 func isTransientCode(code string) bool {
 	switch code {
-	case "SlowDown", "ServiceUnavailable", "InternalError", "RequestTimeout", "RequestTimeTooSkewed", "OperationAborted",
-		"ConditionalRequestConflict", "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "Throttling", "ThrottlingException", "RequestLimitExceeded", "TooManyRequests", "Busy":
+	case "InternalError", "RequestTimeout", "RequestTimeTooSkewed", "OperationAborted",
+		"ConditionalRequestConflict", "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch":
 		return true
 	default:
 		return false
@@ -159,7 +171,7 @@ func classifyStatus(status int, err error) error {
 	case http.StatusInsufficientStorage:
 		sentinel = objectstore.ErrNoSpace
 	case http.StatusConflict, http.StatusTooManyRequests, http.StatusRequestTimeout:
-		return objectstore.Transient(err, retryAfter(err))
+		return wire.Transient(status, err, retryAfter(err))
 	default:
 		if sentinel != nil {
 			break
@@ -167,7 +179,7 @@ func classifyStatus(status int, err error) error {
 		// A successful answer that makes no sense was damaged on its way.
 		var damaged *smithy.DeserializationError
 		if status >= 500 || wire.IsBroken(err) || status < 300 && errors.As(err, &damaged) {
-			return objectstore.Transient(err, retryAfter(err))
+			return wire.Transient(status, err, retryAfter(err))
 		}
 		return err
 	}

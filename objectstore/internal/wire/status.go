@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -25,6 +26,15 @@ func Sentinel(status int) error {
 		return objectstore.ErrPermissionDenied
 	}
 	return nil
+}
+
+// Transient marks the error of an answer that a retry may mend. The status 503 counts as throttling
+// whatever its cause, since the answer to a HEAD has no body to say more.
+func Transient(status int, err error, after time.Duration) error {
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+		return objectstore.Throttled(err, after)
+	}
+	return objectstore.Transient(err, after)
 }
 
 // WriteError turns the refusal of a conditional write, which wraps a sentinel

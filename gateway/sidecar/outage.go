@@ -1,0 +1,85 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/system"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
+)
+
+// An outage is a time in which the bucket answers no call at all. Only then may a copy answer in its
+// place, so a bucket that is merely busy must never look like one that is down.
+//
+// A client's call cannot tell: it may be waiting for one of the sidecar's own limits. So a call that
+// fails or takes long only raises a doubt. The sidecar then probes the bucket with HEADs, past those
+// limits, until one is answered. The bucket is down once that has gone on for outageAfter, and no
+// other call was answered in that time. A refusal is an answer, and so is throttling.
+
+const (
+	outageAfter = 10 * time.Second
+	// probeInterval is the pause between probes, and probeTimeout how long one waits for its answer.
+	probeInterval = 500 * time.Millisecond
+	probeTimeout  = 15 * time.Second
+)
+
+// outage knows whether the bucket is down. A nil outage never says so. It may be used concurrently.
+type outage struct {
+	bucket objectstore.Store // without limits and retries
+	calls  *objectmetrics.Collectors
+	after  time.Duration // outageAfter
+	// clock is the system's, by which clients give up too.
+	clock mirror.SystemClock
+
+	doubted atomic.Bool
+	since   atomic.Pointer[time.Time] // when the probes began; nil while there are none
+}
+
+// doubt has the bucket probed.
+func (o *outage) doubt() {
+	if o != nil {
+		o.doubted.Store(true)
+	}
+}
+
+// isDown reports whether the bucket is down now.
+func (o *outage) isDown() bool {
+	if o == nil {
+		return false
+	}
+	since, start := o.since.Load(), o.clock.Now().Add(-o.after)
+	return since != nil && !since.After(start) && !o.calls.LastAnswer().After(start)
+}
+
+// watch probes the bucket whenever there is a doubt, until ctx ends.
+func (o *outage) watch(ctx context.Context) {
+	for o.clock.Sleep(ctx, probeInterval) == nil {
+		doubted := o.doubted.Swap(false) || isNoAnswer(o.calls.Failure())
+		if !doubted && o.since.Load() == nil {
+			continue
+		}
+		o.since.CompareAndSwap(nil, new(o.clock.Now()))
+		if !isNoAnswer(o.probe(ctx)) {
+			o.since.Store(nil)
+		}
+	}
+}
+
+// probe asks for a key that no object has. Any answer will do.
+func (o *outage) probe(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := o.bucket.Get(ctx, identityKey, &objectstore.GetOptions{Head: true})
+	return err
+}
+
+// isNoAnswer reports whether a call has failed as calls do in an outage.
+func isNoAnswer(err error) bool {
+	ownLimit := system.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	return objectstore.IsTransient(err) && !objectstore.IsThrottled(err) && !ownLimit
+}
