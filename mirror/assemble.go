@@ -42,6 +42,7 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 func (m *Mirror) newDir(name string) *local.Dir {
 	o := &m.options
 	dir := local.New(o.VFS, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
+	dir.KeepsSums = o.StorePieceSums
 	watcher, watches := m.policy.(LocalWatcher)
 	dir.Installed = func(path objectstore.Path, size int64) {
 		m.keeper.drop(path)

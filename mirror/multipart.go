@@ -142,17 +142,15 @@ func (m *Mirror) completeParts(
 		return nil, m.fail(op, path, err)
 	}
 	defer release()
-	var s *local.Staged
-	md := local.Metadata{}
+	var w *whole
 	if p != nil {
 		defer p.pin()()
-		s, md.Size, md.Blocks, err = p.assemble(ctx, chosen)
+		w, err = p.assemble(ctx, chosen)
 		if err != nil {
 			m.local.Tally.Errors.Add(1)
 			m.abortAfter(ctx, path, p, err, abort)
 			return nil, m.fail(op, path, err)
 		}
-		md.Attributes = p.attributes
 	}
 	result, err := complete(ctx)
 	if err != nil {
@@ -162,15 +160,16 @@ func (m *Mirror) completeParts(
 	if p != nil {
 		defer p.discard()
 	}
-	if s == nil {
+	if w == nil {
 		if err := m.downloadWritten(ctx, op, path, result); err != nil {
 			return nil, err
 		}
 		return result, nil
 	}
+	md := local.Metadata{Size: w.size, Attributes: p.attributes, Sums: w.sums}
 	// Only some remotes keep the metadata that a completion adds.
 	m.describeWritten(ctx, path, &md, result, addsMetadata || result.MoreHeaders)
-	if err := m.finishWrite(ctx, op, path, s, md, result, nil); err != nil {
+	if err := m.finishWrite(ctx, op, path, w.s, md, result, nil); err != nil {
 		return nil, err
 	}
 	return result, nil

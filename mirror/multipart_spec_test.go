@@ -128,6 +128,10 @@ func TestLocalFailureInCompleteAbortsTheUpload(t *testing.T) {
 				if err := upload.PutPart(e.Context(), 1, objectstore.Bytes([]byte("1"))); err != nil {
 					t.Fatal(err)
 				}
+				// Parts that end within a piece are read again.
+				if err := upload.PutPart(e.Context(), 2, objectstore.Bytes([]byte("2"))); err != nil {
+					t.Fatal(err)
+				}
 				e.failOn(op, ".x.obj.", errors.New("boom"))
 				var failure *mirror.Local
 				if _, err := upload.Complete(e.Context()); !errors.As(err, &failure) || isCommitted(err) {

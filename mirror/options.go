@@ -101,6 +101,9 @@ type Options struct {
 	Retention *Retention
 	// RecreateDir makes and locks the directory again when it is removed while the mirror is open.
 	RecreateDir bool
+	// StorePieceSums gives each copy of more than 64 KiB a file with a checksum for every 4 KiB, which
+	// adds a thousandth to its size. A small verified read then reads only those 4 KiB, also the first time.
+	StorePieceSums bool
 
 	// Logger receives messages for operators; nil discards them.
 	Logger *slog.Logger

@@ -2,8 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
-	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -11,28 +9,28 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
-	"github.com/stardustdb/stardust/mirror/internal/source"
-	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
 // parts is the local side of a multipart upload. Parts come in any order and at the
 // same time, so each one's offset is a guess: all are assumed to be as large as the
-// first that came, and part n is written where it would then belong in the temporary
-// file. A part that does not fit there gets a file of its own. If all guesses were
-// right, as they are with the usual clients, the file is complete as it is; otherwise
-// the parts are concatenated.
+// first that came, and part n is written where it would then belong in a shared temporary
+// file. A part that does not fit there gets a file of its own, and is copied at the end. If a
+// guess was wrong, as it is not with the usual clients, all parts are copied (join.go).
 type parts struct {
 	d          *local.Dir
-	s          *local.Staged
+	path       objectstore.Path
+	number     uint64 // orders uploads by their beginning
 	attributes objectstore.Attributes
 
 	bytes atomic.Int64 // of the parts kept
 	room  reservation
 
 	mu      sync.Mutex
-	slot    int64 // the size of the first part
-	written int64 // bytes of all temporary files so far
+	shared  *local.Staged
+	former  []*local.Staged // see guessAgain
+	slot    int64           // the size that parts are assumed to have
+	written int64           // bytes of all temporary files so far
 	taken   map[int]bool
 	active  map[int]int // parts being written, by number
 	kept    map[int]*part
@@ -49,22 +47,14 @@ type parts struct {
 	whole   *whole    // of the last Complete, which may be tried again
 }
 
-// whole is the local copy assembled from a selection of parts.
-type whole struct {
-	list   []*part
-	s      *local.Staged
-	size   int64
-	blocks []uint32
-}
-
 // part is one part that is complete, remotely and locally.
 type part struct {
 	number int
-	w      vfs.Writer
-	file   string // full name of a file of its own, or empty
+	s      *local.Staged // the shared file, or one of its own
 	off    int64
 	size   int64
 	etag   string
+	sums   *local.Sums
 }
 
 // newParts begins the local side of an upload.
@@ -80,7 +70,7 @@ func (m *Mirror) newParts(ctx context.Context, path objectstore.Path, attributes
 		return nil, err
 	}
 	return &parts{
-		d: d, s: s, keep: keep, attributes: attributes.Clone(), room: reservation{m: m},
+		d: d, path: path, number: s.Number, shared: s, keep: keep, attributes: attributes.Clone(), room: reservation{m: m},
 		taken: map[int]bool{}, active: map[int]int{}, kept: map[int]*part{}, used: d.Files.Clock.Now(),
 	}, nil
 }
@@ -100,10 +90,7 @@ func (p *parts) put(ctx context.Context, number int, body objectstore.Body, send
 		_, err := send(body)
 		return err
 	}
-	tee := &tee{write: func(data []byte, off int64) error {
-		_, err := to.w.WriteAt(data, to.off+off)
-		return local.Fail("write a part to the temporary file", p.s.Path, err)
-	}}
+	tee := &tee{sums: to.sums, write: func(data []byte, off int64) error { return to.s.Write(data, to.off+off) }}
 	sent := tee.send(body, func(body objectstore.Body) (err error) {
 		to.etag, err = send(body)
 		return err
@@ -127,27 +114,51 @@ func (p *parts) begin(ctx context.Context, number int, size int64) (*part, error
 	if !p.makeRoom(size) {
 		return nil, nil
 	}
-	to := &part{number: number, size: size}
-	if p.slot == 0 {
-		p.slot = size
-	}
-	if !p.taken[number] && size <= p.slot && !p.s.Closed {
-		p.taken[number] = true
-		to.w, to.off = p.s.W, int64(number-1)*p.slot
-	} else {
-		to.file = p.d.Join(p.s.Name.Temp(p.d.Counter.Add(1)))
-		err := p.d.Files.Spare(ctx, func() (err error) {
-			to.w, err = p.d.FS.Create(to.file)
-			return err
-		})
-		if err != nil {
-			return nil, p.fail(local.Fail("create a temporary file", p.s.Path, err))
-		}
+	to := &part{number: number, size: size, sums: local.NewSums(size)}
+	if err := p.place(ctx, to); err != nil {
+		return nil, p.fail(err)
 	}
 	if p.active[number]++; p.active[number] > 1 {
 		p.unsure = true // the remote decides which of the two it keeps
 	}
 	return to, nil
+}
+
+// place gives a part its file and offset. The error is a Local. p.mu is held.
+func (p *parts) place(ctx context.Context, to *part) (err error) {
+	if p.slot == 0 {
+		p.slot = to.size
+	}
+	if err := p.guessAgain(ctx, to); err != nil {
+		return err
+	}
+	if p.taken[to.number] || to.size > p.slot || p.shared.Closed {
+		to.s, err = p.d.Stage(ctx, p.path)
+		if err == nil {
+			to.s.Unclaim()
+		}
+		return err
+	}
+	p.taken[to.number] = true
+	to.s, to.off = p.shared, int64(to.number-1)*p.slot
+	return nil
+}
+
+// guessAgain begins another shared file if the second part to come shows that the first was a short
+// last one. That keeps the former file as its own. p.mu is held.
+func (p *parts) guessAgain(ctx context.Context, second *part) error {
+	if len(p.taken) != 1 || second.size <= p.slot || p.shared.Closed || slices.Collect(maps.Keys(p.taken))[0] <= second.number {
+		return nil
+	}
+	s, err := p.d.Stage(ctx, p.path)
+	if err != nil {
+		return err
+	}
+	p.shared.Unclaim()
+	p.former = append(p.former, p.shared)
+	p.shared, p.slot = s, second.size
+	clear(p.taken)
+	return nil
 }
 
 // end keeps a part that was sent and written, and drops any other.
@@ -182,7 +193,7 @@ func (p *parts) end(to *part, sent, written error) error {
 // fail takes note that the local disk has failed, and returns the error for the
 // caller, nil when the upload goes on without a local side. p.mu is held.
 func (p *parts) fail(err error) error {
-	p.d.Room.Note(p.s.Path, err)
+	p.d.Room.Note(p.path, err)
 	if !p.keep {
 		p.failed = err
 		return err
@@ -207,56 +218,9 @@ func (p *parts) makeRoom(more int64) bool {
 
 // drop removes a part's own file, which nobody else uses.
 func (p *parts) drop(x *part) {
-	if x.file != "" {
-		_ = x.w.Close()
-		p.d.CleanTemp(p.s.Path, x.file)
-		x.file = ""
+	if x.s != p.shared {
+		x.s.Discard()
 	}
-}
-
-// assemble makes a finished temporary file of the parts chosen, in order, and
-// returns it with its size and checksums; nil if it may differ from what the
-// remote will have. The error is a Local. It may be called again, also with
-// other parts; discarding the file remains the parts' task.
-func (p *parts) assemble(ctx context.Context, chosen []objectstore.Part) (*local.Staged, int64, []uint32, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.failed != nil || p.over {
-		return nil, 0, nil, p.failed
-	}
-	if p.unsure {
-		return nil, 0, nil, nil
-	}
-	list := make([]*part, len(chosen))
-	inPlace, size := true, int64(0)
-	for i, want := range chosen {
-		have := p.kept[want.Number]
-		if have == nil || want.ETag != "" && have.etag != want.ETag {
-			return nil, 0, nil, nil
-		}
-		inPlace = inPlace && have.file == "" && have.off == size
-		list[i] = have
-		size += have.size
-	}
-	switch w := p.whole; {
-	case w != nil && slices.Equal(w.list, list):
-		return w.s, w.size, w.blocks, nil
-	case w != nil && w.s != p.s:
-		w.s.Discard()
-		p.whole = nil
-	}
-	// The file is truncated, so it must contain no other part that is still to be read
-	// or written.
-	inPlace = inPlace && len(list) == len(p.kept) && !p.busy() && !p.s.Closed
-	if !inPlace && !p.makeRoom(size) {
-		return nil, 0, nil, nil
-	}
-	w, err := p.join(ctx, list, size, inPlace)
-	if err != nil {
-		return nil, 0, nil, p.fail(err)
-	}
-	p.whole = w
-	return w.s, w.size, w.blocks, nil
 }
 
 // busy reports whether parts are being written. p.mu is held.
@@ -267,85 +231,6 @@ func (p *parts) busy() bool {
 		}
 	}
 	return false
-}
-
-// join makes the local copy of a list of parts: the file that they are in, when
-// inPlace, or another. p.mu is held.
-func (p *parts) join(ctx context.Context, list []*part, size int64, inPlace bool) (*whole, error) {
-	w := &whole{list: list, s: p.s, size: size}
-	if !inPlace {
-		var err error
-		if w.s, err = p.d.Stage(ctx, p.s.Path); err != nil {
-			return nil, err
-		}
-	}
-	shared, err := p.reader(ctx)
-	if err == nil {
-		w.blocks, err = p.sum(w.s, list, shared, inPlace)
-		err = errors.Join(err, shared.Close())
-	}
-	if err != nil {
-		err = local.Fail("join the parts", p.s.Path, err)
-	} else if err = local.Fail("truncate the temporary file", p.s.Path, w.s.W.Truncate(size)); err == nil {
-		err = w.s.Finish()
-	}
-	if err != nil {
-		if w.s != p.s {
-			w.s.Discard()
-		}
-		return nil, err
-	}
-	return w, nil
-}
-
-// reader returns a reader for the parts that share the temporary file. The caller
-// closes it. p.mu is held.
-func (p *parts) reader(ctx context.Context) (file vfs.File, err error) {
-	if !p.s.Closed {
-		return unclosed{p.s.W}, nil
-	}
-	err = p.d.Files.Spare(ctx, func() (err error) {
-		file, err = p.d.FS.Open(p.s.Temp)
-		return err
-	})
-	return file, err
-}
-
-// unclosed is a file that is read and stays open.
-type unclosed struct{ io.ReaderAt }
-
-func (unclosed) Close() error { return nil }
-
-// sum reads the parts in order, some of them from the file they share, copies them into s unless they are there
-// already, and returns the checksums of the blocks of the whole.
-func (p *parts) sum(s *local.Staged, list []*part, shared io.ReaderAt, inPlace bool) ([]uint32, error) {
-	var sums local.BlockSummer
-	buffer := make([]byte, source.CopySize)
-	off := int64(0)
-	for _, x := range list {
-		r := shared
-		if x.file != "" {
-			r = x.w
-		}
-		for done := int64(0); done < x.size; {
-			data := buffer[:min(source.CopySize, x.size-done)]
-			if n, err := r.ReadAt(data, x.off+done); n < len(data) {
-				if err == nil || err == io.EOF {
-					err = io.ErrUnexpectedEOF
-				}
-				return nil, err
-			}
-			if !inPlace {
-				if _, err := s.W.WriteAt(data, off); err != nil {
-					return nil, err
-				}
-			}
-			sums.Write(data)
-			done += int64(len(data))
-			off += int64(len(data))
-		}
-	}
-	return sums.Sum(), nil
 }
 
 // all returns the parts kept, in order.
@@ -416,6 +301,9 @@ func (p *parts) removeFiles() {
 	if p.whole != nil {
 		p.whole.s.Discard()
 	}
-	p.s.Discard()
+	for _, s := range p.former {
+		s.Discard()
+	}
+	p.shared.Discard()
 	p.room.Release()
 }

@@ -93,7 +93,7 @@ func (u *uploads) all() []keyedParts {
 	for key, p := range u.parts {
 		all = append(all, keyedParts{key, p})
 	}
-	slices.SortFunc(all, func(a, b keyedParts) int { return cmp.Compare(a.parts.s.Number, b.parts.s.Number) })
+	slices.SortFunc(all, func(a, b keyedParts) int { return cmp.Compare(a.parts.number, b.parts.number) })
 	return all
 }
 

@@ -84,7 +84,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 	if err != nil && !local.IsFailure(err) {
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	tee := &tee{err: err} // a file that can't be made is reported in the end
+	tee := &tee{sums: local.NewSums(body.Size()), err: err} // a file that can't be made is reported in the end
 	if s != nil {
 		defer s.Discard()
 		tee.write = s.Write
@@ -98,7 +98,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		m.afterFailedWrite(ctx, path, err)
 		return nil, m.fail(objectstore.OpPut, path, err)
 	}
-	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes, Blocks: tee.sums.Sum()}
+	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes, Sums: tee.sums}
 	m.describeWritten(ctx, path, &md, result, result.MoreHeaders)
 	if err := m.finishWrite(ctx, objectstore.OpPut, path, s, md, result, tee.err); err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (m *Mirror) finishWrite(ctx context.Context, op string, path objectstore.Pa
 type tee struct {
 	write func(p []byte, off int64) error
 	stop  chan struct{} // closed when the copy is no longer of use
-	sums  local.BlockSummer
+	sums  *local.Sums
 	at    int64
 	err   error // a Local, or that of the body
 }
@@ -213,7 +213,7 @@ func (t *tee) Write(p []byte) (int, error) {
 		default:
 			piece := rest[:min(source.CopySize, len(rest))]
 			if t.err = t.write(piece, t.at); t.err == nil {
-				t.sums.Write(piece)
+				t.sums.Write(piece, t.at)
 				t.at += int64(len(piece))
 			}
 			rest = rest[len(piece):]

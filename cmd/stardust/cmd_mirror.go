@@ -109,6 +109,7 @@ func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn
 // openWith is open with options, to which it adds what flags say of every mirror.
 func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy, options mirror.Options, fn func(*mirror.Mirror) error) error {
 	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
+	options.StorePieceSums = true
 	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
 		m, err := mirror.Open(ctx, f.dir, store, policy, &options)
 		if err != nil {

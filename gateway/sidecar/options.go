@@ -146,6 +146,7 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
 	options.StreamMisses, options.DetachDownloads, options.RecreateDir = true, true, true
+	options.StorePieceSums = true
 	switch {
 	case database != nil:
 		options.Retention = database.Retention()

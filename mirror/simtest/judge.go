@@ -122,7 +122,9 @@ func (s *simulation) cause(l *life, o *op, err error) string {
 		if download && s.config.maxRetries.Or(objectstore.RetryForever) == objectstore.RetryForever {
 			return "a download repeats this forever"
 		}
-		if download && !s.gaveUp(o) {
+		// The body of a refetched copy that turns out damaged makes GETs of its own, with its own count.
+		call, ok := errors.AsType[*objectstore.Error](err)
+		if download && (!ok || call.Op != "read") && !s.gaveUp(o) {
 			return "the download made progress since its last failures"
 		}
 	case errors.Is(err, objectstore.ErrInvalidPart):

@@ -15,10 +15,10 @@ type content struct {
 	fedByReads       bool
 	resets           int // how often bytes were taken back
 
+	sums *local.Sums // of the present bytes, as they arrived
 	// Feeds sum the bytes that they alone write, so that the verdict need not read them again.
-	blocks map[int64]uint32 // by block
-	crcs   []summed         // of the remote's kind
-	md5    md5Prefix
+	crcs []summed // of the remote's kind
+	md5  md5Prefix
 	// verified says that all bytes are present, and as right as can be known.
 	verified bool
 }
@@ -48,24 +48,16 @@ func (c *content) claim(piece Span, byRead bool) (gaps []Span, total int64) {
 	return gaps, total
 }
 
-func (c *content) noteBlock(block int64, sum uint32) {
-	if c.blocks == nil {
-		c.blocks = map[int64]uint32{}
-	}
-	c.blocks[block] = sum
-}
-
-// takeBack forgets wrong bytes and their checksums. It reports false if reads have written too.
-func (c *content) takeBack(wrong Span) bool {
-	if c.fedByReads {
+// takeBack forgets wrong bytes of an object of size bytes, and their checksums. It reports false if
+// reads have written too, or the bytes share a checksum with others.
+func (c *content) takeBack(wrong Span, size int64) bool {
+	if c.fedByReads || wrong != wrong.wholePieces(size) {
 		return false
 	}
 	c.resets++
 	c.claimed.remove(wrong)
 	c.present.remove(wrong)
-	for block := wrong.From / local.BlockSize; block < local.BlockCount(wrong.To); block++ {
-		delete(c.blocks, block)
-	}
+	c.sums.Add(c.sums.Of(wrong.From, wrong.To), wrong.From) // a sum added to itself is zero
 	c.crcs = slices.DeleteFunc(c.crcs, func(s summed) bool { return s.From < wrong.To && wrong.From < s.To })
 	c.md5 = md5Prefix{}
 	return true

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"hash/crc32"
 
-	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
 )
 
@@ -22,9 +20,7 @@ type Pace struct {
 
 // feedSums are the checksums of what a feed has brought.
 type feedSums struct {
-	block      uint32 // of the current block, so far
-	wroteBlock bool   // all of that block so far
-	md5        md5Prefix
+	md5 md5Prefix
 	// skipped says that another feed had claimed some bytes, so the file may differ from what was summed.
 	skipped bool
 }
@@ -100,45 +96,29 @@ func (f *Feed) leaveMD5() {
 	f.sums.md5 = md5Prefix{}
 }
 
-// write writes the feed's next bytes, except those that the draft has already. It writes block by
-// block, which keeps the bytes in the core's cache between their checksum and the write. After an
-// error the draft has failed.
+// write writes the feed's next bytes, except those that the draft has already. After an error the
+// draft has failed.
 func (f *Feed) write(p []byte) error {
-	for len(p) > 0 {
-		n := min(int64(len(p)), local.BlockSize-f.at%local.BlockSize)
-		if err := f.writeInBlock(p[:n]); err != nil {
-			f.d.Fail(err)
-			return err
-		}
-		p = p[n:]
+	if len(p) == 0 {
+		return nil
 	}
-	return nil
-}
-
-func (f *Feed) writeInBlock(p []byte) error {
-	d, sums, piece := f.d, &f.sums, Span{f.at, f.at + int64(len(p))}
+	d, piece := f.d, Span{f.at, f.at + int64(len(p))}
 	gaps, err := f.claim(piece)
+	shares := make([][]uint32, len(gaps))
+	for i := 0; err == nil && i < len(gaps); i++ {
+		data := p[gaps[i].From-piece.From : gaps[i].To-piece.From]
+		shares[i] = d.content.sums.Shares(data, gaps[i].From)
+		err = d.files.staged.Write(data, gaps[i].From)
+	}
 	if err != nil {
+		d.Fail(err)
 		return err
 	}
-	for _, gap := range gaps {
-		if err := d.files.staged.Write(p[gap.From-piece.From:gap.To-piece.From], gap.From); err != nil {
-			return err
-		}
-	}
-	if piece.From%local.BlockSize == 0 {
-		sums.block, sums.wroteBlock = 0, true
-	}
-	if len(gaps) != 1 || gaps[0] != piece {
-		sums.wroteBlock, sums.skipped = false, true
-	}
-	sums.block = crc32.Update(sums.block, local.Castagnoli(), p)
+	f.sums.skipped = f.sums.skipped || len(gaps) != 1 || gaps[0] != piece
 	d.change(func() {
-		for _, gap := range gaps {
+		for i, gap := range gaps {
 			d.content.present.add(gap)
-		}
-		if sums.wroteBlock && (piece.To%local.BlockSize == 0 || piece.To == d.object.Meta.Size) {
-			d.content.noteBlock(piece.From/local.BlockSize, sums.block)
+			d.content.sums.Add(shares[i], gap.From)
 		}
 		f.at, f.silent = piece.To, false
 		f.stopIfUnfollowed()

@@ -77,7 +77,7 @@ func (d *Draft) Ask(ctx context.Context, version source.Version, bytes Span) (f 
 // false if reads have written to the draft too.
 func (f *Feed) TakeBack(wrong Span) (done bool) {
 	f.sums.md5 = md5Prefix{}
-	f.d.change(func() { done = f.d.content.takeBack(wrong) })
+	f.d.change(func() { done = f.d.content.takeBack(wrong, f.d.object.Meta.Size) })
 	return done
 }
 

@@ -131,6 +131,7 @@ func (d *Draft) Begin(ctx context.Context, answer *objectstore.GetResult, whole 
 		first = d.state == blank && !d.retired
 		if first {
 			d.enter(staging)
+			d.content.sums = local.NewSums(answer.Meta.Size)
 		}
 		if first || whole && !d.described && source.SameVersion(d.object.Meta, answer.Meta) {
 			d.object, d.described = *answer, whole

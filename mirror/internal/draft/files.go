@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"slices"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/mirror/internal/source"
@@ -46,11 +48,8 @@ func (f *files) free(dir *local.Dir) {
 // Install makes the verified draft the local copy. The path's turn is held. The error is
 // source.ErrReplaced if the draft was retired.
 func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
-	blocks, err := d.blockSums()
-	if err != nil {
-		return nil, err
-	}
 	var md local.Metadata
+	var err error
 	d.change(func() {
 		if !d.usable() {
 			err = cmp.Or(d.failure, source.ErrReplaced)
@@ -58,6 +57,7 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 		}
 		d.enter(installing)
 		md = local.MetadataOf(&d.object)
+		md.Sums = d.content.sums
 	})
 	if err != nil {
 		return nil, err
@@ -67,7 +67,6 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	if d.IsRead() {
 		spare, _ = d.table.Dir.FS.Open(d.files.staged.Temp) // without it they go on in the remote
 	}
-	md.Blocks = blocks
 	e, err := d.files.staged.Install(ctx, md)
 	if errors.Is(err, local.ErrRevoked) {
 		err = source.ErrReplaced
@@ -92,27 +91,35 @@ func (d *Draft) Install(ctx context.Context) (*local.Entry, error) {
 	return e, err
 }
 
-// blockSums returns the checksums of all blocks of a complete draft. It reads those blocks that
-// several feeds wrote.
-func (d *Draft) blockSums() ([]uint32, error) {
-	object, _ := d.Version()
-	sums := make([]uint32, local.BlockCount(object.Size))
-	for i := range sums {
-		block := int64(i)
-		d.mu.Lock()
-		sum, known := d.content.blocks[block]
-		d.mu.Unlock()
-		if !known {
-			var summer local.BlockSummer
-			bytes := Span{block * local.BlockSize, min((block+1)*local.BlockSize, object.Size)}
-			if err := d.scan(bytes, summer.Write); err != nil {
-				return nil, err
-			}
-			sum = summer.Sum()[0]
+// maxChecked is the most that readChecked reads, in bytes: with the pieces around them, they fit a buffer.
+const maxChecked = source.CopySize - 2*local.PieceSize
+
+// readChecked fills p with present bytes from the draft's file, and checks them by the sums of their
+// arrival. It reads the other present bytes of their pieces too.
+func (d *Draft) readChecked(file io.ReaderAt, p []byte, at int64) error {
+	d.mu.Lock()
+	around := Span{at, at + int64(len(p))}.wholePieces(d.object.Meta.Size)
+	present := d.content.present.within(around)
+	unexplained := d.content.sums.Of(around.From, around.To)
+	d.mu.Unlock()
+	buffer := d.table.buffer()
+	defer d.table.buffers.Put(buffer)
+	for _, span := range present {
+		data := (*buffer)[span.From-around.From : span.To-around.From]
+		n, err := file.ReadAt(data, span.From)
+		if n < len(data) {
+			return cmp.Or(err, io.ErrUnexpectedEOF)
 		}
-		sums[i] = sum
+		first := int((span.From - around.From) / local.PieceSize)
+		for i, share := range d.content.sums.Shares(data, span.From) {
+			unexplained[first+i] ^= share
+		}
 	}
-	return sums, nil
+	if slices.Max(unexplained) != 0 {
+		return local.ErrChanged
+	}
+	copy(p, (*buffer)[at-around.From:])
+	return nil
 }
 
 // scan shows present bytes to a function, piece by piece.

@@ -107,7 +107,7 @@ func (r *Reader) read(p []byte) (int, error) {
 		case present == 0:
 			r.awaitBytes()
 		default:
-			p := p[:min(int64(len(p)), present)]
+			p := p[:min(int64(len(p)), present, maxChecked)]
 			if r.readFile(p, state, resets) {
 				return len(p), nil
 			}
@@ -133,12 +133,15 @@ func (r *Reader) readFile(p []byte, state state, resets int) bool {
 	if state == installed {
 		file = d.files.spare
 	}
-	n, err := file.ReadAt(p, r.at)
-	if d.holds(func() bool { return d.content.resets != resets || n < len(p) && d.state != state }) {
+	err := d.readChecked(file, p, r.at)
+	if d.holds(func() bool { return d.content.resets != resets || err != nil && d.state != state }) {
 		return false // the caller looks again
 	}
-	if n < len(p) {
+	if err != nil {
 		r.remote.Cause = local.Fail("read the temporary file", d.path, err)
+		if errors.Is(err, local.ErrChanged) {
+			d.Fail(r.remote.Cause)
+		}
 		r.giveUpDraft()
 		return false
 	}

@@ -3,10 +3,18 @@ package draft
 import (
 	"slices"
 	"sort"
+
+	"github.com/stardustdb/stardust/mirror/internal/local"
 )
 
 // Span is the bytes [From, To) of an object.
 type Span struct{ From, To int64 }
+
+// wholePieces returns the pieces that a span of an object of size bytes touches.
+func (s Span) wholePieces(size int64) Span {
+	const last = local.PieceSize - 1
+	return Span{s.From &^ last, min((s.To+last)&^last, size)}
+}
 
 // spans are a set of bytes, in order. No two of them touch.
 type spans []Span
@@ -34,6 +42,17 @@ func (s spans) gap(from, to int64) Span {
 		to = max(from, min(to, s[i].From))
 	}
 	return Span{from, to}
+}
+
+// within returns the bytes of a span that are in the set.
+func (s spans) within(bounds Span) (found spans) {
+	for _, x := range s[s.after(bounds.From):] {
+		if x.From >= bounds.To {
+			break
+		}
+		found = append(found, Span{max(x.From, bounds.From), min(x.To, bounds.To)})
+	}
+	return found
 }
 
 func (s *spans) add(added Span) {

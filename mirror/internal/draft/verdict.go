@@ -92,11 +92,9 @@ func (d *Draft) CheckCRC() error {
 	}
 	cause := objectstore.Transient(fmt.Errorf("the bytes have the %s %x, and the object %x", want.kind, sum, want.crc), 0)
 	d.Spoil(cause)
-	blocks, err := d.blockSums()
-	if err != nil {
-		return err
-	}
-	return &StartOverError{Cause: cause, Wrong: blocks}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return &StartOverError{Cause: cause, Wrong: d.content.sums.Blocks()}
 }
 
 func (d *Draft) checkMD5() error {

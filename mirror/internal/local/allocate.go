@@ -53,7 +53,7 @@ func (d *Dir) Probe(ctx context.Context, path objectstore.Path, size int64) erro
 }
 
 func (s *Staged) probe(ctx context.Context, size int64) error {
-	size += 4<<10 + 6*BlockCount(size) // for the .meta file
+	size += 4<<10 + 6*BlockCount(size) // for the .meta file; the .sums file may be left out
 	if answered, err := s.allocate(size); answered {
 		return err
 	}

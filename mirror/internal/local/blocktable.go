@@ -12,15 +12,13 @@ import (
 // ErrNoChecksum says that a copy has no checksums to verify it by.
 var ErrNoChecksum = errors.New("no checksums are known")
 
-const (
-	// pieceSize is what a small verified read reads and checks at least. The
-	// checksums of pieces are in memory only: they are made from a block that
-	// was checked whole.
-	pieceSize = 4 << 10
-	// maxFineBlocks bounds the blocks that have piece checksums: at 72 bytes each, they
-	// take up to 72 MiB, for 64 GiB that are read often.
-	maxFineBlocks = 1 << 20
-)
+// ErrChanged says that a temporary file does not have the bytes that were written to it.
+var ErrChanged = errors.New("the disk gives other bytes than were written")
+
+// maxFineBlocks bounds the blocks that have piece checksums in memory: at 72 bytes each, they
+// take up to 72 MiB, for 64 GiB that are read often. They come from the .sums file, or else
+// from a block that was checked whole.
+const maxFineBlocks = 1 << 20
 
 // BlockTable is what the open files of one local copy know about its blocks.
 type BlockTable struct {
@@ -29,15 +27,15 @@ type BlockTable struct {
 	fine   []atomic.Pointer[pieceSums]
 	budget *atomic.Int64
 	made   atomic.Int64
+
+	sumsFile  string // full name; empty if there is none
+	lacksSums atomic.Bool
 }
 
-// pieceSums are the checksums of a block's pieces.
-type pieceSums [BlockSize / pieceSize]uint32
-
 // fill sets the sums, once for all who open the copy at the same time.
-func (t *BlockTable) fill(sums func() []uint32) {
+func (t *BlockTable) fill(sumsFile string, sums func() []uint32) {
 	t.load.Do(func() {
-		t.sums = sums()
+		t.sums, t.sumsFile = sums(), sumsFile
 		t.fine = make([]atomic.Pointer[pieceSums], len(t.sums))
 	})
 }
@@ -55,11 +53,15 @@ func (t *BlockTable) refine(block int64, data []byte) {
 	var fine pieceSums
 	table := Castagnoli()
 	for i := 0; len(data) > 0; i++ {
-		n := min(pieceSize, len(data))
+		n := min(PieceSize, len(data))
 		fine[i] = crc32.Checksum(data[:n], table)
 		data = data[n:]
 	}
-	if t.fine[block].CompareAndSwap(nil, &fine) {
+	t.keep(block, &fine)
+}
+
+func (t *BlockTable) keep(block int64, fine *pieceSums) {
+	if t.fine[block].CompareAndSwap(nil, fine) {
 		t.budget.Add(1)
 		t.made.Add(1)
 	}
@@ -77,13 +79,16 @@ func (o *OpenFiles) ReadChecked(f *OpenFile, p []byte, block, from int64) error 
 	begin := block * BlockSize
 	length := min(BlockSize, f.Entry.Size-begin)
 	lo, hi := int64(0), length
-	fine := t.fine[block].Load()
-	if int64(len(p)) == length {
-		fine = nil // one sum is cheaper than many
+	var fine *pieceSums // nil for a whole block: one sum is cheaper than many
+	if int64(len(p)) < length {
+		if t.fine[block].Load() == nil {
+			o.loadPieces(t, block)
+		}
+		fine = t.fine[block].Load()
 	}
 	if fine != nil {
-		lo = from &^ (pieceSize - 1)
-		hi = min((from+int64(len(p))+pieceSize-1)&^(pieceSize-1), length)
+		lo = from &^ (PieceSize - 1)
+		hi = min((from+int64(len(p))+PieceSize-1)&^(PieceSize-1), length)
 	}
 	data := p
 	if hi-lo > int64(len(p)) {
@@ -134,8 +139,8 @@ func (o *OpenFiles) ReadWhole(f *OpenFile, p []byte, block int64) (good int64) {
 // check compares the pieces in data, which begins at the block's byte lo.
 func (s *pieceSums) check(data []byte, lo int64) error {
 	table := Castagnoli()
-	for i := lo / pieceSize; len(data) > 0; i++ {
-		n := min(pieceSize, len(data))
+	for i := lo / PieceSize; len(data) > 0; i++ {
+		n := min(PieceSize, len(data))
 		if crc := crc32.Checksum(data[:n], table); crc != s[i] {
 			return fmt.Errorf("piece %d has CRC32C %08x, not %08x", i, crc, s[i])
 		}

@@ -31,6 +31,9 @@ type Dir struct {
 	Installed func(path objectstore.Path, size int64)
 	Removed   func(path objectstore.Path)
 
+	// KeepsSums says that copies get .sums files. It is set before the directory is used.
+	KeepsSums bool
+
 	Leftovers Leftovers
 	Room      Room
 
@@ -98,11 +101,16 @@ func (d *Dir) OpenAnew(ctx context.Context, path objectstore.Path, e *Entry) (*O
 	if d.Index.Get(path) != e {
 		return nil, nil
 	}
-	f, err := d.Files.open(ctx, e, d.Join(d.Layout.Name(path, e.hashed).object()))
+	name := d.Layout.Name(path, e.hashed)
+	f, err := d.Files.open(ctx, e, d.Join(name.object()))
 	if err != nil || f.table == nil {
 		return f, err
 	}
-	f.table.fill(func() []uint32 { return d.Blocks(context.WithoutCancel(ctx), path, e) })
+	sumsFile := ""
+	if d.KeepsSums && e.Size > BlockSize {
+		sumsFile = d.Join(name.sums())
+	}
+	f.table.fill(sumsFile, func() []uint32 { return d.Blocks(context.WithoutCancel(ctx), path, e) })
 	if f.table.sums == nil && e.Size > 0 && d.Index.Get(path) != e {
 		return nil, d.Files.Discard(f) // evicted, and its .meta with it
 	}
@@ -189,6 +197,7 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 // unlink removes the files of a local name. The object is removed first: it is what
 // takes space, and a .meta without it is dropped at startup.
 func (d *Dir) unlink(path objectstore.Path, name FileName) error {
+	d.removeSums(name)
 	var errs error
 	for _, file := range []string{name.object(), name.Meta()} {
 		if err := d.FS.Remove(d.Join(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {

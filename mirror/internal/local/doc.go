@@ -15,5 +15,6 @@
 //   - [OpenFiles] keeps files open between reads; an [OpenFile] is one of them.
 //   - A [Recovery] reconciles directory and map at startup, with the help of
 //     the startup index, a file that is only a hint.
-//   - A block is the part of an object that has a checksum.
+//   - A block is the part of an object that has a checksum in its .meta file. A piece is
+//     a sixteenth of that; [Sums] are made of them.
 package local

@@ -25,6 +25,7 @@ const (
 
 	objectSuffix = ".obj"
 	metaSuffix   = ".meta"
+	sumsSuffix   = ".sums"
 	// hashedMark begins the base of a local name that carries a hash of the
 	// whole path in place of the object's own name.
 	hashedMark = "sha256-"
@@ -45,6 +46,8 @@ func (f FileName) object() string { return string(f) }
 // Meta returns the name of the object's meta file.
 func (f FileName) Meta() string { return string(f) + metaSuffix }
 
+func (f FileName) sums() string { return string(f) + sumsSuffix }
+
 // Temp returns the name of a temporary file of the object.
 func (f FileName) Temp(counter uint64) string { return string(f) + "." + decimal(counter) }
 
@@ -63,10 +66,11 @@ const (
 	ObjectFile
 	// MetaFile is an object's metadata.
 	MetaFile
+	sumsFile
 	tempFile
 )
 
-// Classify returns what name is, for an object or meta file the fileName that
+// Classify returns what name is, for an object, meta or sums file the fileName that
 // it belongs to, and for a temporary file its counter.
 func Classify(name string) (kind FileKind, of FileName, counter uint64) {
 	if len(name) <= prefixLength || name[prefixLength] != '.' || !isLowerHex(name[:prefixLength]) {
@@ -77,6 +81,10 @@ func Classify(name string) (kind FileKind, of FileName, counter uint64) {
 	}
 	if stem, ok := strings.CutSuffix(name, metaSuffix); ok && isObjectName(stem) {
 		return MetaFile, FileName(stem), 0
+	}
+	stem, ok := strings.CutSuffix(name, sumsSuffix)
+	if ok && isObjectName(stem) {
+		return sumsFile, FileName(stem), 0
 	}
 	dot := strings.LastIndexByte(name, '.')
 	stem, digits := name[:dot], name[dot+1:]

@@ -33,6 +33,8 @@ type Metadata struct {
 	Headers    objectstore.S3Headers
 	// blocks are the CRC32C of the object's blocks, nil when not known.
 	Blocks []uint32
+	// Sums take the place of Blocks in a copy that is to be installed.
+	Sums *Sums
 }
 
 // metaDocument is the JSON of a .meta file. Its checksum follows as the last

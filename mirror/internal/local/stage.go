@@ -24,6 +24,8 @@ type Staged struct {
 	info   vfs.Info // of the finished file
 	Closed bool     // finished
 	done   bool
+	// scratch says that it has given up its name, and will not be installed.
+	scratch bool
 	// revoked is guarded by Dir.swap for publish, and may be set by many at once.
 	revoked atomic.Bool
 }
@@ -99,7 +101,15 @@ func (s *Staged) Discard() {
 	s.done = true
 	_ = s.W.Close()
 	s.d.CleanTemp(s.Path, s.Temp)
-	s.d.Layout.release(s.Path, s.hashed)
+	s.Unclaim()
+}
+
+// Unclaim gives up the copy's name. The file can still be written, read and discarded, but not installed.
+func (s *Staged) Unclaim() {
+	if !s.scratch {
+		s.scratch = true
+		s.d.Layout.release(s.Path, s.hashed)
+	}
 }
 
 // Install makes the finished temporary file the local copy of its path:
@@ -114,16 +124,19 @@ func (s *Staged) Install(ctx context.Context, md Metadata) (*Entry, error) {
 		return nil, err
 	}
 	e.dataTime = s.info.ModTime.UnixNano()
+	md.Blocks = md.Sums.Blocks()
 	metaTemp, metaInfo, err := d.writeMeta(ctx, s.Path, s.Name, md)
 	if err != nil {
 		return nil, err
 	}
+	d.writeSums(ctx, s.Path, s.Name, md.Sums, md.Blocks)
 	e.metaTime, e.metaSize = metaInfo.ModTime.UnixNano(), uint32(metaInfo.Size)
 	err = s.publish(metaTemp, e)
 	if errors.Is(err, ErrRevoked) {
 		d.CleanTemp(s.Path, metaTemp)
 	}
 	if err != nil {
+		d.removeSums(s.Name)
 		return nil, err
 	}
 	if d.Installed != nil {
@@ -199,23 +212,29 @@ func (d *Dir) writeMeta(ctx context.Context, path objectstore.Path, of FileName,
 		return "", vfs.Info{}, Fail("encode the .meta file", path, err)
 	}
 	name = d.Join(of.metaTemp(d.Counter.Add(1)))
+	info, err = d.writeFile(ctx, name, data)
+	return name, info, Fail("write the .meta file", path, err)
+}
+
+// writeFile makes a file of some bytes. After an error it is removed.
+func (d *Dir) writeFile(ctx context.Context, name string, data []byte) (info vfs.Info, err error) {
 	var w vfs.Writer
 	err = d.Files.Spare(ctx, func() (err error) {
 		w, err = d.FS.Create(name)
 		return err
 	})
 	if err != nil {
-		return "", vfs.Info{}, Fail("create the .meta file", path, err)
+		return vfs.Info{}, err
 	}
-	if _, err = w.WriteAt(data, 0); err == nil {
+	_, err = w.WriteAt(data, 0)
+	if err == nil {
 		info, err = w.Finish()
 	}
 	if err != nil {
 		_ = w.Close()
-		d.CleanTemp(path, name)
-		return "", vfs.Info{}, Fail("write the .meta file", path, err)
+		d.CleanTemp("", name)
 	}
-	return name, info, nil
+	return info, err
 }
 
 // CleanTemp removes a temporary file. If that fails, it is removed at the next startup.

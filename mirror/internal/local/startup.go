@@ -84,6 +84,7 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 	r.pairs, r.temps = map[FileName]pair{}, nil
 	var last uint64
 	unfinishedIndex := false
+	sums := newSumsFiles()
 	for file, err := range r.d.FS.List(r.d.Dir) {
 		if err == nil {
 			err = ctx.Err()
@@ -93,7 +94,10 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 		}
 		kind, name, counter := Classify(file.Name)
 		unfinishedIndex = unfinishedIndex || file.Regular && file.Name == indexTempName
-		if !file.Regular || kind == foreignFile {
+		if file.Regular {
+			sums.note(kind, name, file.Size)
+		}
+		if !file.Regular || kind == foreignFile || kind == sumsFile {
 			continue
 		}
 		if kind == tempFile {
@@ -106,6 +110,7 @@ func (r *Recovery) list(ctx context.Context, known func(fileState) bool) error {
 	if unfinishedIndex {
 		r.d.CleanTemp("", r.d.Join(indexTempName))
 	}
+	r.temps = append(r.temps, sums.orphans()...)
 	// New temporary files must not collide with old ones that are still there.
 	r.d.Counter.Store(last)
 	r.Result.Temporary = len(r.temps)
