@@ -61,7 +61,14 @@ func (m *Mirror) newDir(name string) *local.Dir {
 }
 
 func (m *Mirror) newDrafts() *draft.Table {
+	var firstPartSize func(context.Context, objectstore.ObjectMeta) (int64, error)
+	if m.options.Verify || m.options.StreamMisses { // it costs a call that the RFC does not have
+		firstPartSize = func(ctx context.Context, object objectstore.ObjectMeta) (int64, error) {
+			return source.FirstPartSize(ctx, m.remote, object, m.options.StallTimeout)
+		}
+	}
 	return draft.NewTable(draft.Config{
+		Inspector: m.options.Inspector, FirstPartSize: firstPartSize,
 		Dir: m.local, Lines: m.ordering, Remote: m.witness, Clock: m.options.Clock,
 		Stage:     m.stageDraft,
 		NewRoom:   func() draft.Room { return &reservation{m: m} },

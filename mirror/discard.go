@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"sync"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -44,6 +45,9 @@ type discarded struct {
 
 // discard is the one way in which the mirror gives up a copy. When it returns, no new read gets it.
 func (m *Mirror) discard(path objectstore.Path, why reason) (result discarded) {
+	if errors.Is(why.err, ErrDiskStalled) {
+		return result // that says nothing about the copy
+	}
 	switch why.cause {
 	case evicted, outdated:
 		result.had, result.err = m.local.Remove(path)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust/mirror/internal/local"
+	"github.com/stardustdb/stardust/mirror/internal/stall"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -28,6 +29,10 @@ func (e *NotLocal) Error() string {
 // except that a Delete has deleted the remote object. It matches
 // objectstore.ErrNoSpace when the disk is full.
 type Local = local.Error
+
+// ErrDiskStalled is in the chain of a [Local] when the disk has not answered within
+// Options.DiskTimeout, to that call or to one before it.
+var ErrDiskStalled = stall.ErrStalled
 
 // WriteCommitted says that a write reached the remote store, but Observe or the
 // local installation failed afterwards. The remote object exists.

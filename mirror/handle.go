@@ -52,5 +52,9 @@ func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions
 // Stats returns what the mirror has done and is doing.
 func (h Handle) Stats() Stats { return h.m.stats() }
 
+// DiskErr returns [ErrDiskStalled] while the mirror goes around its disk (Options.DiskTimeout), and
+// else nil. It is cheap.
+func (h Handle) DiskErr() error { return h.m.local.Disk.Err() }
+
 // Warmth says which of the objects of Options.Retention are not local. It is cheap.
 func (h Handle) Warmth() Warmth { return h.m.keeper.warmth() }

@@ -90,6 +90,7 @@ func (k *keeper) failed(path objectstore.Path, err error) {
 		case k.isLasting(err):
 			a.among = &k.refused
 			a.due = now.Add(k.m.options.RemoteScanInterval)
+		case errors.Is(err, ErrDiskStalled): // due as soon as the disk answers
 		case errors.Is(err, download.ErrDamagedRemote):
 			a.due = now.Add(damagePause)
 		case !now.Before(a.due):
@@ -229,6 +230,9 @@ func (k *keeper) list(ctx context.Context) (failed error) {
 
 // download begins the downloads that are due.
 func (k *keeper) download(ctx context.Context) {
+	if k.m.local.Disk.Err() != nil {
+		return
+	}
 	for _, path := range k.due() {
 		select {
 		case k.window <- struct{}{}:

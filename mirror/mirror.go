@@ -191,7 +191,8 @@ func (m *Mirror) takeTurn(ctx context.Context, kind order.Kind, paths ...objects
 // are still open stay readable until they are closed. A second Close does
 // nothing.
 //
-// Its error is a [Local]; the directory is usable again all the same.
+// Its error is a [Local]; the directory is usable again all the same. If the disk is stalled
+// (Options.DiskTimeout), LOCK is released once it answers.
 func (m *Mirror) Close() error {
 	if m.closed.Swap(true) {
 		return nil
@@ -206,7 +207,8 @@ func (m *Mirror) Close() error {
 	m.uploads.close()
 	err := m.saveIndex()
 	m.local.Files.Close()
-	if e := m.lock.Close(); e != nil {
+	// A late rename must not meet the directory's next mirror.
+	if e := m.local.Disk.Last(m.lock.Close); e != nil {
 		err = errors.Join(err, local.Fail("release LOCK", "", e))
 	}
 	if err != nil {

@@ -183,7 +183,7 @@ func (m *Mirror) downloadWritten(ctx context.Context, op string, path objectstor
 		m.prefetch([]objectstore.Path{path})
 		return nil
 	}
-	err := m.local.Room.Check(path)
+	err := m.local.MayCopy(path)
 	if err == nil {
 		err = m.downloads.InTurn(ctx, path)
 	}

@@ -85,6 +85,9 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	m.logger.Info("mirror is open", "directory", m.local.Dir, "remote", m.options.Identity,
 		"recovered", r.Result.Recovered, "from_index", r.Result.FromIndex,
 		"invalid", r.Result.Invalid, "unreadable", r.Result.Unreadable, "temporary", r.Result.Temporary)
+	if m.options.DiskTimeout > 0 { // only now: a slow start is better than none
+		m.local.Bound(m.options.DiskTimeout)
+	}
 	r.Announce()
 	return r, nil
 }

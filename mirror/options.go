@@ -68,7 +68,7 @@ type Options struct {
 	// that it touches. A damaged copy is dropped, and the read goes on with the remote's
 	// bytes of the same version. With it, a read's Body is not an objectstore.FileBody, since the
 	// kernel would send unchecked bytes. The checksums are of the bytes as they arrived: those
-	// are compared with the remote's CRC, or else with an ETag that is an MD5.
+	// are compared with the remote's CRC, or else with an ETag that is made of MD5s.
 	Verify bool
 	// Identity is the name of the remote that is kept in LOCK: a directory of
 	// another remote is refused. Empty means the remote's String. Copies in a
@@ -101,6 +101,13 @@ type Options struct {
 	Retention *Retention
 	// RecreateDir makes and locks the directory again when it is removed while the mirror is open.
 	RecreateDir bool
+	// DiskTimeout is how long a call waits for the local disk; zero or less means as long as it takes.
+	// After that, and until the disk has answered, it counts as failed with [ErrDiskStalled]: writes make
+	// no copy, reads go on in the remote, and removals are put off. So does a disk that is late by as
+	// much over the calls of one file. Open itself waits. With it, no Body is an objectstore.FileBody.
+	DiskTimeout time.Duration
+	// Inspector checks the downloads of which the remote has no CRC; nil means none.
+	Inspector Inspector
 	// StorePieceSums gives each copy of more than 64 KiB a file with a checksum for every 4 KiB, which
 	// adds a thousandth to its size. A small verified read then reads only those 4 KiB, also the first time.
 	StorePieceSums bool

@@ -171,7 +171,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 			// version.
 			return m.witness.Get(ctx, path, options)
 		}
-		if err := m.local.Room.Check(path); err != nil && !m.options.StreamMisses {
+		if err := m.local.MayCopy(path); err != nil && !m.options.StreamMisses {
 			return m.getAround(ctx, path, options, err) // needs no slot for a download
 		}
 		if try == 0 {

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -10,8 +11,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// verifiedReader reads an open file and checks every block that it touches. Damage is a miss: the
-// copy is dropped, and the read goes on without it (damage.go).
+// verifiedReader reads an open file, and with Options.Verify checks every block that it touches. Damage
+// is a miss: the copy is dropped, and the read goes on without it (damage.go). So does a read that
+// meets a stalled disk, but its copy stays.
 type verifiedReader struct {
 	m    *Mirror
 	ctx  context.Context //nolint:containedctx // that of the Get whose body this is
@@ -57,7 +59,7 @@ func (r *verifiedReader) readAt(p []byte, off int64) error {
 		bump(&r.m.counters.HealFailures, 1)
 		return r.m.fail("read", r.path, fmt.Errorf("the local copy is damaged, and the remote cannot take its place: %w", err))
 	}
-	if h != nil {
+	if h != nil && !errors.Is(damage, ErrDiskStalled) {
 		bump(&r.m.counters.Heals, 1)
 	}
 	return nil

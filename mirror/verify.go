@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"iter"
@@ -17,13 +18,18 @@ import (
 // [Local], or a [NotLocal] if the copy went away meanwhile. It repairs nothing:
 // evict and fetch the damaged paths, or read them with verification.
 func (m *Mirror) Verify(ctx context.Context) iter.Seq2[objectstore.Path, error] {
+	return m.checkEach(ctx, m.verify)
+}
+
+// checkEach yields the outcome of a check for each copy, in the order of their paths.
+func (m *Mirror) checkEach(ctx context.Context, check func(context.Context, objectstore.Path) error) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		all := m.local.Index.All()
 		slices.SortFunc(all, func(a, b local.Indexed) int { return strings.Compare(string(a.Path), string(b.Path)) })
 		for _, x := range all {
 			err := ctx.Err()
 			if err == nil {
-				err = m.verify(ctx, x.Path)
+				err = check(ctx, x.Path)
 			}
 			if err != nil {
 				err = m.fail("verify", x.Path, err)
@@ -59,7 +65,7 @@ func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
 	if h != nil {
 		err = m.verifyFile(ctx, path, h)
 	}
-	if err == nil || ctx.Err() != nil || local.IsTooManyFiles(err) || m.local.Index.Get(path) != e {
+	if err == nil || ctx.Err() != nil || local.IsTooManyFiles(err) || errors.Is(err, ErrDiskStalled) || m.local.Index.Get(path) != e {
 		return false
 	}
 	m.discard(path, damaged(e, err))
@@ -70,9 +76,9 @@ func (m *Mirror) Heal(ctx context.Context, path objectstore.Path) bool {
 // verifyFile checks the open file of a copy, and releases it.
 func (m *Mirror) verifyFile(ctx context.Context, path objectstore.Path, h *local.OpenFile) error {
 	defer func() { _ = m.local.Files.Release(h) }()
-	blocks := m.local.Blocks(ctx, path, h.Entry)
-	if int64(len(blocks)) != local.BlockCount(h.Entry.Size) {
-		return local.Fail("verify the local copy", path, local.ErrNoChecksum)
+	blocks, err := m.local.Blocks(ctx, path, h.Entry)
+	if err != nil {
+		return local.Fail("verify the local copy", path, err)
 	}
 	buffer := m.local.Files.Buffer()
 	defer m.local.Files.Buffers.Put(buffer)

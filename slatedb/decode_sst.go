@@ -50,7 +50,7 @@ func (d *sstDecoder) visible(r *fb.BytesRange) *KeyRange {
 // sstFormat reads the field format_version, which has the given id. The
 // generated accessor would allocate.
 func sstFormat(t flatbuffers.Table, id flatbuffers.VOffsetT) uint16 {
-	return t.GetUint16Slot(4+2*id, originalSSTFormat)
+	return t.GetUint16Slot(slotOf(id), originalSSTFormat)
 }
 
 func infoOf(t *fb.SsTableInfo) SSTInfo {

@@ -20,13 +20,7 @@ func newSchema() *schema {
 	bound := table("BytesBound", vector(0, "key", 1), scalar(1, "bound_type", 1))
 	keyRange := table("BytesRange",
 		required(child(0, "start_bound", bound)), required(child(1, "end_bound", bound)))
-	info := table("SsTableInfo",
-		vector(0, "first_entry", 1),
-		scalar(1, "index_offset", 8), scalar(2, "index_len", 8),
-		scalar(3, "filter_offset", 8), scalar(4, "filter_len", 8),
-		scalar(5, "compression_format", 1), scalar(6, "sst_type", 1),
-		vector(7, "last_entry", 1),
-		scalar(8, "stats_offset", 8), scalar(9, "stats_len", 8), scalar(10, "filter_format", 1))
+	info := infoSchema()
 	sst := table("CompactedSsTable",
 		required(child(0, "id", id)), required(child(1, "info", info)),
 		child(2, "visible_range", keyRange), scalar(3, "format_version", 2))
@@ -74,6 +68,22 @@ func newSchema() *schema {
 			children(16, "segments", segment), text(17, "segment_extractor_name"))...),
 		compactions: compactionsSchema(id, keyRange, sst),
 	}
+}
+
+func infoSchema() *fbverify.Table {
+	return table("SsTableInfo",
+		vector(0, "first_entry", 1),
+		scalar(1, "index_offset", 8), scalar(2, "index_len", 8),
+		scalar(3, "filter_offset", 8), scalar(4, "filter_len", 8),
+		scalar(5, "compression_format", 1), scalar(6, "sst_type", 1),
+		vector(7, "last_entry", 1),
+		scalar(8, "stats_offset", 8), scalar(9, "stats_len", 8), scalar(10, "filter_format", 1))
+}
+
+// indexSchema describes the index within an SST, as far as inspect.go reads it.
+func indexSchema() *fbverify.Table {
+	block := table("BlockMeta", scalar(0, "offset", 8), scalar(2, "encoded_len", 4))
+	return table("SsTableIndex", required(children(0, "block_meta", block)))
 }
 
 func compactionsSchema(id, keyRange, sst *fbverify.Table) *fbverify.Table {

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 func newMirrorCommand(e *env) *cobra.Command {
@@ -109,7 +110,7 @@ func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn
 // openWith is open with options, to which it adds what flags say of every mirror.
 func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy, options mirror.Options, fn func(*mirror.Mirror) error) error {
 	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
-	options.StorePieceSums = true
+	options.StorePieceSums, options.Inspector = true, slatedb.Inspector{}
 	return e.WithStore(ctx, f.upstream, func(store objectstore.Store) (err error) {
 		m, err := mirror.Open(ctx, f.dir, store, policy, &options)
 		if err != nil {

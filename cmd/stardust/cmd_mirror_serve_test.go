@@ -222,6 +222,7 @@ func TestServeServesAMirror(t *testing.T) {
 	for _, c := range []struct{ command, want string }{
 		{"status", "3 objects, "},
 		{"verify --repair", "3 objects whole, 0 damaged"},
+		{"verify --compare", "3 objects whole, 0 damaged"},
 		{"scan", "3 objects looked at, 0 removed"},
 		{"evict --all", "3 objects removed"},
 	} {

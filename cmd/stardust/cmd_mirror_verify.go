@@ -14,7 +14,7 @@ import (
 
 func newMirrorVerifyCommand(e *env) *cobra.Command {
 	var f mirrorFlags
-	var repair bool
+	var repair, compare bool
 	cmd := &cobra.Command{
 		Use:     "verify",
 		Short:   "Check every local copy against its checksums",
@@ -22,17 +22,22 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
-				return verifyMirror(cmd.Context(), e, m, repair)
+				return verifyMirror(cmd.Context(), e, m, repair, compare)
 			})
 		},
 	}
 	f.addFlags(cmd)
 	cmd.Flags().BoolVar(&repair, "repair", false, "refetch damaged copies")
+	cmd.Flags().BoolVar(&compare, "compare", false, "also read every object from the upstream, and count a copy that differs as damaged")
 	return cmd
 }
 
-func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair bool) error {
-	found, err := m.Verify(ctx, repair)
+func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair, compare bool) error {
+	check := m.Verify
+	if compare {
+		check = m.(sidecar.Comparer).Compare
+	}
+	found, err := check(ctx, repair)
 	if err != nil {
 		return err
 	}

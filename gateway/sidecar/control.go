@@ -59,7 +59,7 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 	ctx, cancel := context.WithCancel(ctx)
 	c, name := control{listener.Addr().String(), rand.Text()}, filepath.Join(dir, controlName)
 	server := &http.Server{
-		Handler: c.handler(Maintain(m)), ReadHeaderTimeout: time.Minute,
+		Handler: c.handler(maintainer{m}), ReadHeaderTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	failed := c.write(name)
@@ -101,7 +101,7 @@ func (c control) write(name string) error {
 	return errors.Join(err, file.Close())
 }
 
-func (c control) handler(m Maintainer) http.HandlerFunc {
+func (c control) handler(m maintainer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+c.Token)) != 1 {
 			answer(w, http.StatusUnauthorized, "the token is not that of the directory's CONTROL\n")
@@ -119,6 +119,8 @@ func (c control) handler(m Maintainer) http.HandlerFunc {
 			result, err = m.Usage(r.Context())
 		case "/verify":
 			result, err = m.Verify(r.Context(), request.Repair)
+		case "/compare":
+			result, err = m.Compare(r.Context(), request.Repair)
 		case "/scan":
 			result, err = m.Scan(r.Context())
 		case "/evict":

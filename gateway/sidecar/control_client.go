@@ -45,6 +45,10 @@ func (c controlClient) Verify(ctx context.Context, repair bool) (Verification, e
 	return ask[Verification](ctx, c.control, "/verify", controlRequest{Repair: repair})
 }
 
+func (c controlClient) Compare(ctx context.Context, repair bool) (Verification, error) {
+	return ask[Verification](ctx, c.control, "/compare", controlRequest{Repair: repair})
+}
+
 func (c controlClient) Scan(ctx context.Context) (mirror.ScanResult, error) {
 	return ask[mirror.ScanResult](ctx, c.control, "/scan", controlRequest{})
 }

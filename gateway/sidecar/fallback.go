@@ -40,11 +40,10 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 	if source, ok := objectstore.ExtensionOf[forWrite](options.Extensions); ok {
 		return c.getForWrite(ctx, path, options, source)
 	}
-	result := c.answerReader(ctx, path)
-	if result != nil {
-		return result, nil
+	result, err := c.answerReader(ctx, path, options)
+	if result == nil && err == nil {
+		result, err = c.read(ctx, path, options)
 	}
-	result, err := c.read(ctx, path, options)
 	if err != nil && options.IfNoneMatch != "" && !strings.ContainsAny(options.IfNoneMatch, "*,") {
 		err = withValidators(err, &objectstore.GetResult{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}})
 	}

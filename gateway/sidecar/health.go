@@ -27,7 +27,7 @@ type health struct {
 // health returns how the sidecar is doing now.
 func (s *Sidecar) health() health {
 	start, warmth := s.start.Load(), s.mirror.Handle().Warmth()
-	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.manifestErr(), warmth.Err)}
+	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.mirror.Handle().DiskErr(), s.manifestErr(), warmth.Err)}
 	if s.database != nil {
 		h.notice = s.database.Notice()
 	}

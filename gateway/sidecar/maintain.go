@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
@@ -21,6 +22,13 @@ type Maintainer interface {
 	// Evict removes the copies of the paths, or all if there are none, and returns their
 	// number. It removes none if a path has no copy.
 	Evict(ctx context.Context, paths []objectstore.Path) (int, error)
+}
+
+// A Comparer is a [Maintainer] that can compare copies with the upstream. Those of this package are.
+type Comparer interface {
+	// Compare is Verify that also reads every object from the upstream. A copy that differs, or whose
+	// object is gone, counts as damaged. An error of the upstream ends it.
+	Compare(ctx context.Context, repair bool) (Verification, error)
 }
 
 // Usage is what a mirror's directory holds.
@@ -54,18 +62,31 @@ func (m maintainer) Usage(context.Context) (Usage, error) {
 	return Usage{stats.Objects, stats.Bytes, stats.Startup}, nil
 }
 
-func (m maintainer) Verify(ctx context.Context, repair bool) (v Verification, _ error) {
-	for path, err := range m.Mirror.Verify(ctx) {
+func (m maintainer) Verify(ctx context.Context, repair bool) (Verification, error) {
+	return m.tally(ctx, m.Mirror.Verify(ctx), repair)
+}
+
+func (m maintainer) Compare(ctx context.Context, repair bool) (Verification, error) {
+	return m.tally(ctx, m.VerifyRemote(ctx), repair)
+}
+
+// tally counts the outcomes of the checks of copies, and with repair replaces the damaged ones.
+func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path, error], repair bool) (v Verification, _ error) {
+	for path, err := range checks {
 		_, evicted := errors.AsType[*mirror.NotLocal](err)
+		_, local := errors.AsType[*mirror.Local](err)
 		switch {
 		case ctx.Err() != nil:
 			return v, ctx.Err()
 		case err == nil:
 			v.Whole++
-		case !evicted:
+		case evicted:
+		case !local || errors.Is(err, mirror.ErrDiskStalled):
+			return v, err // it says nothing about the copy
+		default:
 			damage := Damage{Path: path, Reason: causeOf(err)}
 			if repair {
-				damage.NotRepaired = causeOf(m.replace(ctx, path))
+				damage.NotRepaired = causeOf(m.replace(ctx, path, err))
 			}
 			v.Damaged = append(v.Damaged, damage)
 		}
@@ -75,8 +96,9 @@ func (m maintainer) Verify(ctx context.Context, repair bool) (v Verification, _ 
 
 // replace downloads a damaged local copy again. The eviction must be over
 // first: a fetch cancels one that still waits (RFC 0034, Ordering).
-func (m maintainer) replace(ctx context.Context, path objectstore.Path) error {
-	if _, err := m.Mirror.Evict(ctx, path); err != nil {
+func (m maintainer) replace(ctx context.Context, path objectstore.Path, damage error) error {
+	_, err := m.Mirror.Evict(ctx, path)
+	if err != nil || errors.Is(damage, objectstore.ErrNotFound) {
 		return err
 	}
 	return m.Handle().Fetch(path).Wait(ctx)

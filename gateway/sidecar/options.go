@@ -16,6 +16,10 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
+// DefaultDiskTimeout is how long a request waits for the disk, before it goes to the upstream. Some
+// clients give up after three seconds of silence.
+const DefaultDiskTimeout = 2 * time.Second
+
 // Options say what a sidecar serves. Upstream, Dir, Bucket, a policy and
 // credentials are required; the rest has defaults.
 type Options struct {
@@ -63,7 +67,8 @@ type Options struct {
 	// local read checks its blocks, and goes on in the upstream if they are damaged.
 	WithoutVerification bool
 	// Mirror are the mirror's other options; Verify is ignored, and KeepUploads, StreamMisses,
-	// DetachDownloads and RecreateDir are always on.
+	// DetachDownloads, RecreateDir and StorePieceSums are always on. A DiskTimeout of zero is
+	// [DefaultDiskTimeout] here, and a nil Inspector is that of SlateDB's SSTs.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
 	// the endpoint's default.
@@ -146,7 +151,10 @@ func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
 	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
 	options.StreamMisses, options.DetachDownloads, options.RecreateDir = true, true, true
-	options.StorePieceSums = true
+	options.StorePieceSums, options.DiskTimeout = true, cmp.Or(options.DiskTimeout, DefaultDiskTimeout)
+	if options.Inspector == nil {
+		options.Inspector = slatedb.Inspector{}
+	}
 	switch {
 	case database != nil:
 		options.Retention = database.Retention()

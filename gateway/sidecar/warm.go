@@ -79,6 +79,8 @@ func (s *Sidecar) triedAll() bool {
 	handle := s.mirror.Handle()
 	w := handle.Warmth()
 	switch {
+	case handle.DiskErr() != nil:
+		return true
 	case !w.Listed && !errors.Is(w.Err, objectstore.ErrPermissionDenied), w.Missing > w.Failing:
 		return false
 	case w.Failing == 0, errors.Is(w.Err, objectstore.ErrNotFound), isUnmirrorable(w.Err):

@@ -3,6 +3,7 @@ package download
 import (
 	"context"
 	"crypto/md5"
+	"errors"
 	"io"
 	"slices"
 	"time"
@@ -15,9 +16,9 @@ import (
 // secondOpinionDelay is the wait before an object is read again, for a passing fault to pass.
 const secondOpinionDelay = 500 * time.Millisecond
 
-// secondOpinion reads an object again whose bytes do not have their ETag as their MD5. If the same
+// secondOpinion reads an object again whose bytes are in doubt. If the same
 // bytes come, they are the remote's, and are kept.
-func (t *transfer) secondOpinion(ctx context.Context, mismatch *draft.MD5Error) error {
+func (t *transfer) secondOpinion(ctx context.Context, mismatch *draft.DoubtError) error {
 	if err := t.d.Retry.Clock.Sleep(ctx, secondOpinionDelay); err != nil {
 		return err
 	}
@@ -27,6 +28,10 @@ func (t *transfer) secondOpinion(ctx context.Context, mismatch *draft.MD5Error) 
 		return &draft.StartOverError{Cause: err, Changed: source.IsChanged(err)}
 	case !slices.Equal(again, mismatch.Sum):
 		return &draft.StartOverError{Cause: objectstore.Transient(mismatch, 0)}
+	}
+	if !errors.Is(mismatch, draft.ErrETag) {
+		t.d.Logger.Warn("an object seems damaged in the remote, since the same bytes came twice; keeping them", "path", t.f.path, "error", mismatch)
+		return nil
 	}
 	t.d.Drafts.NoteFalseMD5()
 	t.d.Logger.Warn("an ETag is not the MD5 of the bytes that came twice; keeping them", "path", t.f.path, "etag", t.version.Object.ETag)

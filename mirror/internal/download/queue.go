@@ -225,6 +225,13 @@ func (d *Queue) wanted() bool {
 	return d.waiting() > 0
 }
 
+// isUrged reports whether a flight waits for a slot that somebody waits for.
+func (d *Queue) isUrged() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.urgent) > 0
+}
+
 // giveBack ends a lend.
 func (d *Queue) giveBack() {
 	d.mu.Lock()
@@ -246,7 +253,7 @@ func (d *Queue) run(f *Flight) {
 		f.end(f.entry, f.err, release)
 		return
 	}
-	if err := d.Dir.Room.Check(f.path); err != nil && !f.replaces() {
+	if err := d.Dir.MayCopy(f.path); err != nil && !f.replaces() {
 		d.Failing(f.path, err)
 		f.end(nil, d.Error(f.path, err), release)
 		return

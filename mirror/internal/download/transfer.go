@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/source"
@@ -76,8 +77,8 @@ func (t *transfer) run(ctx context.Context, front *worker) error {
 }
 
 func (t *transfer) verify(ctx context.Context) error {
-	err := t.draft.Verify()
-	mismatch, doubtful := errors.AsType[*draft.MD5Error](err)
+	err := t.draft.Verify(ctx)
+	mismatch, doubtful := errors.AsType[*draft.DoubtError](err)
 	if doubtful {
 		return t.secondOpinion(ctx, mismatch)
 	}
@@ -233,6 +234,7 @@ func (t *transfer) bring(ctx context.Context, bytes draft.Span, w *worker) (brou
 	err = w.feed.Copy(ctx, bytes.To, draft.Pace{
 		LeaveCRC: w.feed.IsWhole() && !w.helped,
 		Wait:     func() error { return t.giveWay(ctx) },
+		Outwait:  func() bool { return t.outwait(ctx) },
 		Received: func(n int64) {
 			brought += n
 			t.f.received.Add(n)
@@ -255,4 +257,16 @@ func (t *transfer) giveWay(ctx context.Context) error {
 		return cmp.Or(ctx.Err(), source.ErrReplaced)
 	}
 	return nil
+}
+
+// outwaitPause is how long a transfer waits before it tries a stalled disk again.
+const outwaitPause = 100 * time.Millisecond
+
+// outwait pauses a transfer whose disk is stalled, unless it holds somebody up, and reports whether
+// it did. A large download would never end on a busy disk if each stall made it start over.
+func (t *transfer) outwait(ctx context.Context) bool {
+	if t.f.awaited() || t.draft.IsRead() || t.draft.IsRetired() || t.d.isUrged() {
+		return false
+	}
+	return t.d.Retry.Clock.Sleep(ctx, outwaitPause) == nil
 }

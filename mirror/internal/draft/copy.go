@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
+	"errors"
 
 	"github.com/stardustdb/stardust/mirror/internal/source"
+	"github.com/stardustdb/stardust/mirror/internal/stall"
 )
 
 // Pace is how a feed's owner steers [Feed.Copy].
@@ -14,6 +16,8 @@ type Pace struct {
 	Wait func() error
 	// Received is told of the bytes of each read.
 	Received func(n int64)
+	// Outwait runs when a write meets a stalled disk, and reports whether to try it again. May be nil.
+	Outwait func() bool
 	// LeaveCRC leaves the CRC to the driver, which checks a whole answer that is read to its end.
 	LeaveCRC bool
 }
@@ -31,7 +35,7 @@ func (f *Feed) Copy(ctx context.Context, to int64, pace Pace) error {
 	buffer := f.d.table.buffer()
 	defer f.d.table.buffers.Put(buffer)
 	want := f.d.expectation()
-	if f.at == 0 && want.md5 != "" {
+	if f.at == 0 && want.md5 != "" && !want.inspected {
 		f.sums.md5.hash = md5.New()
 	}
 	copied := summed{Span: Span{f.at, to}}
@@ -41,7 +45,7 @@ func (f *Feed) Copy(ctx context.Context, to int64, pace Pace) error {
 		if f.ofRead() && err != nil && f.get.At == to {
 			return err
 		}
-		if err := f.write(p); err != nil {
+		if err := f.write(p, pace); err != nil {
 			return err
 		}
 		if err != nil {
@@ -98,7 +102,7 @@ func (f *Feed) leaveMD5() {
 
 // write writes the feed's next bytes, except those that the draft has already. After an error the
 // draft has failed.
-func (f *Feed) write(p []byte) error {
+func (f *Feed) write(p []byte, pace Pace) error {
 	if len(p) == 0 {
 		return nil
 	}
@@ -109,6 +113,9 @@ func (f *Feed) write(p []byte) error {
 		data := p[gaps[i].From-piece.From : gaps[i].To-piece.From]
 		shares[i] = d.content.sums.Shares(data, gaps[i].From)
 		err = d.files.staged.Write(data, gaps[i].From)
+		for errors.Is(err, stall.ErrStalled) && pace.Outwait != nil && pace.Outwait() {
+			err = d.files.staged.Write(data, gaps[i].From) // the late write has the same bytes
+		}
 	}
 	if err != nil {
 		d.Fail(err)

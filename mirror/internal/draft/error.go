@@ -7,6 +7,8 @@ var (
 	ErrNotKept = errors.New("the policy keeps no copy of the object")
 	// ErrTakenBack fails a read that has returned bytes which may be wrong.
 	ErrTakenBack = errors.New("the download began again after some of its bytes were read")
+	// ErrETag is the cause of a doubt about bytes that do not have the MD5 which their ETag seems to name.
+	ErrETag = errors.New("the bytes do not have the MD5 that their ETag names")
 	// ErrClosedBody is the error of a Read after Close.
 	ErrClosedBody = errors.New("body is closed")
 )
@@ -32,9 +34,12 @@ type BrokenError struct {
 func (e *BrokenError) Error() string { return e.Cause.Error() }
 func (e *BrokenError) Unwrap() error { return e.Cause }
 
-// MD5Error says that a draft's bytes do not have the MD5 that their ETag seems to name.
-type MD5Error struct {
-	Sum []byte // of the bytes
+// DoubtError says that a draft's bytes fail a check that may itself be wrong, or that the remote's own
+// bytes may fail too.
+type DoubtError struct {
+	Cause error
+	Sum   []byte // the MD5 of the bytes
 }
 
-func (*MD5Error) Error() string { return "the bytes do not have the MD5 that their ETag names" }
+func (e *DoubtError) Error() string { return e.Cause.Error() }
+func (e *DoubtError) Unwrap() error { return e.Cause }

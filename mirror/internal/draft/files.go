@@ -128,11 +128,21 @@ func (d *Draft) scan(bytes Span, see func([]byte)) error {
 	defer d.table.buffers.Put(buffer)
 	for at := bytes.From; at < bytes.To; at += source.CopySize {
 		p := (*buffer)[:min(source.CopySize, bytes.To-at)]
-		n, err := d.files.staged.W.ReadAt(p, at)
-		if n < len(p) {
-			return local.Fail("read the temporary file", d.path, err)
+		if _, err := (draftFile{d}).ReadAt(p, at); err != nil {
+			return err
 		}
 		see(p)
 	}
 	return nil
+}
+
+// draftFile reads the present bytes of a draft, unchecked. Its errors are those of the disk.
+type draftFile struct{ d *Draft }
+
+func (f draftFile) ReadAt(p []byte, at int64) (int, error) {
+	n, err := f.d.files.staged.W.ReadAt(p, at)
+	if n == len(p) {
+		return n, nil
+	}
+	return n, local.Fail("read the temporary file", f.d.path, cmp.Or(err, io.ErrUnexpectedEOF))
 }

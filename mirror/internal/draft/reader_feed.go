@@ -75,7 +75,7 @@ func (r *Reader) runFeed(ctx context.Context, cancel context.CancelFunc, bytes S
 		defer f.End()
 		defer cancel()
 		if f.run(ctx, version, bytes) && !r.resumed {
-			f.finishDraft(context.WithoutCancel(ctx))
+			f.finishDraft(ctx)
 		}
 	})
 }
@@ -106,7 +106,7 @@ func (f *Feed) run(ctx context.Context, version source.Version, bytes Span) bool
 func (f *Feed) finishDraft(ctx context.Context) {
 	d := f.d
 	d.change(f.leaveMD5)
-	verified := f.get.Whole && !f.sums.skipped && d.Verify() == nil
+	verified := f.get.Whole && !f.sums.skipped && d.Verify(ctx) == nil
 	if !d.holds(func() bool { return d.usable() && d.complete() }) {
 		return
 	}
@@ -114,7 +114,7 @@ func (f *Feed) finishDraft(ctx context.Context) {
 		release, ok := d.table.Lines.TryTurn(d.path)
 		if ok {
 			defer release()
-			_, err := d.Install(ctx)
+			_, err := d.Install(context.WithoutCancel(ctx))
 			d.table.Ended(d.path, f.get.End, err)
 			return
 		}

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"context"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -33,12 +34,22 @@ type Room interface {
 	Release()
 }
 
+// Inspector is mirror.Inspector.
+type Inspector interface {
+	Knows(path objectstore.Path) bool
+	Inspect(content io.ReaderAt, size int64) error
+}
+
 // Config is all that drafts know of their mirror. Its functions are called concurrently.
 type Config struct {
 	Dir    *local.Dir
 	Lines  *order.Lines
 	Remote objectstore.Store // for the GETs of reads
 	Clock  local.Waiter
+
+	Inspector Inspector // may be nil
+	// FirstPartSize is source.FirstPartSize. It is nil if the ETags of uploads in parts are not checked.
+	FirstPartSize func(context.Context, objectstore.ObjectMeta) (int64, error)
 
 	// Stage creates the file for an object of size bytes. The error is ErrNotKept, or that of the disk.
 	Stage   func(ctx context.Context, path objectstore.Path, size int64) (*local.Staged, error)

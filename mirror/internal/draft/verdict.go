@@ -2,19 +2,28 @@ package draft
 
 import (
 	"cmp"
+	"context"
 	"crypto/md5"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/crc"
+	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A complete draft is compared with the CRC that the remote keeps of the object. Where there is
-// none, it is compared with the ETag, if that looks like an MD5. No store says whether it is one,
-// so a download reads the object again after a mismatch.
+// A complete draft is checked by the first of these that can tell:
+//
+//  1. the CRC that the remote keeps of the object;
+//  2. the checksums within the object, if the Inspector knows its format;
+//  3. the ETag, if that looks like an MD5, or like the MD5 of the MD5s of its parts.
+//
+// Only the first is sure. The remote's own bytes may fail the second, and no store says whether an
+// ETag is an MD5. So after such a doubt a download reads the object again.
 
 // maxFalseMD5s is by how many the ETags that were no MD5s may outnumber those that were, before a
 // remote's ETags are no longer checked.
@@ -25,45 +34,124 @@ type expectation struct {
 	size int64
 	kind crc.Kind // unknown if the remote has no CRC
 	crc  uint64
-	md5  string // in hexadecimal; empty with a CRC, or if the ETag is no MD5
+	// Without a CRC:
+	inspected bool   // the Inspector knows the object
+	md5       string // in hexadecimal; empty if the ETag is no MD5 of the bytes
+	parts     int64  // how many MD5s the ETag is made of; 0 if it is of another kind
 }
 
 func (d *Draft) expectation() expectation {
+	inspected := d.table.Inspector != nil && d.table.Inspector.Knows(d.path)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	want := expectation{size: d.object.Meta.Size}
 	if d.object.CRC != nil {
 		want.kind, want.crc = crc.Kind(d.object.CRC.Algorithm), d.object.CRC.Sum
 	}
-	if !want.kind.Known() && mayBeMD5(&d.object) && d.table.md5s.Load() > -maxFalseMD5s {
-		want.md5 = d.object.Meta.ETag
+	if want.kind.Known() {
+		return want
+	}
+	want.inspected = inspected
+	sum, count, inParts := strings.Cut(d.object.Meta.ETag, "-")
+	switch {
+	case !mayBeMD5(sum, d.object.Headers) || d.table.md5s.Load() <= -maxFalseMD5s:
+	case inParts:
+		want.parts, _ = strconv.ParseInt(count, 10, 16) // 0 if it is no number
+	default:
+		want.md5 = sum
 	}
 	return want
 }
 
-// mayBeMD5 reports whether an object's ETag has the form of an MD5. That of an object which S3
+// mayBeMD5 reports whether an ETag has the form of an MD5. That of an object which S3
 // has encrypted with a key from KMS has it too, and is none.
-func mayBeMD5(object *objectstore.GetResult) bool {
-	for name, value := range object.Headers.All() {
+func mayBeMD5(etag string, headers objectstore.S3Headers) bool {
+	for name, value := range headers.All() {
 		if name == "X-Amz-Server-Side-Encryption" && value != "AES256" {
 			return false
 		}
 	}
-	sum, err := hex.DecodeString(object.Meta.ETag)
+	sum, err := hex.DecodeString(etag)
 	return err == nil && len(sum) == md5.Size
 }
 
-// Verify compares a complete draft with the remote's checksum. It reads the bytes that no feed has
-// summed. The error is that of [Draft.CheckCRC], an [MD5Error], or that of the disk.
-func (d *Draft) Verify() error {
+// Verify checks a complete draft. It reads the bytes that no feed has summed. The error is that of
+// [Draft.CheckCRC], a [DoubtError], or that of the disk or the remote.
+func (d *Draft) Verify(ctx context.Context) error {
 	if d.holds(func() bool { return d.content.verified }) {
 		return nil
 	}
-	err := cmp.Or(d.CheckCRC(), d.checkMD5())
+	err := d.CheckCRC()
+	if err == nil {
+		err = d.checkWithoutCRC(ctx)
+	}
 	if err == nil {
 		d.change(func() { d.content.verified = true })
 	}
 	return err
+}
+
+func (d *Draft) checkWithoutCRC(ctx context.Context) error {
+	want := d.expectation()
+	if want.inspected {
+		err := d.table.Inspector.Inspect(draftFile{d}, want.size)
+		switch {
+		case err == nil, local.IsFailure(err):
+			return err
+		case !errors.Is(err, errors.ErrUnsupported):
+			return d.doubt(err)
+		}
+	}
+	if want.parts > 0 {
+		return d.checkParts(ctx, want)
+	}
+	return d.checkMD5(want)
+}
+
+// doubt returns a DoubtError, or the error of the disk.
+func (d *Draft) doubt(cause error) error {
+	object, _ := d.Version()
+	sum, err := d.md5Of(Span{0, object.Size})
+	if err != nil {
+		return err
+	}
+	return &DoubtError{cause, sum}
+}
+
+func (d *Draft) md5Of(bytes Span) ([]byte, error) {
+	hash := md5.New()
+	err := d.scan(bytes, func(p []byte) { hash.Write(p) })
+	return hash.Sum(nil), err
+}
+
+// checkParts compares the draft with the ETag of an upload in parts, if all but the last are as
+// large as the first.
+func (d *Draft) checkParts(ctx context.Context, want expectation) error {
+	if d.table.FirstPartSize == nil {
+		return nil
+	}
+	object, _ := d.Version()
+	object.Path = d.path
+	part, err := want.size, error(nil)
+	if want.parts > 1 {
+		part, err = d.table.FirstPartSize(ctx, object)
+	}
+	if err != nil || part <= 0 || (want.size+part-1)/part != want.parts {
+		return err
+	}
+	sums := md5.New()
+	for at := int64(0); at < want.size; at += part {
+		sum, err := d.md5Of(Span{at, min(at+part, want.size)})
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		sums.Write(sum)
+	}
+	if !strings.EqualFold(fmt.Sprintf("%x-%d", sums.Sum(nil), want.parts), object.ETag) {
+		return d.doubt(ErrETag)
+	}
+	d.table.md5s.Add(1)
+	return nil
 }
 
 // CheckCRC spoils a complete draft that does not have the remote's CRC, and returns a [StartOverError].
@@ -97,8 +185,7 @@ func (d *Draft) CheckCRC() error {
 	return &StartOverError{Cause: cause, Wrong: d.content.sums.Blocks()}
 }
 
-func (d *Draft) checkMD5() error {
-	want := d.expectation()
+func (d *Draft) checkMD5(want expectation) error {
 	if want.md5 == "" {
 		return nil
 	}
@@ -112,7 +199,7 @@ func (d *Draft) checkMD5() error {
 	}
 	sum := prefix.hash.Sum(nil)
 	if !strings.EqualFold(hex.EncodeToString(sum), want.md5) {
-		return &MD5Error{sum}
+		return &DoubtError{ErrETag, sum}
 	}
 	d.table.md5s.Add(1)
 	return nil

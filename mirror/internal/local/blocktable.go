@@ -24,6 +24,7 @@ const maxFineBlocks = 1 << 20
 type BlockTable struct {
 	load   sync.Once
 	sums   []uint32 // of the blocks; nil when not known
+	err    error    // why not
 	fine   []atomic.Pointer[pieceSums]
 	budget *atomic.Int64
 	made   atomic.Int64
@@ -33,9 +34,10 @@ type BlockTable struct {
 }
 
 // fill sets the sums, once for all who open the copy at the same time.
-func (t *BlockTable) fill(sumsFile string, sums func() []uint32) {
+func (t *BlockTable) fill(sumsFile string, sums func() ([]uint32, error)) {
 	t.load.Do(func() {
-		t.sums, t.sumsFile = sums(), sumsFile
+		t.sums, t.err = sums()
+		t.sumsFile = sumsFile
 		t.fine = make([]atomic.Pointer[pieceSums], len(t.sums))
 	})
 }

@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/stardustdb/stardust/mirror/internal/stall"
 	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -20,7 +22,8 @@ import (
 // copy of a path hold the path's turn.
 type Dir struct {
 	FS     vfs.FS
-	Dir    string // absolute
+	Disk   *stall.FS // FS, once Bound was called; else nil
+	Dir    string    // absolute
 	Layout *Layout
 	Index  *Index
 	Files  *OpenFiles
@@ -51,6 +54,20 @@ func New(fs vfs.FS, dir string, clock Waiter, logger *slog.Logger, maxIdle int, 
 		Files: &OpenFiles{copies: map[*Entry]*openCopy{}, fs: fs, Clock: clock, maxIdle: maxIdle, verify: verify},
 		Room:  Room{clock: clock},
 	}
+}
+
+// Bound lets no later call wait for the disk for longer than a limit. Nobody else may use d yet.
+func (d *Dir) Bound(limit time.Duration) {
+	d.Disk = stall.New(d.FS, limit, d.logger)
+	d.FS, d.Files.fs = d.Disk, d.Disk
+}
+
+// MayCopy returns nil when a copy of path may be tried, and else an Error that is marked Untried.
+func (d *Dir) MayCopy(path objectstore.Path) error {
+	if err := d.Disk.Err(); err != nil {
+		return &Error{Path: path, Op: "wait for the disk", Source: err, Untried: true}
+	}
+	return d.Room.Check(path)
 }
 
 // Tally counts what went wrong with the directory.
@@ -110,7 +127,11 @@ func (d *Dir) OpenAnew(ctx context.Context, path objectstore.Path, e *Entry) (*O
 	if d.KeepsSums && e.Size > BlockSize {
 		sumsFile = d.Join(name.sums())
 	}
-	f.table.fill(sumsFile, func() []uint32 { return d.Blocks(context.WithoutCancel(ctx), path, e) })
+	f.table.fill(sumsFile, func() ([]uint32, error) { return d.Blocks(context.WithoutCancel(ctx), path, e) })
+	if errors.Is(f.table.err, stall.ErrStalled) {
+		_ = d.Files.Discard(f) // it was not read
+		return nil, f.table.err
+	}
 	if f.table.sums == nil && e.Size > 0 && d.Index.Get(path) != e {
 		return nil, d.Files.Discard(f) // evicted, and its .meta with it
 	}
@@ -211,18 +232,23 @@ func (d *Dir) unlink(path objectstore.Path, name FileName) error {
 	return Fail("remove the local copy", path, errs)
 }
 
-// Blocks returns the block checksums of the local copy of path described by e, nil when
-// its .meta has none or does not belong to e.
-func (d *Dir) Blocks(ctx context.Context, path objectstore.Path, e *Entry) []uint32 {
+// Blocks returns the block checksums of the local copy of path described by e. The error is
+// ErrNoChecksum when its .meta has none or does not belong to e, or stall.ErrStalled.
+func (d *Dir) Blocks(ctx context.Context, path objectstore.Path, e *Entry) ([]uint32, error) {
 	data, err := d.Files.ReadFile(ctx, d.Join(d.Layout.Name(path, e.hashed).Meta()), MaxMeta)
-	if err != nil {
-		return nil
+	if errors.Is(err, stall.ErrStalled) {
+		return nil, err
 	}
-	of, md, err := DecodeMeta(data)
-	if err != nil || of != path || md.Size != e.Size || md.ETag != e.ETag() {
-		return nil
+	var of objectstore.Path
+	var md Metadata
+	if err == nil {
+		of, md, err = DecodeMeta(data)
 	}
-	return md.Blocks
+	matches := err == nil && of == path && md.Size == e.Size && md.ETag == e.ETag()
+	if e.Size > 0 && (!matches || md.Blocks == nil) {
+		return nil, ErrNoChecksum
+	}
+	return md.Blocks[:BlockCount(e.Size)], nil
 }
 
 var errFileTooLong = errors.New("file is too long")

@@ -14,7 +14,7 @@ type Error struct {
 	Path   objectstore.Path // may be empty
 	Op     string           // what failed, such as "create the temporary file"
 	Source error
-	// Untried says that the disk was full a moment ago and nothing was tried
+	// Untried says that the disk was full or stalled a moment ago and nothing was tried
 	// since.
 	Untried bool
 }

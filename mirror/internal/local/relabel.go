@@ -17,10 +17,11 @@ func MetadataOf(object *objectstore.GetResult) Metadata {
 // Relabel gives the copy old other metadata of the same bytes. The caller holds the path's turn.
 // After an error the copy is as it was.
 func (d *Dir) Relabel(ctx context.Context, path objectstore.Path, old *Entry, md Metadata) error {
-	md.Blocks = d.Blocks(ctx, path, old)
-	if int64(len(md.Blocks)) != BlockCount(md.Size) {
-		return Fail("read the .meta file", path, ErrNoChecksum)
+	blocks, err := d.Blocks(ctx, path, old)
+	if err != nil {
+		return Fail("read the .meta file", path, err)
 	}
+	md.Blocks = blocks
 	name := d.Layout.Name(path, old.hashed)
 	temp, info, err := d.writeMeta(ctx, path, name, md)
 	if err != nil {

@@ -30,6 +30,10 @@ func sealOf(sums []byte, block uint32) uint32 {
 // writeSums writes the .sums file of a copy that is about to be installed. It works without.
 func (d *Dir) writeSums(ctx context.Context, path objectstore.Path, name FileName, sums *Sums, blocks []uint32) {
 	if !d.KeepsSums || len(blocks) < 2 {
+		earlier := d.Index.Get(path)
+		if earlier != nil && earlier.Size > BlockSize {
+			d.removeSums(name)
+		}
 		return
 	}
 	data := make([]byte, 0, len(blocks)*sumsRecord)

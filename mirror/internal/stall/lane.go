@@ -1,0 +1,126 @@
+package stall
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// ErrStalled says that the disk has not answered in time, to this call or to one before it.
+var ErrStalled = errors.New("the disk does not answer")
+
+const (
+	// maxCalls bounds the calls that run in a lane at a time.
+	maxCalls = 64
+	// maxPutOff bounds the removals that are put off.
+	maxPutOff = 100_000
+)
+
+// lane runs calls of one kind: reads, or changes. It may be used concurrently.
+type lane struct {
+	kind   string
+	logger *slog.Logger
+	slots  chan struct{} // has an element for each call that runs
+
+	mu     sync.Mutex
+	late   atomic.Int32 // changed under mu; whoever runs putOff counts as one
+	putOff []func()
+}
+
+func newLane(kind string, logger *slog.Logger) *lane {
+	return &lane{kind: kind, logger: logger, slots: make(chan struct{}, maxCalls)}
+}
+
+func (l *lane) isStalled() bool { return l.late.Load() > 0 }
+
+// run makes a call, and reports whether it has returned within a limit. If not, the call is either
+// never made, or followed by undo, which may be nil.
+func (l *lane) run(limit time.Duration, call, undo func()) bool {
+	if l.isStalled() {
+		return false
+	}
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case l.slots <- struct{}{}:
+	case <-timer.C:
+		return false
+	}
+	done := make(chan struct{})
+	var settled atomic.Bool // by the call or by its caller, whoever comes first
+	go func() {
+		call()
+		<-l.slots
+		if settled.CompareAndSwap(false, true) {
+			close(done)
+			return
+		}
+		if undo != nil {
+			undo()
+		}
+		l.catchUp()
+	}()
+	select {
+	case <-done:
+		return true
+	case <-timer.C:
+		return !l.giveUp(&settled)
+	}
+}
+
+// giveUp counts a call as late, unless it has just returned.
+func (l *lane) giveUp(settled *atomic.Bool) bool {
+	l.mu.Lock()
+	late := settled.CompareAndSwap(false, true)
+	first := late && l.late.Add(1) == 1
+	l.mu.Unlock()
+	if first {
+		l.logger.Warn("the disk does not answer; going on without it", "calls", l.kind)
+	}
+	return late
+}
+
+// catchUp follows a late call. After the last one it does what was put off, and ends the stall.
+func (l *lane) catchUp() {
+	l.mu.Lock()
+	for l.late.Load() == 1 && len(l.putOff) > 0 {
+		next := l.putOff[0]
+		l.putOff = l.putOff[1:]
+		l.mu.Unlock()
+		next()
+		l.mu.Lock()
+	}
+	over := l.late.Add(-1) == 0
+	if over {
+		l.putOff = nil
+	}
+	l.mu.Unlock()
+	if over {
+		l.logger.Warn("the disk answers again", "calls", l.kind)
+	}
+}
+
+// runOrPutOff makes a call that must not be left out. It returns nil if the call is late or put off.
+func (l *lane) runOrPutOff(limit time.Duration, call func() error) error {
+	once := sync.OnceValue(call)
+	if l.run(limit, func() { _ = once() }, nil) {
+		return once()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.putOff = append(l.putOff, func() { _ = once() }) // what a failure leaves is found by a scan or at startup
+	if !l.isStalled() {                                // it has just ended, or all slots were taken
+		l.late.Add(1)
+		go l.catchUp()
+	}
+	return nil
+}
+
+// isBacklogged reports whether no further removal may be put off.
+func (l *lane) isBacklogged() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.putOff) >= maxPutOff
+}
