@@ -50,6 +50,9 @@ func TestTheCratePassesItsTests(t *testing.T) {
 	needRust(t)
 	t.Setenv("STARDUST", peertest.Program(t))
 	run(t, crate, "cargo", "test", "--locked")
+	if os.Getenv(need.LongVariable) != "" { // it compiles SlateDB
+		run(t, crate, "cargo", "test", "--locked", "--features", "slatedb", "slatedb")
+	}
 }
 
 func TestTheCratePassesClippyAndRustfmt(t *testing.T) {

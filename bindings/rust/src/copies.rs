@@ -14,13 +14,12 @@ use object_store::path::Path;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use crate::copy::{OpenCopy, ReadAt};
+use crate::copy::{Mode, OpenCopy};
+use crate::disk::Disk;
 use crate::os;
 
 /// Bounds the files that are kept open, as does a quarter of what the process may open.
 const MAX_OPEN: u64 = 512;
-/// Bounds the reads that wait for the disk. Each takes a thread, and may have two more files open.
-const MAX_WAITING: usize = 32;
 /// Bounds the blocks with checksums of their pieces: 48 MiB, for 32 GiB that are read often.
 const MAX_PIECED_BLOCKS: usize = 1 << 19;
 
@@ -28,32 +27,33 @@ pub struct Copies {
     pub directory: PathBuf,
     /// No file is opened, read or closed under this lock.
     open: Mutex<LruCache<Path, Arc<OpenCopy>>>,
-    waiting: Arc<Semaphore>,
+    pub disk: Arc<Disk>,
     memory: Arc<Semaphore>,
 }
 
 impl Copies {
-    pub fn new(directory: PathBuf) -> Self {
+    pub fn new(directory: PathBuf, disk: Arc<Disk>) -> Self {
         let most = os::open_file_limit().map_or(MAX_OPEN, |limit| MAX_OPEN.min(limit / 4));
         let most = NonZeroUsize::new(most as usize).unwrap_or(NonZeroUsize::MIN);
         Self {
             directory,
             open: Mutex::new(LruCache::new(most)),
-            waiting: Arc::new(Semaphore::new(MAX_WAITING)),
+            disk,
             memory: Arc::new(Semaphore::new(MAX_PIECED_BLOCKS)),
         }
     }
 
     /// Runs `read` on the copy of an SST: without waiting, and if that fails, on the blocking pool.
+    /// The error is `TimedOut` if the disk does not answer.
     pub async fn with<T, F>(self: &Arc<Self>, path: &Path, read: F) -> io::Result<T>
     where
         T: Send + 'static,
-        F: Fn(&OpenCopy, ReadAt) -> io::Result<T> + Send + 'static,
+        F: Fn(&OpenCopy, Mode) -> io::Result<T> + Send + 'static,
     {
         // A task whose reads never wait must still let others run.
         tokio::task::coop::consume_budget().await;
         if let Some(copy) = self.find(path) {
-            let result = read(&copy, os::read_cached);
+            let result = read(&copy, Mode::Cached);
             if let Some(last) = Arc::into_inner(copy) {
                 spawn_blocking(move || drop(last));
             }
@@ -61,21 +61,14 @@ impl Copies {
                 return result;
             }
         }
-        let permit = self
-            .waiting
-            .clone()
-            .acquire_owned()
-            .await
-            .map_err(io::Error::other)?;
         let copies = self.clone();
         let path = path.clone();
-        spawn_blocking(move || {
-            let _permit = permit;
+        let reading = move || {
             let copy = copies.find_or_open(&path);
-            let result = copy.and_then(|copy| read(&copy, os::read_waiting));
+            let result = copy.and_then(|copy| read(&copy, Mode::Waiting));
             result.inspect_err(|_| copies.close(&path))
-        })
-        .await?
+        };
+        self.disk.run(reading).await?
     }
 
     /// Closes the files that the sidecar has removed or replaced. It waits for the disk.
@@ -131,10 +124,10 @@ mod tests {
     #[tokio::test]
     async fn files_and_checksums_do_not_grow_with_the_ssts() {
         let directory = tempfile::tempdir().unwrap();
-        let copies = Arc::new(Copies::new(directory.path().into()));
+        let copies = Arc::new(Copies::new(directory.path().into(), Disk::new()));
         for number in 0..std::env::var_os("STARDUST_LONG").map_or(2_000, |_| 100_000) {
             let path = write_copy(&copies, number);
-            let read = copies.with(&path, |copy, read_at| copy.read(1..4, read_at));
+            let read = copies.with(&path, |copy, mode| copy.read(1..4, mode));
             assert_eq!(read.await.unwrap(), "yte");
         }
         assert!(copies.count() <= 512);
@@ -149,7 +142,7 @@ mod tests {
     #[tokio::test]
     async fn a_wait_for_the_disk_does_not_block_the_runtime() {
         let directory = tempfile::tempdir().unwrap();
-        let copies = Arc::new(Copies::new(directory.path().into()));
+        let copies = Arc::new(Copies::new(directory.path().into(), Disk::new()));
         let path = write_copy(&copies, 1);
         let pipe = directory.path().join(file_name(&path) + ".meta");
         std::fs::remove_file(&pipe).unwrap();
@@ -160,7 +153,7 @@ mod tests {
                 .unwrap()
                 .success()
         );
-        let read = copies.with(&path, |copy, read_at| copy.read(0..5, read_at));
+        let read = copies.with(&path, |copy, mode| copy.read(0..5, mode));
         let answer = async { std::fs::write(&pipe, meta_of(&path, b"bytes")).unwrap() };
         assert_eq!(tokio::join!(read, answer).0.unwrap(), "bytes");
     }

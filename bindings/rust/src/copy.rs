@@ -1,30 +1,37 @@
 //! Verified reads of one copy.
 //!
 //! The sidecar keeps a checksum for each block of 64 KiB, but SlateDB reads about 4 KiB at a time.
-//! So the first small read of a block verifies it whole, and remembers a checksum for each of its
-//! pieces of 4 KiB. Later ones read and verify only the pieces that they touch.
+//! Such a read verifies only the pieces of 4 KiB that it touches. Their checksums come from the copy's
+//! `.sums` file. Without that, the first small read of a block verifies it whole, and makes them.
 
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 
 use bytes::Bytes;
 use object_store::path::Path;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::format::{self, BLOCK, Description, crc32c};
+use crate::format::{self, BLOCK, Description, PIECE, PieceSums, SUMS_RECORD, crc32c};
 use crate::os;
 
-const PIECE: usize = 4 << 10;
+/// How many blocks' records are read of a `.sums` file at a time: about a page.
+const WINDOW: usize = 64;
 
-/// A way to fill a buffer from an offset of a file.
-pub type ReadAt = fn(&File, &mut [u8], u64) -> io::Result<()>;
+/// How a copy is read.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mode {
+    /// Only from the page cache. Any error means that the read must wait.
+    Cached,
+    /// From the disk, for as long as that takes.
+    Waiting,
+}
 
-/// The checksums of the pieces of a block that was verified.
+/// The checksums of the pieces of a block.
 struct Pieces {
-    sums: [u32; BLOCK / PIECE],
+    sums: PieceSums,
     _memory: OwnedSemaphorePermit,
 }
 
@@ -36,6 +43,8 @@ pub struct OpenCopy {
     opened: Metadata,
     /// By block.
     pieces: Vec<OnceLock<Box<Pieces>>>,
+    /// By window: whether the `.sums` file was looked at.
+    windows: Vec<Once>,
     /// Has a permit for each further block, of any copy, that may get checksums of its pieces.
     memory: Arc<Semaphore>,
 }
@@ -52,9 +61,11 @@ impl OpenCopy {
         let file = File::open(&name)?;
         let opened = file.metadata()?;
         let meta = format::read_document(&name.with_extension("obj.meta"))?;
-        let description = format::decode_meta(path, &meta).ok_or(io::ErrorKind::InvalidData)?;
+        let description = format::decode_meta(path, &meta).ok_or(io::ErrorKind::NotFound)?;
         let pieces = description.sums.iter().map(|_| OnceLock::new()).collect();
+        let windows = description.sums.chunks(WINDOW).map(|_| Once::new());
         Ok(Self {
+            windows: windows.collect(),
             description,
             name,
             file,
@@ -69,11 +80,14 @@ impl OpenCopy {
         fs::metadata(&self.name).is_ok_and(|now| os::same_file(&now, &self.opened))
     }
 
-    /// Reads and verifies a range within the object. Damage is `InvalidData`.
-    pub fn read(&self, range: Range<u64>, read_at: ReadAt) -> io::Result<Bytes> {
+    /// Reads and verifies a range within the object. Damage is `InvalidData` or `UnexpectedEof`.
+    pub fn read(&self, range: Range<u64>, mode: Mode) -> io::Result<Bytes> {
         let length = (range.end - range.start) as usize;
         let small = length < BLOCK;
         let blocks = block_of(range.start)..range.end.div_ceil(BLOCK as u64) as usize;
+        if small {
+            self.load_pieces(blocks.clone(), mode)?;
+        }
         let by_pieces = small
             && self.pieces[blocks]
                 .iter()
@@ -86,13 +100,16 @@ impl OpenCopy {
             .next_multiple_of(unit as u64)
             .min(self.description.meta.size);
         let mut buffer = vec![0; (end - start) as usize];
-        read_at(&self.file, &mut buffer, start)?;
+        match mode {
+            Mode::Cached => os::read_cached(&self.file, &mut buffer, start)?,
+            Mode::Waiting => os::read_waiting(&self.file, &mut buffer, start)?,
+        }
         for (offset, bytes) in (start..).step_by(unit).zip(buffer.chunks(unit)) {
             if crc32c(bytes) != self.sum_at(offset, by_pieces) {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            if small && !by_pieces {
-                self.remember_pieces(block_of(offset), bytes);
+            if small && !by_pieces && self.memory.available_permits() > 0 {
+                self.remember_pieces(block_of(offset), format::sum_pieces(bytes));
             }
         }
 
@@ -114,15 +131,40 @@ impl OpenCopy {
         }
     }
 
-    fn remember_pieces(&self, block: usize, verified: &[u8]) {
+    /// Takes the checksums of some blocks' pieces from the `.sums` file, as far as it has them.
+    fn load_pieces(&self, blocks: Range<usize>, mode: Mode) -> io::Result<()> {
+        if self.pieces.len() < 2 {
+            return Ok(()); // such a copy has no `.sums` file
+        }
+        for window in blocks.map(|block| block / WINDOW) {
+            if mode == Mode::Cached && !self.windows[window].is_completed() {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            // After an error the blocks are verified whole.
+            self.windows[window].call_once(|| _ = self.load_window(window * WINDOW));
+        }
+        Ok(())
+    }
+
+    fn load_window(&self, first: usize) -> io::Result<()> {
+        let sums = &self.description.sums;
+        let blocks = first..sums.len().min(first + WINDOW);
+        let mut records = vec![0; blocks.len() * SUMS_RECORD];
+        let file = File::open(self.name.with_extension("obj.sums"))?;
+        os::read_waiting(&file, &mut records, (first * SUMS_RECORD) as u64)?;
+        for (block, record) in blocks.zip(records.as_chunks().0) {
+            if let Some(pieces) = format::decode_sums(record, sums[block]) {
+                self.remember_pieces(block, pieces);
+            }
+        }
+        Ok(())
+    }
+
+    fn remember_pieces(&self, block: usize, sums: PieceSums) {
         let Ok(permit) = self.memory.clone().try_acquire_owned() else {
             return;
         };
         self.pieces[block].get_or_init(|| {
-            let mut sums = [0; BLOCK / PIECE];
-            for (sum, piece) in sums.iter_mut().zip(verified.chunks(PIECE)) {
-                *sum = crc32c(piece);
-            }
             Box::new(Pieces {
                 sums,
                 _memory: permit,

@@ -15,12 +15,41 @@ use serde::Deserialize;
 const FORMAT: u64 = 1;
 /// The bytes that one checksum of a `.meta` file covers.
 pub const BLOCK: usize = 64 << 10;
+/// The bytes that one checksum of a `.sums` file covers.
+pub const PIECE: usize = 4 << 10;
+/// The bytes that a `.sums` file has for each block.
+pub const SUMS_RECORD: usize = size_of::<PieceSums>() + 4;
 /// The most that is read of a document, in bytes. The checksums of an SST of 190 GiB fit.
 const MAX_DOCUMENT: u64 = 16 << 20;
 const ULID_LENGTH: usize = 26;
+/// What the sidecar says of an object that has no content type.
+const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
+
+/// The CRC32C of each piece of a block.
+pub type PieceSums = [u32; BLOCK / PIECE];
 
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
+}
+
+pub fn sum_pieces(block: &[u8]) -> PieceSums {
+    let mut sums = PieceSums::default();
+    for (sum, piece) in sums.iter_mut().zip(block.chunks(PIECE)) {
+        *sum = crc32c(piece);
+    }
+    sums
+}
+
+/// Decodes a record of a `.sums` file. It returns `None` if that is damaged, or is not of the block
+/// with a checksum: its last four bytes are that checksum, continued over the others.
+pub fn decode_sums(record: &[u8; SUMS_RECORD], block: u32) -> Option<PieceSums> {
+    let (sums, seal) = record.split_last_chunk()?;
+    let mut digest =
+        crc_fast::Digest::new_with_init_state(crc_fast::CrcAlgorithm::Crc32Iscsi, (!block).into());
+    digest.update(sums);
+    let words = sums.as_chunks().0;
+    let sealed = digest.finalize() as u32 == u32::from_le_bytes(*seal);
+    sealed.then(|| std::array::from_fn(|piece| u32::from_le_bytes(words[piece])))
 }
 
 /// Reports whether a path ends in `compacted/<ULID>.sst`. Such an object is written once.
@@ -153,8 +182,9 @@ fn attributes(document: AttributesDocument, s3_headers: &str) -> Attributes {
     let class = s3_headers
         .lines()
         .find_map(|line| line.strip_prefix("X-Amz-Storage-Class: "));
+    let content_type = document.content_type.or(Some(DEFAULT_CONTENT_TYPE.into()));
     let standard = [
-        (Attribute::ContentType, document.content_type),
+        (Attribute::ContentType, content_type),
         (Attribute::ContentEncoding, document.content_encoding),
         (Attribute::ContentDisposition, document.content_disposition),
         (Attribute::ContentLanguage, document.content_language),

@@ -20,13 +20,18 @@
 //! ```
 //!
 //! Every byte is verified against its checksum. A copy that is missing, short or damaged costs
-//! only speed: the read goes to the sidecar, which replaces the copy.
+//! only speed: the read goes to the sidecar, which replaces the copy. So does a read that the disk
+//! has not answered after two seconds.
+//!
+//! SlateDB repeats a read whose bytes it cannot decode, and tags it as a retry. With the feature
+//! `slatedb`, such a read gets the bucket's bytes, and the copy is replaced.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod copies;
 mod copy;
+mod disk;
 mod format;
 mod os;
 mod reader;

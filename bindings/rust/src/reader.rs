@@ -1,6 +1,6 @@
 //! The read of an SST: from its copy as far as that goes, and else from the sidecar.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,7 +11,8 @@ use object_store::path::Path;
 use object_store::{Attributes, GetOptions, GetResult, GetResultPayload, ObjectMeta, Result};
 
 use crate::copies::Copies;
-use crate::copy::{OpenCopy, ReadAt};
+use crate::copy::{Mode, OpenCopy};
+use crate::disk::STALLED;
 use crate::sidecar::Sidecar;
 
 /// The most that is read at a time, in bytes. A longer range is a stream of such chunks.
@@ -29,6 +30,9 @@ pub struct Stats {
     pub sidecar_reads: u64,
     /// The copies that are kept open now.
     pub open_files: usize,
+    /// Whether the disk has left a read unanswered for two seconds, and still has. Reads that need
+    /// the disk go to the sidecar meanwhile.
+    pub degraded: bool,
 }
 
 pub struct Reader {
@@ -48,6 +52,14 @@ struct Answer {
     rest: Range<u64>,
 }
 
+/// Why a copy does not answer a request.
+enum Miss {
+    /// The sidecar may answer from its copy.
+    Plain,
+    /// The copy's bytes are wrong, so only the bucket may answer.
+    Doubted,
+}
+
 impl Reader {
     pub fn new(copies: Copies, sidecar: Sidecar) -> Self {
         Self {
@@ -63,12 +75,17 @@ impl Reader {
             local_reads: self.local_reads.load(Relaxed),
             sidecar_reads: self.sidecar_reads.load(Relaxed),
             open_files: self.copies.count(),
+            degraded: self.copies.disk.is_stalled(),
         }
     }
 
     pub async fn get(self: &Arc<Self>, path: &Path, options: GetOptions) -> Result<GetResult> {
-        let Some(answer) = self.ask_copy(path, &options).await else {
-            return self.ask_sidecar(path, options).await;
+        if is_retry(&options) {
+            return self.ask_sidecar(path, options, Miss::Doubted).await;
+        }
+        let answer = match self.ask_copy(path, &options).await {
+            Ok(answer) => answer,
+            Err(miss) => return self.ask_sidecar(path, options, miss).await,
         };
         self.local_reads.fetch_add(1, Relaxed);
         let mut body = body_of(answer.chunk);
@@ -106,39 +123,63 @@ impl Reader {
         tokio::task::yield_now().await;
         let options = options.with_range(Some(rest));
         Ok(Some(match self.ask_copy(&path, &options).await {
-            Some(answer) => (body_of(answer.chunk), answer.rest),
-            None => (self.ask_sidecar(&path, options).await?.into_stream(), 0..0),
+            Ok(answer) => (body_of(answer.chunk), answer.rest),
+            Err(miss) => {
+                let result = self.ask_sidecar(&path, options, miss).await?;
+                (result.into_stream(), 0..0)
+            }
         }))
     }
 
-    async fn ask_copy(&self, path: &Path, options: &GetOptions) -> Option<Answer> {
+    async fn ask_copy(&self, path: &Path, options: &GetOptions) -> Result<Answer, Miss> {
         if !self.sidecar.directory_is_usable() {
-            return None;
+            return Err(Miss::Plain);
         }
         let options = options.clone();
-        let read = move |copy: &OpenCopy, read_at| answer(copy, &options, read_at);
-        match self.copies.with(path, read).await {
-            Ok(answer) => return answer,
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                self.sidecar.warn(format!("it cannot be read: {error}"));
-            }
-            Err(_) => self.sidecar.report(path).await,
+        let read = move |copy: &OpenCopy, mode| answer(copy, &options, mode);
+        let error = match self.copies.with(path, read).await {
+            Ok(answer) => return answer.ok_or(Miss::Plain),
+            Err(error) => error,
+        };
+        match error.kind() {
+            ErrorKind::InvalidData | ErrorKind::UnexpectedEof => return Err(Miss::Doubted),
+            ErrorKind::TimedOut => self.sidecar.warn(STALLED.into()),
+            ErrorKind::PermissionDenied => self.sidecar.warn(format!("it cannot be read: {error}")),
+            _ => self.sidecar.report(path).await,
         }
-        None
+        Err(Miss::Plain)
     }
 
-    async fn ask_sidecar(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+    async fn ask_sidecar(&self, path: &Path, options: GetOptions, miss: Miss) -> Result<GetResult> {
         self.sidecar_reads.fetch_add(1, Relaxed);
-        self.sidecar.store.get_opts(path, options).await
+        match miss {
+            Miss::Plain => self.sidecar.store.get_opts(path, options).await,
+            Miss::Doubted => self.sidecar.refetch(path, options).await,
+        }
     }
+}
+
+/// Reports whether SlateDB repeats a read because it could not decode the bytes.
+#[cfg(feature = "slatedb")]
+fn is_retry(options: &GetOptions) -> bool {
+    use slatedb::object_store_tag::ObjectStoreCallTag;
+
+    let tag = options.extensions.get::<ObjectStoreCallTag>();
+    tag.is_some_and(|tag| tag.retry.is_some())
+}
+
+/// Only the feature `slatedb` can see the tag that says so.
+#[cfg(not(feature = "slatedb"))]
+fn is_retry(_: &GetOptions) -> bool {
+    false
 }
 
 /// Answers a request from a copy. One that the copy would refuse is left to the sidecar, so that
 /// every error is the sidecar's.
-fn answer(copy: &OpenCopy, options: &GetOptions, read_at: ReadAt) -> io::Result<Option<Answer>> {
+fn answer(copy: &OpenCopy, options: &GetOptions, mode: Mode) -> io::Result<Option<Answer>> {
     let meta = &copy.description.meta;
     let other_version = options.version.is_some() && options.version != meta.version;
-    if other_version || options.check_preconditions(meta).is_err() {
+    if other_version || may_match(options, meta) || options.check_preconditions(meta).is_err() {
         return Ok(None);
     }
     let range = match options
@@ -153,12 +194,18 @@ fn answer(copy: &OpenCopy, options: &GetOptions, read_at: ReadAt) -> io::Result<
     let wanted = if options.head { 0..0 } else { range.clone() };
     let cut = wanted.end.min(wanted.start + CHUNK);
     Ok(Some(Answer {
-        chunk: copy.read(wanted.start..cut, read_at)?,
+        chunk: copy.read(wanted.start..cut, mode)?,
         rest: cut..wanted.end,
         meta: meta.clone(),
         attributes: copy.description.attributes.clone(),
         range,
     }))
+}
+
+/// Reports whether `If-None-Match` names the object's ETag in any spelling: weak, or without quotes.
+fn may_match(options: &GetOptions, meta: &ObjectMeta) -> bool {
+    let both = options.if_none_match.as_ref().zip(meta.e_tag.as_ref());
+    both.is_some_and(|(named, etag)| named.contains(etag.trim_matches('"')))
 }
 
 fn body_of(chunk: Bytes) -> Body {

@@ -1,22 +1,25 @@
-//! The two things that a sidecar is asked besides the program's own calls: whether the directory
-//! is of its bucket, and to look at a copy that could not be read.
+//! What a sidecar is asked besides the program's own calls: whether the directory is of its bucket,
+//! to look at a copy that could not be read, and to replace one whose bytes are wrong.
 
 use std::collections::HashSet;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt};
+use object_store::{Error, GetOptions, GetResult, ObjectStore, ObjectStoreExt};
 use tokio::time::timeout;
 
+use crate::disk::{Disk, STALLED};
 use crate::format;
 
 /// The sidecar answers these keys itself; see docs/formats-mirror.md.
 const IDENTITY_KEY: &str = ".stardust-mirror/identity";
 const HEAL_PREFIX: &str = ".stardust-mirror/heal/";
-/// Bounds each of these questions. The store below may retry for minutes.
+const REFETCH_PREFIX: &str = ".stardust-mirror/refetch/";
+/// Bounds a question for the identity, and a report. The store below may retry for minutes.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// Bounds the copies that are reported between two ticks.
 const MAX_REPORTS: usize = 1024;
@@ -24,6 +27,7 @@ const MAX_REPORTS: usize = 1024;
 pub struct Sidecar {
     pub store: Arc<dyn ObjectStore>,
     directory: PathBuf,
+    disk: Arc<Disk>,
     usable: AtomicBool,
     check_due: AtomicBool,
     notes: Mutex<Notes>,
@@ -40,10 +44,11 @@ struct Notes {
 }
 
 impl Sidecar {
-    pub fn new(store: Arc<dyn ObjectStore>, directory: PathBuf) -> Self {
+    pub fn new(store: Arc<dyn ObjectStore>, directory: PathBuf, disk: Arc<Disk>) -> Self {
         Self {
             store,
             directory,
+            disk,
             usable: false.into(),
             check_due: false.into(),
             notes: Mutex::default(),
@@ -66,26 +71,29 @@ impl Sidecar {
     }
 
     pub async fn check_directory(&self) {
-        let verdict = self.compare_identities().await;
+        let directory = self.directory.clone();
+        let reading = self.disk.run(move || format::read_identity(&directory));
+        let verdict = match reading.await {
+            Ok(Ok(found)) => self.compare_identity(&found).await,
+            Ok(Err(cause)) => Err(cause),
+            // That says nothing about the directory, so the last verdict stands.
+            Err(error) if error.kind() == ErrorKind::TimedOut => return self.warn(STALLED.into()),
+            Err(_) => return, // the runtime is shutting down
+        };
         self.usable.store(verdict.is_ok(), Relaxed);
         if let Err(cause) = verdict {
             self.warn(cause);
         }
     }
 
-    async fn compare_identities(&self) -> Result<(), String> {
-        let directory = self.directory.clone();
-        let reading = tokio::task::spawn_blocking(move || format::read_identity(&directory));
-        let found = reading
-            .await
-            .map_err(|_| "the runtime is shutting down")??;
+    async fn compare_identity(&self, found: &str) -> Result<(), String> {
         let served = self.identity().await?;
         if found.trim_end_matches('/') == served.trim_end_matches('/') {
             return Ok(());
         }
         Err(format!(
             "it mirrors another bucket, {}, and the sidecar serves {}",
-            printable(&found),
+            printable(found),
             printable(&served)
         ))
     }
@@ -115,9 +123,29 @@ impl Sidecar {
     /// Asks the sidecar to verify a copy's files. The read alone might not show it the damage,
     /// since it keeps files open and checksums in memory.
     pub async fn report(&self, path: &Path) {
-        if !self.note_report(path) {
-            return;
+        if self.note_report(path) {
+            self.heal(path).await;
         }
+    }
+
+    /// Reads the bucket's bytes of an object, and has the sidecar replace its copy.
+    pub async fn refetch(&self, path: &Path, options: GetOptions) -> Result<GetResult, Error> {
+        let key = Path::parse(format!("{REFETCH_PREFIX}{path}"))?;
+        match self.store.get_opts(&key, options.clone()).await {
+            Ok(mut result) => {
+                result.meta.location = path.clone();
+                Ok(result)
+            }
+            // The object is gone, or the sidecar is too old to know the key.
+            Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => {
+                self.heal(path).await;
+                self.store.get_opts(path, options).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn heal(&self, path: &Path) {
         if let Ok(key) = Path::parse(format!("{HEAL_PREFIX}{path}")) {
             // If this fails, a read after the next tick reports the copy again.
             let _ = timeout(PATIENCE, self.store.head(&key)).await;

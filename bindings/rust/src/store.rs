@@ -15,6 +15,7 @@ use object_store::{
 };
 
 use crate::copies::Copies;
+use crate::disk::Disk;
 use crate::format::is_compacted_sst;
 use crate::reader::{Reader, Stats};
 use crate::sidecar::Sidecar;
@@ -34,8 +35,10 @@ pub struct MirrorStore {
 impl MirrorStore {
     /// Wraps `sidecar`, a store whose endpoint is a sidecar. `directory` is that sidecar's `--dir`.
     ///
-    /// It asks the sidecar for the name of its bucket, and waits up to four seconds for that. It
-    /// does not fail. While the directory is absent, unreadable, of a newer format or another
+    /// It asks the sidecar for the name of its bucket, and waits up to four seconds for that, and
+    /// two for the disk. It does not fail.
+    ///
+    /// While the directory is absent, unreadable, of a newer format or another
     /// bucket's, reads go to the sidecar. Each cause gets one warning through the crate `log`, or
     /// on standard error if no logger is on.
     ///
@@ -45,9 +48,10 @@ impl MirrorStore {
     pub async fn open(directory: impl Into<PathBuf>, sidecar: Arc<dyn ObjectStore>) -> Arc<Self> {
         let directory = directory.into();
         let directory = std::path::absolute(&directory).unwrap_or(directory);
-        let sidecar = Sidecar::new(sidecar, directory.clone());
+        let disk = Disk::new();
+        let sidecar = Sidecar::new(sidecar, directory.clone(), disk.clone());
         sidecar.check_directory().await;
-        let reader = Arc::new(Reader::new(Copies::new(directory), sidecar));
+        let reader = Arc::new(Reader::new(Copies::new(directory, disk), sidecar));
         let (stop, stopped) = mpsc::channel();
         let shared = reader.clone();
         thread::spawn(move || tidy(&shared, &stopped));

@@ -89,10 +89,10 @@ async fn answers_equal_those_of_the_sidecar() {
     let store = sidecar.store().await;
     let s3 = sidecar.s3();
     for content in ["0123456789", ""] {
-        let attributes = Attributes::from_iter([
-            (Attribute::ContentType, "a/b"),
-            (Attribute::Metadata("id".into()), "7"),
-        ]);
+        let mut attributes = Attributes::from_iter([(Attribute::Metadata("id".into()), "7")]);
+        if !content.is_empty() {
+            attributes.insert(Attribute::ContentType, "a/b".into());
+        }
         let etag = store
             .put_opts(&sst(), content.into(), attributes.into())
             .await
@@ -108,6 +108,8 @@ async fn answers_equal_those_of_the_sidecar() {
             plain().with_range(Some(10..11)),
             plain().with_if_match(etag.clone()),
             plain().with_if_match(Some("\"other\"")),
+            plain().with_if_none_match(etag.as_ref().map(|etag| format!("W/{etag}"))),
+            plain().with_if_none_match(etag.as_ref().map(|etag| etag.trim_matches('"'))),
             plain().with_if_none_match(etag),
             plain().with_version(Some("other")),
         ] {
@@ -134,7 +136,7 @@ async fn a_bad_copy_is_read_from_the_sidecar_and_healed() {
             edit(s, "obj", |bytes| bytes[5_000] ^= 1)
         }),
         ("a flipped bit beside the range", |s| {
-            edit(s, "obj", |bytes| bytes[60_000] ^= 1)
+            edit(s, "obj", |bytes| bytes[8_100] ^= 1)
         }),
         ("zeros", |s| edit(s, "obj", |bytes| bytes.fill(0))),
         ("a short copy", |s| {
@@ -174,6 +176,97 @@ async fn damage_is_found_by_a_later_read_and_within_a_stream() {
         edit(&sidecar, "obj", |bytes| bytes[4_500_000] ^= 1);
         assert!(!reads_locally(&store, &bytes, range).await);
     }
+}
+
+#[tokio::test]
+async fn a_sidecar_that_does_not_verify_is_never_asked_for_a_damaged_copy() {
+    let sidecar = Sidecar::with_flags(&["--no-verification"]);
+    let bytes = sidecar.write(200_000).await;
+    let store = sidecar.store().await;
+    for _ in 0..3 {
+        edit(&sidecar, "obj", |bytes| bytes[5_000] ^= 1);
+        assert!(!reads_locally(&store, &bytes, 4_000..8_000).await);
+        eventually("the copy is replaced", async || {
+            reads_locally(&store, &bytes, 4_000..8_000).await
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_small_read_takes_only_its_pieces_if_the_sums_file_is_good() {
+    type Fault = fn(&Sidecar);
+    let faults: [(Fault, bool); 4] = [
+        (|_| {}, true),
+        (|s| fs::remove_file(s.file("sums")).unwrap(), false),
+        (|s| edit(s, "sums", |bytes| bytes[70 * 68] ^= 1), false),
+        (|s| edit(s, "sums", |bytes| bytes.truncate(70 * 68)), false),
+    ];
+    let sidecar = Sidecar::new();
+    for (fault, by_pieces) in faults {
+        let bytes = sidecar.write(5_000_000).await;
+        fault(&sidecar);
+        let range = 70 << 16..(70 << 16) + 4_000;
+        assert!(reads_locally(&*sidecar.store().await, &bytes, range.clone()).await);
+        // Only a read of the whole block meets this.
+        edit(&sidecar, "obj", |bytes| bytes[(70 << 16) + 60_000] ^= 1);
+        let local = reads_locally(&*sidecar.store().await, &bytes, range).await;
+        assert_eq!(local, by_pieces);
+    }
+}
+
+/// A named pipe stands for a disk that does not answer. The sidecar has its own copy open.
+#[cfg(unix)]
+#[tokio::test]
+async fn reads_go_around_a_stalled_disk_and_come_back() {
+    let sidecar = Sidecar::new();
+    let bytes = sidecar.write(1_000).await;
+    sidecar.s3().get_range(&sst(), 0..10).await.unwrap();
+    let store = sidecar.store().await;
+    let name = sidecar.file("meta");
+    let meta = fs::read(&name).unwrap();
+    let pipe = rig::Pipe::in_place_of(&name);
+    let reads = (0..100).map(|_| reads_locally(&store, &bytes, 0..1_000));
+    assert!(!futures_util::future::join_all(reads).await.contains(&true));
+    eventually("it is degraded", async || store.stats().degraded).await;
+    assert!(!reads_locally(&store, &bytes, 0..1_000).await);
+    let warnings = warnings_about(&sidecar.directory());
+    assert!(warnings.len() == 1 && warnings[0].contains("does not answer"));
+
+    fs::remove_file(&name).unwrap();
+    fs::write(&name, meta).unwrap();
+    drop(pipe);
+    eventually("reads become local", async || {
+        reads_locally(&store, &bytes, 0..1_000).await && !store.stats().degraded
+    })
+    .await;
+}
+
+/// The bucket's object changes behind the sidecar, so the copy has wrong bytes and right checksums.
+#[cfg(feature = "slatedb")]
+#[tokio::test]
+async fn a_read_that_slatedb_repeats_gets_the_buckets_bytes() {
+    use slatedb::object_store_tag::{ObjectStoreCallTag, RetryReason, SstType, TableStoreKind};
+
+    let sidecar = Sidecar::new();
+    let wrong = sidecar.write(1_000).await;
+    let store = sidecar.store().await;
+    let right = [7; 1_000];
+    let object = sidecar.home.path().join("bucket").join(sst().as_ref());
+    assert!(object.exists());
+    fs::write(object, right).unwrap();
+    let mut tag = ObjectStoreCallTag::new(TableStoreKind::Main, SstType::Compacted);
+    for (retry, want) in [(None, &*wrong), (Some(RetryReason::CrcMismatch), &right)] {
+        tag.retry = retry;
+        let options = GetOptions::new().with_extensions(tag.clone().into());
+        let got = store.get_opts(&sst(), options).await.unwrap();
+        assert_eq!(got.meta.location, sst());
+        assert_eq!(got.bytes().await.unwrap(), want);
+    }
+    eventually("the copy is replaced", async || {
+        reads_locally(&store, &right, 0..1_000).await
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -15,11 +15,16 @@ use tempfile::TempDir;
 pub struct Sidecar {
     process: Option<Child>,
     address: String,
+    flags: &'static [&'static str],
     pub home: TempDir,
 }
 
 impl Sidecar {
     pub fn new() -> Self {
+        Self::with_flags(&[])
+    }
+
+    pub fn with_flags(flags: &'static [&'static str]) -> Self {
         let _ = log::set_logger(&WARNINGS);
         log::set_max_level(log::LevelFilter::Warn);
         let home = tempfile::tempdir().unwrap();
@@ -27,6 +32,7 @@ impl Sidecar {
         let mut sidecar = Self {
             process: None,
             address: "127.0.0.1:0".into(),
+            flags,
             home,
         };
         sidecar.start();
@@ -46,6 +52,7 @@ impl Sidecar {
                 "--dir",
             ])
             .arg(self.directory())
+            .args(self.flags)
             .env("STARDUST_ACCESS_KEY_ID", "access")
             .env("STARDUST_SECRET_ACCESS_KEY", "secret")
             .stderr(Stdio::piped())
@@ -115,6 +122,24 @@ impl Sidecar {
 impl Drop for Sidecar {
     fn drop(&mut self) {
         self.kill();
+    }
+}
+
+/// A named pipe whose readers wait until this is dropped.
+#[cfg(unix)]
+pub struct Pipe {
+    _writer: std::fs::File,
+}
+
+#[cfg(unix)]
+impl Pipe {
+    pub fn in_place_of(name: &std::path::Path) -> Self {
+        std::fs::remove_file(name).unwrap();
+        assert!(Command::new("mkfifo").arg(name).status().unwrap().success());
+        let writer = std::fs::File::options().read(true).write(true).open(name);
+        Self {
+            _writer: writer.unwrap(),
+        }
     }
 }
 
