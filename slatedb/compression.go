@@ -65,7 +65,7 @@ func decodeLZ4(data []byte) ([]byte, error) {
 	size := binary.LittleEndian.Uint32(data)
 	const slack = 64 // the converter wants room beyond what it writes
 	converted := binary.AppendUvarint(make([]byte, 0, s2.MaxEncodedLen(int(size))+2*len(data)+slack), uint64(size))
-	converted, _, err := new(s2.LZ4Converter).ConvertBlock(converted, data[4:])
+	converted, _, err := new(s2.LZ4Converter).ConvertBlock(converted, data[4:]) //nolint:staticcheck // its successor would be one more module
 	if err != nil {
 		return nil, err
 	}

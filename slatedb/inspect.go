@@ -149,7 +149,7 @@ func readIndex(content io.ReaderAt, footer sstFooter, compression Compression) (
 	field := flatbuffers.UOffsetT(index.Offset(slotOf(blockMeta)))
 	blocks := make([]section, index.VectorLen(field))
 	next := footer[0].offset
-	for i := len(blocks) - 1; i >= 0; i-- {
+	for i := range slices.Backward(blocks) {
 		meta := flatbuffers.Table{Bytes: data, Pos: index.Indirect(index.Vector(field) + flatbuffers.UOffsetT(4*i))}
 		block := section{meta.GetUint64Slot(slotOf(blockOffset), 0), uint64(meta.GetUint32Slot(slotOf(encodedLen), 0))}
 		if block.offset >= next || block.length > next-block.offset {

@@ -181,18 +181,44 @@ var twinQuestions = map[string]func(w *twin, key string){
 	},
 }
 
+// getPlainly makes a GET without a condition. Only that may miss what another client has done.
+func (w *twin) getPlainly(key string, stale bool) {
+	if !stale {
+		w.ask("GET", key, "", "")
+		return
+	}
+	got, err := w.client.try("GET", key, "", "")
+	// If the disk fails a stale copy's read, nobody has the rest of that version.
+	if err != nil || got.status == http.StatusServiceUnavailable {
+		got = w.client.do("GET", key, "", "")
+	}
+	isGot := func(id string) bool { return w.other.do("GET", key, "versionId="+id, "").body == got.body }
+	known := got.status == http.StatusOK && slices.ContainsFunc(w.other.versions(key), isGot)
+	gone := got.status == http.StatusNotFound && w.other.do("HEAD", key, "", "").status == http.StatusNotFound
+	w.log = append(w.log, fmt.Sprint("a version that the key has had: ", known || gone))
+}
+
 // step makes one request or a few, and returns what kind. stale are the keys that another client has
-// overwritten, and of which the sidecar has seen no proof.
+// changed, and of which the sidecar has seen no proof.
 func (w *twin) step(stale map[string]bool) string {
 	key := pick(w, twinKeys...)
+	w.getPlainly(key, stale[key]) // so that there are copies, and reads of them
 	from := pick(w, twinWrites, twinWrites, twinReads, twinReads, twinQuestions, nil)
 	if from == nil {
-		w.other.do("PUT", key, "", w.content(), append(w.properties(), "Content-Md5", "auto")...)
 		stale[key] = true
+		if w.random.IntN(3) == 0 {
+			w.other.do("DELETE", key, "", "")
+			return "another client deletes " + key
+		}
+		w.other.do("PUT", key, "", w.content(), append(w.properties(), "Content-Md5", "auto")...)
 		return "another client overwrites " + key
 	}
 	name := pick(w, slices.Sorted(maps.Keys(from))...)
 	if twinReads[name] != nil && stale[key] {
+		if w.random.IntN(2) == 0 {
+			w.ask(pick(w, "GET", "HEAD"), key, "", "", pick(w, "If-Match", "If-None-Match"), w.etag(key))
+			return "ask about the stale " + key
+		}
 		// Its version and headers may differ though its bytes do not, which only the version's id shows.
 		w.ask("GET", "", "versions&prefix="+url.QueryEscape(key), "")
 		delete(stale, key)
@@ -213,23 +239,35 @@ func (w *twin) holdings() (all []string) {
 }
 
 // sidecarBefore starts a sidecar in front of a new versioned bucket, or of a prefix that ends in "/".
-func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, policy mirror.Policy) (s *Sidecar, client, other *party) {
+// It keeps all objects. around may be nil.
+func sidecarBefore(t *testing.T, server *s3test.Server, bucket, below string, around *weather) (s *Sidecar, client, other *party) {
 	t.Helper()
 	other = serverParty(t, server, bucket, below)
 	other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
+	var link http.RoundTripper = withoutReuse{}
+	if around != nil {
+		link = &around.link
+	}
 	store, err := s3.New(t.Context(), s3.Options{
 		Bucket: bucket, Endpoint: server.Endpoint, Region: s3test.Region, AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
-		HTTPClient: &http.Client{Transport: withoutReuse{}},
+		HTTPClient: &http.Client{Transport: link},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	upstream := prefix.New(store, objectstore.Path(strings.TrimSuffix(below, "/")))
-	s, _, endpoint := serve(t, mirroring(t, upstream, policy))
+	o := mirroring(t, upstream, &mirror.KeepAll{WithoutWarming: true})
+	if around != nil {
+		around.surround(&o)
+	}
+	s, _, endpoint := serve(t, o)
 	<-s.Ready()
 	return s, sidecarParty(t, endpoint), other
 }
 
+// The promise of the sidecar. Two clients make the same requests, one directly and one through it, each
+// beside another writer. The bucket throttles, and the sidecar's disk stalls, fills and flips bits. They
+// get the same answers, but for a stale plain GET.
 func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
@@ -238,17 +276,23 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 	if os.Getenv("STARDUST_LONG") != "" {
 		seeds = 40
 	}
+	met := map[string]int64{}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			direct := &twin{other: serverParty(t, server, fmt.Sprint("direct-", seed), ""), random: rand.New(rand.NewPCG(seed, 0))}
 			direct.client = serverParty(t, server, direct.other.bucket, "")
 			direct.other.must("PUT", "", "", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 			through := &twin{random: rand.New(rand.NewPCG(seed, 0))}
+			same, rough := newWeather(seed), newWeather(seed)
+			defer rough.clear()
+			direct.client.link = &same.link
 			var s *Sidecar
-			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], &mirror.KeepAll{WithoutWarming: true})
+			s, through.client, through.other = sidecarBefore(t, server, fmt.Sprint("behind-", seed), []string{"in side/é+&/", ""}[seed%2], rough)
 			stale, staleToo := map[string]bool{}, map[string]bool{}
 			for step := range 300 {
 				direct.log, through.log = nil, nil
+				same.change()
+				rough.change()
 				what := direct.step(stale)
 				through.step(staleToo)
 				if !slices.Equal(direct.log, through.log) {
@@ -261,17 +305,25 @@ func TestTheSameRequestsLeaveTheSameBucketThroughTheSidecar(t *testing.T) {
 					t.Fatalf("the buckets have %d and %d versions, and then\n%q\n%q", len(want), len(got), want[i:min(i+1, len(want))], got[i:min(i+1, len(got))])
 				}
 			}
-			if c := s.Status().Counters; c.Hits == 0 || c.MirrorWrites == 0 {
-				t.Errorf("the mirror had no part in it: %+v", c)
+			c := s.Status().Counters
+			for what, count := range map[string]int64{
+				"hits": c.Hits, "mirrored writes": c.MirrorWrites, "damaged copies": c.Heals,
+				"throttled requests": rough.link.refused.Load(), "writes to a full disk": rough.refused.Load(), "stalled calls": rough.held.Load(),
+			} {
+				met[what] += count
 			}
 		})
+	}
+	t.Log(met)
+	if slices.Contains(slices.Collect(maps.Values(met)), 0) {
+		t.Error("the sidecar was spared something")
 	}
 }
 
 func TestNoReadHasBytesOfTwoVersionsWhileAnotherClientOverwrites(t *testing.T) {
 	need.Long(t)
 	t.Setenv("AWS_CA_BUNDLE", "")
-	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", &mirror.KeepAll{WithoutWarming: true})
+	_, client, other := sidecarBefore(t, s3test.StartMinIO(t), "behind", "", nil)
 	const size, piece = 3 << 20, 1 << 20
 	letters := map[string]string{}
 	for letter := range strings.SplitSeq("abcdefghijklmnop", "") {

@@ -48,6 +48,7 @@ type party struct {
 	t                        *testing.T
 	endpoint, bucket, prefix string
 	keys                     aws.Credentials
+	link                     http.RoundTripper // nil means withoutReuse
 	// ordinals number the ids, ETags and times that differ from bucket to bucket.
 	ordinals map[string]int
 }
@@ -77,11 +78,14 @@ func (a answered) texts(name string) (all []string) {
 
 func (a answered) text(name string) string { return append(a.texts(name), "")[0] }
 
-// do makes a request. headers are names and values in turn. The value "auto" stands for a digest
-// of the body, and X-Amz-Trailer sends a CRC32 after it.
+// do makes a request, and repeats it while it is throttled. headers are names and values in turn. The
+// value "auto" stands for a digest of the body, and X-Amz-Trailer sends a CRC32 after it.
 func (p *party) do(method, key, query, body string, headers ...string) answered {
 	p.t.Helper()
 	got, err := p.try(method, key, query, body, headers...)
+	for retries := 0; retries < 4 && got.status == http.StatusServiceUnavailable; retries++ {
+		got, err = p.try(method, key, query, body, headers...)
+	}
 	if err != nil {
 		p.t.Fatalf("%s %s?%s: %v", method, key, query, err)
 	}
@@ -122,7 +126,7 @@ func (p *party) try(method, key, query, body string, headers ...string) (answere
 		return answered{}, err
 	}
 	r.Header.Set("Accept-Encoding", "identity")
-	response, err := withoutReuse{}.RoundTrip(r)
+	response, err := cmp.Or[http.RoundTripper](p.link, withoutReuse{}).RoundTrip(r)
 	if err != nil {
 		return answered{}, err
 	}

@@ -17,14 +17,16 @@ type freezer struct {
 	gate  chan struct{} // nil while the disk works
 }
 
-func (f *freezer) hold(op vfs.Op, _ string) error {
+// hold waits while the disk is frozen for a call, and reports whether it was.
+func (f *freezer) hold(op vfs.Op) bool {
 	f.mu.Lock()
 	gate, reads := f.gate, f.reads
 	f.mu.Unlock()
-	if gate != nil && (reads || op != vfs.OpOpen && op != vfs.OpRead && op != vfs.OpList) {
+	held := gate != nil && (reads || op != vfs.OpOpen && op != vfs.OpRead && op != vfs.OpList)
+	if held {
 		<-gate
 	}
-	return nil
+	return held
 }
 
 func (f *freezer) freeze(reads bool) {
@@ -58,7 +60,10 @@ func TestAFrozenDiskIsGoneAroundReportedAndIsCaughtUpWith(t *testing.T) {
 		inScene(t, func(s *scene) {
 			var disk freezer
 			defer disk.thaw()
-			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, disk.hold)
+			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+				disk.hold(op)
+				return nil
+			})
 			s.startKeepingAll()
 			before := s.Status()
 			disk.freeze(reads)
