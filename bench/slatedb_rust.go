@@ -20,7 +20,9 @@ const rustRows = 250_000
 // rustSide is a SlateDB 0.18 that reads in one way, and the directory of its copies.
 type rustSide struct {
 	*slatenode.Worker
-	dir string
+	dir          string
+	open         slatenode.Args
+	closeSidecar func() error
 }
 
 // slateRust compares the crate, the sidecar alone and SlateDB's own mirror, and then our Go
@@ -39,14 +41,19 @@ func slateRust(b *bench) error {
 		return err
 	}
 	defer upstream.close()
+	program := filepath.Join(target, "release", "slatedb-bench")
 	var sides []rustSide
 	for _, way := range []string{"crate", "http", "own_mirror"} {
-		side, stop, err := b.startRust(filepath.Join(target, "release", "slatedb-bench"), upstream, way)
+		side, err := b.startRust(program, upstream, way, way)
 		if err != nil {
 			return err
 		}
-		defer stop()
+		defer func() { _ = side.stop() }() // the database is closed below
 		sides = append(sides, side)
+		err = cmp.Or(side.do("load", slatenode.Args{"rows": rustRows}), side.reopen(), side.do("scan", slatenode.Args{"count": rustRows, "ahead": 1 << 20}))
+		if err != nil {
+			return err
+		}
 	}
 	syscall.Sync() // dirty pages cannot be dropped
 	if err := b.rustReads(sides); err != nil {
@@ -57,42 +64,47 @@ func slateRust(b *bench) error {
 			return err
 		}
 	}
-	return b.rustRanges(sides[2])
+	if err := b.rustRanges(sides[2]); err != nil {
+		return err
+	}
+	return b.rustFills(program, upstream)
 }
 
-// startRust loads a database that is named after its way, opens it again, and reads it once.
-func (b *bench) startRust(program string, upstream *slateUpstream, way string) (side rustSide, stop func(), err error) {
-	endpoint, bucket, closeSidecar := upstream.url, slowBucket, func() error { return nil }
-	side.dir = filepath.Join(b.dir, "sidecar-"+way)
+// startRust starts a SlateDB and opens a database, whose SSTs are then local.
+func (b *bench) startRust(program string, upstream *slateUpstream, way, root string) (side rustSide, err error) {
+	endpoint, bucket := upstream.url, slowBucket
+	side.dir, side.closeSidecar = filepath.Join(b.dir, "sidecar-"+root), func() error { return nil }
 	if way != "own_mirror" {
 		bucket = benchBucket
-		endpoint, closeSidecar, err = b.openSidecar(upstream, objectstore.Path(way))
+		endpoint, side.closeSidecar, err = b.openSidecar(upstream, objectstore.Path(root))
 		if err != nil {
-			return side, nil, err
+			return side, err
 		}
 	}
-	open := slatenode.Args{"bucket": bucket, "root": way, "way": way, "dir": side.dir}
+	side.open = slatenode.Args{"bucket": bucket, "root": root, "way": way, "dir": side.dir}
 	options := &slatenode.Options{Command: []string{program}, Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit}
 	side.Worker, err = slatenode.Start(b.ctx, options)
-	if err == nil {
-		err = cmp.Or(side.do("open", open), side.do("load", slatenode.Args{"rows": rustRows}), side.do("close", nil))
-		side.Stop()
-	}
-	if err == nil {
-		side.Worker, err = slatenode.Start(b.ctx, options)
-	}
 	if err != nil {
-		return side, nil, errors.Join(err, closeSidecar())
+		return side, errors.Join(err, side.closeSidecar())
 	}
-	stop = func() {
-		side.Stop()
-		_ = closeSidecar() // its directory is removed
+	if err := side.do("open", side.open); err != nil {
+		return side, errors.Join(err, side.stop())
 	}
-	err = cmp.Or(side.do("open", open), side.do("scan", slatenode.Args{"count": rustRows, "ahead": 1 << 20}))
-	if err != nil {
-		stop()
-	}
-	return side, stop, err
+	return side, nil
+}
+
+// stop closes the database, ends the processes, and removes the directory.
+func (s rustSide) stop() error {
+	err := s.do("close", nil)
+	s.Stop()
+	return errors.Join(err, s.closeSidecar(), os.RemoveAll(s.dir))
+}
+
+// reopen opens the database anew, so that its store remembers nothing. A few gets bring the SSTs'
+// indexes and filters back into the block cache.
+func (s rustSide) reopen() error {
+	gets := slatenode.Args{"rows": rustRows, "count": 60, "callers": 1}
+	return cmp.Or(s.do("close", nil), s.do("open", s.open), s.do("get", gets))
 }
 
 func (s rustSide) do(op string, args slatenode.Args) error {
@@ -102,7 +114,7 @@ func (s rustSide) do(op string, args slatenode.Args) error {
 
 // dropPages takes the copies of a directory out of the page cache.
 func (b *bench) dropPages(dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, "*.obj"))
+	files, err := filepath.Glob(filepath.Join(dir, "*.obj*"))
 	if len(files) == 0 {
 		return errors.Join(err, fmt.Errorf("%s has no copies", dir))
 	}
@@ -125,7 +137,7 @@ func (b *bench) rustReads(sides []rustSide) error {
 		{"get, 16 callers", "get", 16_000, slatenode.Args{"callers": 16}, false, 0.65},
 		{"scan, defaults", "scan", 40_000, slatenode.Args{}, false, 0.65},
 		{"scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, false, 1},
-		{"cold page cache: get, one caller", "get", 800, slatenode.Args{"callers": 1}, true, 0},
+		{"cold page cache: get, one caller", "get", 800, slatenode.Args{"callers": 1}, true, 0.95},
 		{"cold page cache: get, 16 callers", "get", 800, slatenode.Args{"callers": 16}, true, 0},
 		{"cold page cache: scan, defaults", "scan", 40_000, slatenode.Args{}, true, 0},
 		{"cold page cache: scan, reading 1 MiB ahead", "scan", rustRows, slatenode.Args{"ahead": 1 << 20}, true, 0},
@@ -142,7 +154,18 @@ func (b *bench) rustReads(sides []rustSide) error {
 			return err
 		}
 	}
-	return nil
+	return b.rustFirstGets(sides)
+}
+
+// rustFirstGets times gets of blocks that nobody has read before, as most are in a large database.
+func (b *bench) rustFirstGets(sides []rustSide) error {
+	const count = 250
+	steps := make([]step, len(sides))
+	for i, side := range sides {
+		steps[i].before = func() error { return cmp.Or(side.reopen(), b.dropPages(side.dir)) }
+		steps[i].work = func() error { return side.do("get", slatenode.Args{"rows": rustRows, "count": count, "callers": 1}) }
+	}
+	return b.summarize("cold page cache: first get after opening", 0.95, count, steps...)
 }
 
 func (b *bench) rustRanges(theirs rustSide) error {

@@ -26,9 +26,10 @@ pub enum Way {
 pub struct Database {
     db: Arc<Db>,
     local: Option<Arc<MirrorStore>>,
-    /// The gets so far, so that each round asks for other rows.
-    gets: AtomicU64,
 }
+
+/// The gets so far, so that each round asks for other rows.
+static GETS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the 1,000 bytes of a row.
 fn value(row: u64) -> Vec<u8> {
@@ -73,7 +74,6 @@ impl Database {
         Ok(Self {
             db: db.into(),
             local,
-            gets: 0.into(),
         })
     }
 
@@ -93,7 +93,7 @@ impl Database {
 
     /// Gets random rows. Their data blocks stay out of the block cache, so each get reads the store.
     pub async fn get(&self, rows: u64, count: u64, callers: u64) -> Result<()> {
-        let first = self.gets.fetch_add(count, Ordering::Relaxed);
+        let first = GETS.fetch_add(count, Ordering::Relaxed);
         let mut tasks = JoinSet::new();
         for caller in 0..callers {
             let db = self.db.clone();

@@ -70,7 +70,7 @@ impl Worker {
                 callers,
             } => database?.get(rows, count, callers).await?,
             Command::Scan { count, ahead } => database?.scan(count, ahead).await?,
-            Command::Close => database?.close().await?,
+            Command::Close => self.database.take().ok_or("none is open")?.close().await?,
             Command::Store { dir, size } => self.object = Some(Object::store(&dir, size).await?),
             Command::Ranges {
                 count,

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/stardustdb/stardust/internal/slatenode"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// fillRows is how many rows of 1,000 bytes are loaded, and then downloaded by a new node.
+const fillRows = 200_000
+
+// rustFills compares how long it takes to fill a directory: by writing a database, and by opening it
+// on a new node until every SST is local.
+func (b *bench) rustFills(program string, upstream *slateUpstream) error {
+	var loads, warms []step
+	for _, way := range []string{"crate", "own_mirror"} {
+		var node rustSide
+		root := "filled-" + way
+		start := func() (err error) {
+			node, err = b.startRust(program, upstream, way, root)
+			return err
+		}
+		stop := func() error { return node.stop() }
+		loads = append(loads, step{
+			before: func() error { return cmp.Or(upstream.remove(b.ctx, root), start()) },
+			work:   func() error { return node.do("load", slatenode.Args{"rows": fillRows}) },
+			after:  stop,
+		})
+		warms = append(warms, step{work: start, after: stop})
+	}
+	b.figures.begin("µs for a row", "with the crate", "SlateDB's mirror")
+	if err := b.summarize("load 200 MB", 1.1, fillRows, loads...); err != nil {
+		return err
+	}
+	return b.summarize("warm a new node", 0.8, fillRows, warms...)
+}
+
+// remove deletes a database.
+func (u *slateUpstream) remove(ctx context.Context, root string) error {
+	for object, err := range u.store.List(ctx, &objectstore.ListOptions{Prefix: root + "/"}) {
+		if err == nil {
+			err = u.store.Delete(ctx, object.Path)
+		}
+		if err != nil {
+			return fmt.Errorf("remove %s: %w", root, err)
+		}
+	}
+	return nil
+}
