@@ -27,10 +27,13 @@ type lane struct {
 	mu     sync.Mutex
 	late   atomic.Int32 // changed under mu; whoever runs putOff counts as one
 	putOff []func()
+	stall  atomic.Pointer[chan struct{}] // changed under mu; closed while any call is late
 }
 
 func newLane(kind string, logger *slog.Logger) *lane {
-	return &lane{kind: kind, logger: logger, slots: make(chan struct{}, maxCalls)}
+	l := &lane{kind: kind, logger: logger, slots: make(chan struct{}, maxCalls)}
+	l.stall.Store(new(make(chan struct{})))
+	return l
 }
 
 func (l *lane) isStalled() bool { return l.late.Load() > 0 }
@@ -45,6 +48,8 @@ func (l *lane) run(limit time.Duration, call, undo func()) bool {
 	defer timer.Stop()
 	select {
 	case l.slots <- struct{}{}:
+	case <-*l.stall.Load():
+		return false
 	case <-timer.C:
 		return false
 	}
@@ -74,12 +79,21 @@ func (l *lane) run(limit time.Duration, call, undo func()) bool {
 func (l *lane) giveUp(settled *atomic.Bool) bool {
 	l.mu.Lock()
 	late := settled.CompareAndSwap(false, true)
-	first := late && l.late.Add(1) == 1
+	first := late && l.addLate()
 	l.mu.Unlock()
 	if first {
 		l.logger.Warn("the disk does not answer; going on without it", "calls", l.kind)
 	}
 	return late
+}
+
+// addLate counts a late call, and reports whether that begins a stall. l.mu is held.
+func (l *lane) addLate() bool {
+	first := l.late.Add(1) == 1
+	if first {
+		close(*l.stall.Load())
+	}
+	return first
 }
 
 // catchUp follows a late call. After the last one it does what was put off, and ends the stall.
@@ -92,10 +106,12 @@ func (l *lane) catchUp() {
 		next()
 		l.mu.Lock()
 	}
-	over := l.late.Add(-1) == 0
+	over := l.late.Load() == 1
 	if over {
 		l.putOff = nil
+		l.stall.Store(new(make(chan struct{})))
 	}
+	l.late.Add(-1)
 	l.mu.Unlock()
 	if over {
 		l.logger.Warn("the disk answers again", "calls", l.kind)
@@ -112,7 +128,7 @@ func (l *lane) runOrPutOff(limit time.Duration, call func() error) error {
 	defer l.mu.Unlock()
 	l.putOff = append(l.putOff, func() { _ = once() }) // what a failure leaves is found by a scan or at startup
 	if !l.isStalled() {                                // it has just ended, or all slots were taken
-		l.late.Add(1)
+		l.addLate()
 		go l.catchUp()
 	}
 	return nil
