@@ -82,6 +82,14 @@ impl Copies {
         }
     }
 
+    /// Makes the next read of an SST open its copy anew. It does not wait for the disk.
+    pub fn forget(&self, path: &Path) {
+        let copy = self.lock().pop(path);
+        if let Some(copy) = copy {
+            spawn_blocking(move || drop(copy));
+        }
+    }
+
     pub fn count(&self) -> usize {
         self.lock().len()
     }

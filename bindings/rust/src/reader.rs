@@ -154,7 +154,12 @@ impl Reader {
         self.sidecar_reads.fetch_add(1, Relaxed);
         match miss {
             Miss::Plain => self.sidecar.store.get_opts(path, options).await,
-            Miss::Doubted => self.sidecar.refetch(path, options).await,
+            Miss::Doubted => {
+                let result = self.sidecar.refetch(path, options).await;
+                // The sidecar has removed the file, but an open one would still give its bytes.
+                self.copies.forget(path);
+                result
+            }
         }
     }
 }

@@ -256,7 +256,8 @@ async fn a_read_that_slatedb_repeats_gets_the_buckets_bytes() {
     assert!(object.exists());
     fs::write(object, right).unwrap();
     let mut tag = ObjectStoreCallTag::new(TableStoreKind::Main, SstType::Compacted);
-    for (retry, want) in [(None, &*wrong), (Some(RetryReason::CrcMismatch), &right)] {
+    let mismatch = Some(RetryReason::CrcMismatch);
+    for (retry, want) in [(None, &*wrong), (mismatch, &right), (None, &right)] {
         tag.retry = retry;
         let options = GetOptions::new().with_extensions(tag.clone().into());
         let got = store.get_opts(&sst(), options).await.unwrap();
