@@ -26,6 +26,7 @@ func TestWhatSlateDBDoes(t *testing.T) {
 		"idle, policy slatedb":                    func(r *rig) { idle(r, "--compactions-poll", "1h", "--scan-interval", "1h") },
 		"large SSTs with checksums":               largeSSTs,
 		"roots that SlateDB encodes":              encodedRoots,
+		"the checksums of SSTs, by codec":         codecs,
 		"version 0.12.1":                          oldVersion,
 	})
 }

@@ -15,9 +15,33 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-var record = flag.Bool("record", false, "write the fixtures in "+fixtures)
+var record = flag.Bool("record", false, "write the fixtures in "+fixtures+" and "+sstFixtures)
 
-const fixtures = "../../slatedb/testdata/e-0.17"
+const (
+	fixtures    = "../../slatedb/testdata/e-0.17"
+	sstFixtures = "../../slatedb/testdata/f-ssts"
+)
+
+// codecs checks that the Inspector accepts an SST of each codec. With -record, they become its fixtures.
+func codecs(r *rig) {
+	w := r.direct()
+	for name, codec := range map[string]any{"none": nil, "snappy": "Snappy", "zlib": "Zlib", "lz4": "Lz4", "zstd": "Zstd"} {
+		settings := quietSettings()
+		settings["compression_codec"], settings["min_filter_keys"] = codec, 1
+		w.open(name, settings).do("put", args{"from": 0, "to": 60, "generation": 1, "size": 64})
+		w.do("flush", nil)
+		w.shutdown()
+		root := objectstore.Path(name)
+		data, _, err := objectstore.ReadAll(r.Context(), r.store, slatedb.SSTPath(root, r.manifest(root).SSTs()[0]))
+		r.must(err)
+		if err := (slatedb.Inspector{}).Inspect(bytes.NewReader(data), int64(len(data))); err != nil {
+			r.Errorf("%s: %v", name, err)
+		}
+		if *record {
+			r.must(os.WriteFile(filepath.Join(sstFixtures, name+".sst"), data, 0o644))
+		}
+	}
+}
 
 // compareFormats checks that we read in the metadata of a closed database what SlateDB reads.
 // With -record, the newest of each kind become the fixtures of a name.
