@@ -247,8 +247,8 @@ type live struct {
 	race    race
 	honored int64 // the last claim that was waited for, by its batch
 
-	streak   int         // of its batches that followed each other without a pause
-	rested   time.Time   // when it had written the last of them
+	races    int64       // for a batch that it has won or lost
+	active   time.Time   // when it last saw the log grow
 	doubtful *doubtError // that the file is yet to take, or nil
 }
 

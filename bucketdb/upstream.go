@@ -16,8 +16,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// busyStreak is how many batches without a pause make a writer busy.
-const busyStreak = 3
+// busyAfter is how many races for a batch a writer runs before it can count as busy. A short command thus
+// confirms first, and leaves nothing in a bucket that has gone back.
+//
+// Lost races count too, and waiting for others' batches is no pause. A writer that confirms first is slower
+// than a busy one, so it would otherwise lose every race, and never become busy itself.
+const busyAfter = 3
 
 // Append implements commit.Upstream: it is a push of what the transaction has added,
 // read from within it.
@@ -47,24 +51,28 @@ func (l *live) Append(tx *catalog.Tx, before catalog.Position) error {
 		l.content.Pushed(tx, b)
 		ctx.Reset()
 	}
-	if began.Sub(l.rested) > l.slot() {
-		l.streak = 0
-	}
-	p.busy = l.streak >= busyStreak
+	p.busy = l.races >= busyAfter && began.Sub(l.active) <= l.slot()
 	err = l.race.settle(l.number(), p.send(ctx, before, p.beginBatch))
 	l.doubtful, _ = errors.AsType[*doubtError](err)
 	if l.doubtful != nil {
 		return commit.ErrUpstreamAhead // so that Follow is called, outside of the transaction
 	}
+	if err == nil || errors.Is(err, bucket.ErrTaken) {
+		l.races++
+		l.sawLogGrow()
+	}
 	if err != nil {
 		return outcome(err)
 	}
-	l.streak++
-	l.rested = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 	l.trip = (3*l.trip + min(time.Since(began), longestTrip)) / 4
 	l.reached(writer.Last)
 	l.wrote.Store(true)
 	return nil
+}
+
+// sawLogGrow ends a pause.
+func (l *live) sawLogGrow() {
+	l.active = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
 }
 
 // number returns the number of the last batch that the file has, to any goroutine.
@@ -251,6 +259,7 @@ func (f *livePuller) applyOne(ctx context.Context, next *batchlog.Batch) error {
 		return err
 	}
 	f.live.reached(next)
+	f.live.sawLogGrow()
 	return nil
 }
 

@@ -88,25 +88,27 @@ func (w *witness) confirm(ctx context.Context, b *bucket.Bucket, last *batchlog.
 	if last == nil {
 		return nil
 	}
-	var both errgroup.Group
-	persist := func(check func() error) {
-		both.Go(func() error {
-			for attempt := 0; ; attempt++ {
-				err := check()
-				if !objectstore.IsTransient(err) || !b.Again(ctx, attempt) {
-					return err
-				}
+	persist := func(check func() error) error {
+		for attempt := 0; ; attempt++ {
+			err := check()
+			if !objectstore.IsTransient(err) || !b.Again(ctx, attempt) {
+				return err
 			}
-		})
+		}
 	}
-	persist(func() error { return b.Log.Confirm(ctx, last.Number, last.Sum) })
+	var before errgroup.Group
 	if last.Number > max(1, w.gapless.Load()) {
-		persist(func() error {
-			_, err := objectstore.Head(ctx, b.Store, batchlog.Path(last.Number-1))
-			return err
+		before.Go(func() error {
+			return persist(func() error {
+				_, err := objectstore.Head(ctx, b.Store, batchlog.Path(last.Number-1))
+				return err
+			})
 		})
 	}
-	return w.noteLoss(b, both.Wait())
+	errLast := persist(func() error { return b.Log.Confirm(ctx, last.Number, last.Sum) })
+	// Either may show a loss, whichever fails first.
+	errBefore := w.noteLoss(b, before.Wait())
+	return cmp.Or(w.noteLoss(b, errLast), errBefore)
 }
 
 // doubtError says that a batch was written, and the one before it could not be confirmed.
