@@ -3,10 +3,14 @@ package bucketdb
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/batch"
 	"github.com/stardustdb/stardust/internal/catalog"
 	"github.com/stardustdb/stardust/internal/digest"
 	"github.com/stardustdb/stardust/internal/need"
@@ -54,5 +58,58 @@ func TestAFileOf4TiBIsPushedClonedAndRead(t *testing.T) {
 	_, err = r.ReadAt(end, size-100)
 	if err = errors.Join(err, r.Close()); err != nil || !bytes.HasSuffix(data, end) {
 		t.Errorf("its end is %x, %v", end, err)
+	}
+}
+
+// addHugeCommit gives a file a commit that is larger than a batch, as earlier releases could, and
+// returns its revision.
+func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
+	from, err := db.Replica().Position(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	to := from
+	to.Transaction++
+	huge := &catalog.Transaction{ID: to.Transaction, Time: time.Now()}
+	value := catalog.Value{Kind: catalog.JSON, Bytes: []byte(`"` + strings.Repeat("x", 1<<20-2) + `"`)}
+	for i := range batch.MaxSize / len(value.Bytes) {
+		huge.Facts = append(huge.Facts, catalog.Fact{Entity: entity, Attribute: fmt.Sprintf("a%02d", i), Value: value})
+	}
+	rows := replica.Rows{Records: []replica.Record{{ID: huge.ID, Bytes: catalog.AppendRecord(nil, huge)}}}
+	draft := db.Replica().NewDraft()
+	defer draft.Close()
+	if err := draft.Apply(t.Context(), from, to, rows.Pages()); err != nil {
+		t.Fatal(err)
+	}
+	return huge.ID
+}
+
+func TestACommitLargerThanABatchIsPushedAndComesBack(t *testing.T) {
+	need.NoRace(t)
+	db, store := newDB(t), newStore()
+	first := put(t, db, "first", []byte("pushed before"))
+	mustPush(t, db, store)
+	behind := mustClone(t, store)
+	put(t, db, "second", []byte("pushed with it"))
+	huge := addHugeCommit(t, db, first.Entity)
+	put(t, db, "third", []byte("after it"))
+	if report := mustPush(t, db, store); report.Transactions != 3 || report.Forgot {
+		t.Errorf("%+v", report)
+	}
+
+	report, err := Pull(t.Context(), behind, store, &PullOptions{At: huge})
+	if err != nil || report.Revision != huge {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	put(t, db, "fourth", []byte("in the next push"))
+	mustPush(t, db, store)
+	if _, err := Pull(t.Context(), behind, store, nil); err != nil {
+		t.Fatal(err)
+	}
+	mustEqual(t, db, behind)
+	mustEqual(t, db, mustClone(t, store))
+	collected, err := GC(t.Context(), store, nil)
+	if err != nil || collected.Spared != 0 {
+		t.Errorf("nothing was forgotten: %+v, %v", collected, err)
 	}
 }

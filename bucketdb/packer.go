@@ -3,6 +3,7 @@ package bucketdb
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"golang.org/x/sync/errgroup"
 
@@ -89,14 +90,36 @@ func (k *packer) commit(ctx context.Context, u *update) error {
 	} else {
 		b.Tip.Chunk = u.rows.Chunks[len(u.rows.Chunks)-1].Digest
 	}
-	if u.state != nil {
-		snapshot, err := putState(ctx, k.log.Bucket, u.state, b.Number)
+	if u.state == nil {
+		err := k.append(ctx, b)
+		if !errors.Is(err, bucket.ErrTooLarge) {
+			return err
+		}
+		// One commit or payload is larger than a batch, and cannot be cut. A snapshot has no limit.
+		u.state, err = k.stateAt(ctx, u.to)
 		if err != nil {
 			return err
 		}
-		b.Snapshot = snapshot.Sum
+		b.Rows = replica.Rows{Chunks: b.Rows.Chunks}
 	}
+	snapshot, err := putState(ctx, k.log.Bucket, u.state, b.Number)
+	if err != nil {
+		return err
+	}
+	b.Snapshot = snapshot.Sum
 	return k.append(ctx, b)
+}
+
+// stateAt returns the file's rows up to a position, or errOvertaken if it has forgotten since.
+func (p *pusher) stateAt(ctx context.Context, at replica.Position) (s *batch.State, err error) {
+	err = p.db.view(ctx, func(db database) (err error) {
+		if err := checkForgets(ctx, db, at); err != nil {
+			return err
+		}
+		s, err = stateOf(ctx, db, at)
+		return err
+	})
+	return s, err
 }
 
 func (k *packer) close() error {

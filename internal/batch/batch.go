@@ -100,7 +100,13 @@ func (b *Batch) Next() *Batch {
 
 // Forgets reports whether the batch may take away history that the log had.
 func (b *Batch) Forgets() bool {
-	return b.Before.Transaction > 0 && (b.Rows.Removal != nil || b.Snapshot != digest.Digest{})
+	return b.Before.Transaction > 0 && (b.Rows.Removal != nil || b.Snapshot != digest.Digest{}) && !b.OnlyAdds()
+}
+
+// OnlyAdds reports whether the batch takes nothing away. It may still have a snapshot, which then
+// carries rows that no batch can hold.
+func (b *Batch) OnlyAdds() bool {
+	return b.Rows.Removal == nil && !b.Abandons && b.After.Forgets == b.Before.Forgets
 }
 
 // Removes reports whether rows that were there before the batch may be gone after it.

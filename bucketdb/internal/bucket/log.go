@@ -21,6 +21,9 @@ import (
 // ErrTaken says that another batch has the number of the one to be written.
 var ErrTaken = errors.New("somebody else pushed meanwhile")
 
+// ErrTooLarge says that a batch has more than batch.MaxSize bytes. It was not written.
+var ErrTooLarge = errors.New("more than a batch can have")
+
 // Writer appends to the log, for one goroutine.
 type Writer struct {
 	*Bucket
@@ -60,14 +63,14 @@ func (w *Writer) Next() *batch.Batch {
 	return next
 }
 
-// Append writes a batch that Next began, which becomes Last. It returns ErrTaken, or the errors of
-// [batchlog.Log.Append].
+// Append writes a batch that Next began, which becomes Last. It returns ErrTaken, ErrTooLarge, or the
+// errors of [batchlog.Log.Append].
 func (w *Writer) Append(ctx context.Context, b *batch.Batch) error {
 	// The log keeps the format that all releases read until a batch needs more.
 	b.Expiring = b.Expiring || b.Removes() || b.Base.Number > 0 || len(b.Moves)+len(b.Retired) > 0
 	data := b.Encode()
 	if len(data) > batch.MaxSize {
-		return fmt.Errorf("batch %d has %d bytes, more than a batch can have: a payload has too many chunks", b.Number, len(data))
+		return fmt.Errorf("batch %d has %d bytes, %w", b.Number, len(data), ErrTooLarge)
 	}
 	ours, err := w.Log.Append(ctx, b.Number, data, w.Again)
 	if err != nil {

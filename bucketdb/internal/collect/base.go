@@ -148,7 +148,7 @@ func (c *collection) hold(l *batchlog.Batch) {
 			}
 		}
 	}
-	if l.Removes() {
+	if l.Removes() && !l.OnlyAdds() {
 		c.plan.Spared++
 	}
 }
