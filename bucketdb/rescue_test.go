@@ -332,8 +332,8 @@ func lostAndNewer(t *testing.T, lose func(*stardust.DB)) *cachedBucket {
 	return b
 }
 
-func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
-	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+// repairHalfway leaves the bucket as a repair does that is killed after it has sent the lost state.
+func repairHalfway(t *testing.T, b *cachedBucket) {
 	db := mustClone(t, b.store)
 	before, err := db.Snapshot()
 	must(t, err)
@@ -349,6 +349,25 @@ func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
 	if errOf(mustClone(t, b.store).Tree().Resolve("newer")) == nil {
 		t.Fatal("the bucket does not end with the lost state")
 	}
+}
+
+// Such a state lacks what came after it. That must not pass for a removal.
+func TestAStateThatIsRescuedTwiceRemovesNothing(t *testing.T) {
+	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+	wentBack := mustClone(t, b.store)
+	common, err := wentBack.Snapshot()
+	must(t, err)
+	repairHalfway(t, b)
+	report, err := rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision())
+	if err != nil || report.States != 1 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	must(t, errOf(wentBack.Tree().Resolve("newer")))
+}
+
+func TestARepairThatIsKilledBetweenItsBatchesIsFinished(t *testing.T) {
+	b := lostAndNewer(t, func(db *stardust.DB) { put(t, db, "lost", contentFor("lost")) })
+	repairHalfway(t, b)
 	report, err := b.cache.Resend(t.Context(), b.store)
 	if err != nil || report.Commits != 0 {
 		t.Errorf("%+v, %v", report, err)

@@ -101,10 +101,10 @@ func (m *merger) roots(ctx context.Context) (base, ours, theirs node, err error)
 	theirs, err = m.rootOf(ctx, m.bucket, m.latest)
 	from, to := m.common, m.common
 	for _, s := range m.states {
-		if s.settled {
+		if s.settled && !s.detour {
 			from = s.revision
 		}
-		if s.present {
+		if s.present && !s.detour {
 			to = s.revision
 		}
 	}

@@ -92,6 +92,10 @@ func (r *rescuer) bringStates(ctx context.Context) error {
 		if s.present {
 			continue
 		}
+		if s.detour && r.report.Incomplete > 0 {
+			r.report.Incomplete++ // it waits for the commit that took it into the latest tree
+			continue
+		}
 		err := r.bring(ctx, s)
 		if isForgotten(err) {
 			r.report.Incomplete++

@@ -20,6 +20,8 @@ type state struct {
 	revision int64
 	time     time.Time
 	mark     tree.RunMark
+	// detour says that an earlier rescue brought it back. It was then never meant to be the latest.
+	detour bool
 
 	// present says that the bucket has had it, and settled that its latest tree takes account of it.
 	present, settled bool
@@ -69,7 +71,11 @@ func statesOf(ctx context.Context, db *stardust.DB, after int64, withForgotten b
 			return nil, err
 		}
 		if isState && (withForgotten || !t.Forgotten) {
-			all = append(all, state{revision: t.ID, time: t.Time, mark: mark})
+			detour := slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool {
+				_, set := f.Value.(*stardust.Document)
+				return set && f.Entity == 0 && f.Attribute == noteRescuing
+			})
+			all = append(all, state{revision: t.ID, time: t.Time, mark: mark, detour: detour})
 		}
 	}
 	return all, nil
