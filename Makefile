@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean \
+.PHONY: test test-platforms ci planted lint fmt generate build unit race serial encrypted roles seeds small fuzz bench bench-backup bench-embedded bench-deps deps clean \
         library shared program install install-program install-library uninstall release
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
@@ -17,7 +17,7 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := test ci planted deps lint unit race serial encrypted small
+CHECKS  := test ci planted deps lint unit race serial encrypted roles small
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
@@ -34,7 +34,7 @@ test: unit
 # went untested is named again at the end, after the packages whose tests took longest.
 ci: deps
 	@$(GO) run ./tools/needs >$(BIN)/needs.txt; status=$$?; cat $(BIN)/needs.txt; exit $$status
-	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted lint small planted; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
+	@{ $(MAKE) --no-print-directory -k -j2 race serial encrypted roles lint small planted; echo $$? >$(BIN)/status; } 2>&1 | tee $(BIN)/test.log
 	@echo; echo "slowest packages, in seconds:"; \
 	  awk '$$1 == "ok" && $$3 ~ /s$$/ { printf "%7.1f  %s\n", $$3, $$2 }' $(BIN)/test.log | sort -rn | head -15
 	@echo; cat $(BIN)/needs.txt; \
@@ -73,7 +73,7 @@ $(BIN)/golangci-lint: tools.mod tools.sum
 # "make lint" has vet in it: without it "go test" need not check every package again.
 # Root runs the tests as an ordinary user, and then those that need root.
 TEST := $(GO) test -vet=off -timeout 30m -count=1 -exec $(BIN)/asuser
-unit race serial encrypted: $(BIN)/asuser
+unit race serial encrypted roles: $(BIN)/asuser
 
 $(BIN)/asuser: $(wildcard tools/asuser/*.go internal/need/*.go)
 	$(GO) build -o $@ ./tools/asuser
@@ -112,6 +112,10 @@ serial:
 # The hardest tests once more, with encrypted files and buckets.
 encrypted:
 	tests=$$($(MARKED) AlsoEncrypted) && GOGC=400 STARDUST_ENCRYPTED=1 $(TEST) -short -run $$tests
+
+# The API's short tests once more in a guest, and in a process that has taken over.
+roles:
+	for role in guest successor; do STARDUST_ROLE=$$role GOGC=400 $(TEST) -short $(SKIP_NO_RACE) ./apitest || exit; done
 
 # The model's and the simulations' many seeds, ten minutes of kills, and a second S3 server:
 # about an hour.

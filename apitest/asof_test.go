@@ -12,7 +12,7 @@ import (
 
 // TestTransactionsPageWithoutGapsOrRepeats uses commits of very different sizes.
 func TestTransactionsPageWithoutGapsOrRepeats(t *testing.T) {
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	var want []int64
 	for i := range 200 {
 		nodes := 1

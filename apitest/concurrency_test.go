@@ -23,7 +23,7 @@ import (
 
 func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 	need.Also32Bit(t)
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	const uploads = 12
 	same := noise.Bytes(1, 700<<10)
 	var group errgroup.Group
@@ -63,7 +63,7 @@ func TestEqualPayloadsUploadedAtOncePublishOnce(t *testing.T) {
 // TestRacingMovesNeverMakeALoop concurrently moves a chain of directories into each
 // other: whichever moves win, every node remains reachable from the root.
 func TestRacingMovesNeverMakeALoop(t *testing.T) {
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	const nodes = 6
 	create(t, db, `[{name a1} {name a2} {name a3} {name a4} {name a5} {name a6}]`)
 	for range 10 {
@@ -245,7 +245,7 @@ func countNodes(objects stardust.Objects) (n int, err error) {
 }
 
 func TestCallsOnOneStreamAreSerialized(t *testing.T) {
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	stream, err := db.Tree().Upload()
 	if err != nil {
 		t.Fatal(err)
@@ -296,7 +296,7 @@ func TestCallsOnOneStreamAreSerialized(t *testing.T) {
 }
 
 func TestReadAtsRunSideBySideOnOneStream(t *testing.T) {
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 	data := noise.Bytes(5, 6<<20)
 	reader, err := db.Tree().Open(upload(t, db, data))
 	if err != nil {

@@ -265,6 +265,7 @@ func TestAfterCloseEveryOperationIsClosed(t *testing.T) {
 }
 
 func TestWritesConflictWhileTheDatabaseHoldsThem(t *testing.T) {
+	skipInRoles(t, "only a holder can hold writes", "guest")
 	f := newFixture(t)
 	half, err := f.objects.Upload()
 	if err != nil {
@@ -333,7 +334,7 @@ func TestErrorsAnswerTheErrorsOfTheStandardLibrary(t *testing.T) {
 func TestUploadThatDoesNotFitReportsOutOfMemory(t *testing.T) {
 	options := withObjects()
 	options.MemoryBudget = 9 << 20
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), options)
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
 	large := make([]byte, maxChunk)
 	uploading := func() (*stardust.PluginStream, error) {
 		stream, err := db.Objects().Upload()
@@ -402,7 +403,7 @@ func TestUnderAFileNamesBothNodes(t *testing.T) {
 }
 
 func TestAMissingPluginNamesTheGoOption(t *testing.T) {
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), &stardust.Options{})
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), &stardust.Options{})
 	_, resolve := db.Tree().Resolve("a")
 	_, patch := db.Patch(1, parse(t, `{stardust/object/digest {#sha256 "`+digestOf(nil).String()+`"}}`), 0)
 	for _, err := range []error{resolve, patch} {

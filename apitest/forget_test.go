@@ -282,11 +282,12 @@ func TestTagsAreNotCountedAsRevisions(t *testing.T) {
 // TestForgettingTwiceChangesNothing ends each state with the removal of a short-lived
 // file, of which the first forget leaves no trace.
 func TestForgettingTwiceChangesNothing(t *testing.T) {
+	skipIfShared(t)
 	need.AlsoOnWindows(t)
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	options := withObjects()
 	options.Now = func() time.Time { return now }
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), options)
 	for day := range 5 {
 		now = now.AddDate(0, 0, 1)
 		swap := put(t, db, ".swp", []byte("unsaved"))
@@ -312,7 +313,7 @@ func TestAKeptStateCanBeFoundByItsTime(t *testing.T) {
 	now := first
 	options := withObjects()
 	options.Now = func() time.Time { return now }
-	db := openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	db := openInRole(t, filepath.Join(need.FastDir(t), "db"), options)
 	for i, name := range []string{"a", "b", "", "c"} {
 		now = first.Add(time.Duration(i) * day)
 		var err error
@@ -444,6 +445,7 @@ func TestCopiesRememberWhatWasForgotten(t *testing.T) {
 }
 
 func TestUnnamedPayloadsGoOnlyWhenAskedAndTakeNoRevisionAlong(t *testing.T) {
+	skipIfShared(t)
 	need.AlsoOnWindows(t)
 	need.Also32Bit(t)
 	db := open(t)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -29,7 +30,41 @@ func longTests() bool { return os.Getenv(need.LongVariable) != "" }
 // open returns a new database with the objects plugin, closed when the test ends.
 func open(t testing.TB) *stardust.DB {
 	t.Helper()
-	return openAt(t, filepath.Join(t.TempDir(), "test.stardust"), withObjects())
+	return openInRole(t, filepath.Join(t.TempDir(), "test.stardust"), withObjects())
+}
+
+// openInRole opens a new database in the role that [need.RoleVariable] names.
+func openInRole(t testing.TB, path string, options *stardust.Options) *stardust.DB {
+	t.Helper()
+	role := os.Getenv(need.RoleVariable)
+	if role == "" {
+		return openAt(t, path, options)
+	}
+	shared := *options
+	shared.Shared = true
+	holder, db := openAt(t, path, &shared), openAt(t, path, &shared)
+	if role == "successor" {
+		closed := holder.Close()
+		_, err := db.Compact(t.Context(), nil) // it waits for the takeover, and commits nothing
+		if err := errors.Join(closed, err); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return db
+}
+
+// skipInRoles skips a test that is only right for the sole writer of a file.
+func skipInRoles(t testing.TB, why string, roles ...string) {
+	t.Helper()
+	if slices.Contains(roles, os.Getenv(need.RoleVariable)) {
+		t.Skip(why)
+	}
+}
+
+// skipIfShared skips a test that counts what a forget keeps.
+func skipIfShared(t testing.TB) {
+	t.Helper()
+	skipInRoles(t, "a shared file also keeps its last second of revisions, and uploads without a name", "guest", "successor")
 }
 
 func openAt(t testing.TB, path string, options *stardust.Options) *stardust.DB {

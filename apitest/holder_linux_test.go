@@ -72,3 +72,18 @@ func TestSideFilesBelongToTheOwnerOfTheDatabase(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a member of the file's group could write as a guest, but not take over.
+func TestSideFilesHaveTheModeOfTheDatabaseWhateverTheUmask(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	if err := errors.Join(openAt(t, path, withObjects()).Close(), os.Chmod(path, 0o666)); err != nil {
+		t.Fatal(err)
+	}
+	put(t, openAt(t, path, withObjects()), "file", []byte("text"))
+	for _, suffix := range []string{"-wal", "-shm"} {
+		side, err := os.Stat(path + suffix)
+		if err != nil || side.Mode().Perm() != 0o666 {
+			t.Errorf("%s: %v, %v", suffix, side, err)
+		}
+	}
+}

@@ -83,7 +83,7 @@ func comparePathHistories(t *testing.T, db *stardust.DB) {
 func TestPathHistoriesAreWhatEachRevisionShows(t *testing.T) {
 	need.Also32Bit(t)
 	for seed := range uint64(3) {
-		db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+		db := openInRole(t, filepath.Join(need.FastDir(t), "db"), withObjects())
 		tree, random := db.Tree(), rand.New(rand.NewPCG(seed, 0))
 		name := func() string { return string(rune('a' + random.IntN(3))) }
 		place := func() string { return path.Join([]string{name(), name(), name()}[random.IntN(3):]...) }
@@ -135,7 +135,7 @@ func TestPagesOfHistoriesMergeEveryDirectoryThatHadThePath(t *testing.T) {
 func TestOnlyTransactionsHaveATime(t *testing.T) {
 	options, now := withObjects(), time.Unix(1e9, 5)
 	options.Now = func() time.Time { return now }
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), options)
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
 	create(t, db, `[{name a}]`)
 	now = now.Add(time.Hour)
 	made := create(t, db, `[{name b}]`)[0]

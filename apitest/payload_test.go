@@ -19,7 +19,7 @@ import (
 
 func openFast(t testing.TB, options *stardust.Options) *stardust.DB {
 	t.Helper()
-	return openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	return openInRole(t, filepath.Join(need.FastDir(t), "db"), options)
 }
 
 // Chunk sizes from docs/objects.md.

@@ -274,7 +274,7 @@ func TestNamesOfOneFileAreReadOnce(t *testing.T) {
 	}
 	options := withObjects()
 	options.Now = later
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), options)
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
 	from := readCounter{os.DirFS(dir), make(map[string]int)}
 	report, err := db.Tree().Import(t.Context(), from, 0, &stardust.ImportOptions{Workers: 1})
 	if err != nil || report.Failed != 0 || report.Created != 5 || report.Bytes != 3*size+6 {

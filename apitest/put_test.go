@@ -192,7 +192,7 @@ func TestMakeDirectoriesMakesWhatIsMissing(t *testing.T) {
 
 func TestNewContentKeepsPermissionsButIsNoLinkAndHasNoOldTime(t *testing.T) {
 	need.AlsoOnWindows(t)
-	tree := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree()
+	tree := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree()
 	for name, old := range map[string]stardust.FileAttributes{
 		"link": {Symlink: true},
 		"file": {HasMode: true, Mode: 0o600, ModTime: time.Unix(1, 0)},

@@ -25,7 +25,7 @@ func clocked(t *testing.T) (*stardust.DB, func(time.Duration) time.Time) {
 	seconds.Store(time.Date(2030, 1, 1, 22, 0, 0, 0, time.UTC).Unix())
 	options := withObjects()
 	options.Now = func() time.Time { return time.Unix(seconds.Load(), 0).UTC() }
-	return openAt(t, filepath.Join(need.FastDir(t), "db"), options), func(d time.Duration) time.Time {
+	return openInRole(t, filepath.Join(need.FastDir(t), "db"), options), func(d time.Duration) time.Time {
 		seconds.Add(int64(d.Seconds()))
 		return options.Now()
 	}
@@ -76,6 +76,7 @@ func keepOf(runs []finishedRun, last, daily int, keep map[int64]bool) {
 
 // Runs into several destinations take hours, so some cross midnight, and some are cut short.
 func TestRetentionCountsFinishedRuns(t *testing.T) {
+	skipIfShared(t)
 	cut := errors.New("interrupted")
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 26))
@@ -150,6 +151,7 @@ func TestAnImportIsOneRun(t *testing.T) {
 
 // A commit that shows an import half done must not push out the last whole one.
 func TestACommitAfterAnUnfinishedRunDisplacesNoFinishedOne(t *testing.T) {
+	skipIfShared(t)
 	db, _ := clocked(t)
 	if _, err := db.Tree().Import(t.Context(), numbered(2, "whole"), 0, nil); err != nil {
 		t.Fatal(err)

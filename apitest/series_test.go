@@ -90,7 +90,7 @@ func playJobs(t *testing.T, seed uint64, disturbed bool) *jobs {
 	j.clock.Store(time.Date(2030, 1, 10, 12, 0, 0, 0, time.UTC).Unix())
 	options := withObjects()
 	options.Now = func() time.Time { return time.Unix(j.clock.Load(), 0) }
-	j.db = openAt(t, filepath.Join(need.FastDir(t), "db"), options)
+	j.db = openInRole(t, filepath.Join(need.FastDir(t), "db"), options)
 	if disturbed { // what had the jobs' paths before them
 		j.write(nil, "/home/f", "somebody else's")
 		j.move("/home", "former")

@@ -78,7 +78,7 @@ func TestARevisionIsFoundByItsTime(t *testing.T) {
 	now := day(1)
 	options := withObjects()
 	options.Now = func() time.Time { return now }
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), options)
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), options)
 	revisions := make(map[int]int64)
 	for _, n := range []int{2, 4, 3, 6} {
 		now = day(n)

@@ -34,7 +34,7 @@ func archiveOf(t *testing.T, entries ...tar.Header) io.Reader {
 
 // Archives give the same few names to files, directories and links in any order.
 func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
-	db := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects())
+	db := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects())
 	tree := db.Tree()
 	secret, err := tree.Put("a", strings.NewReader("secret"), nil)
 	if err != nil {
@@ -67,7 +67,7 @@ func TestNoArchiveDamagesTheTreeOrReadsOutsideItsDirectory(t *testing.T) {
 }
 
 func TestFilesWithNewContentLeaveTheirHardLinks(t *testing.T) {
-	tree, links := openAt(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree(), stardust.Preserve{HardLinks: true}
+	tree, links := openInRole(t, filepath.Join(t.TempDir(), "db"), withObjects()).Tree(), stardust.Preserve{HardLinks: true}
 	var apart, out bytes.Buffer
 	w := tar.NewWriter(&apart)
 	err := errors.Join(w.AddFS(fstest.MapFS{"a": {Data: []byte("new")}, "b": {Data: []byte("new")}}), w.Close())

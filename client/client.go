@@ -105,18 +105,24 @@ func (c *Client) do(ctx context.Context, r *request) (*http.Response, error) {
 
 // call makes a request and decodes the answer, unless out is nil.
 func (c *Client) call(ctx context.Context, r *request, out any) error {
+	_, err := c.exchange(ctx, r, out)
+	return err
+}
+
+// exchange is call that also returns the answer's header.
+func (c *Client) exchange(ctx context.Context, r *request, out any) (http.Header, error) {
 	resp, err := c.do(ctx, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if out == nil || resp.StatusCode == http.StatusNoContent {
-		return nil
+		return resp.Header, nil
 	}
 	if err := json.NewDecoder(resp.Body).Decode(out); err != nil {
-		return &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "cannot read the server's response: " + err.Error(), Err: err}
+		return nil, &stardust.Error{Status: stardust.StatusIO, Op: "client", Message: "cannot read the server's response: " + err.Error(), Err: err}
 	}
-	return nil
+	return resp.Header, nil
 }
 
 // post sends a document and decodes the answer.

@@ -16,15 +16,16 @@ import (
 const pageSize = 1000
 
 // List yields the records of a directory's children in name order. When at is zero it
-// reads the latest state, page by page, so concurrent writes may show. An error ends
-// the iteration.
+// reads the revision that is the latest as it begins. By a share link, or from a server of
+// release 39de5140, each page of 1,000 shows the latest state instead. An error ends the iteration.
 func (c *Client) List(ctx context.Context, path string, at int64) iter.Seq2[stardust.Record, error] {
 	return func(yield func(stardust.Record, error) bool) {
 		query := url.Values{"limit": {strconv.Itoa(pageSize)}}
 		setRevision(query, "at", at)
 		for {
 			var page []stardust.Record
-			if err := c.call(ctx, &request{method: http.MethodGet, path: under("files", path), query: query}, &page); err != nil {
+			header, err := c.exchange(ctx, &request{method: http.MethodGet, path: under("files", path), query: query}, &page)
+			if err != nil {
 				yield(stardust.Record{}, err)
 				return
 			}
@@ -37,6 +38,10 @@ func (c *Client) List(ctx context.Context, path string, at int64) iter.Seq2[star
 				return
 			}
 			query.Set("after", page[len(page)-1].Name)
+			read := header.Get("Stardust-At")
+			if read != "" {
+				query.Set("at", read)
+			}
 		}
 	}
 }

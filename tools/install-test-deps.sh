@@ -10,7 +10,7 @@
 #     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
-#   - Debian's shellcheck, and systemd for the check of the unit in deploy/
+#   - Debian's strace, which counts flushes, shellcheck, and systemd for the check of the unit in deploy/
 #   - Debian's borgbackup, with pyfuse3 for its mount, as a peer in the benchmarks
 #   - promtool out of Debian's prometheus, into bin/
 #   - conda-forge's litestream, SeaweedFS, MinIO, rclone, ruff and golangci-lint, into bin/, where micromamba
@@ -90,6 +90,7 @@ packages() {
 	[ -x /usr/bin/sqlite3 ] || missing="$missing sqlite3"
 	[ -x /usr/bin/git ] || missing="$missing git"
 	command -v curl >/dev/null || missing="$missing curl"
+	[ -x /usr/bin/strace ] || missing="$missing strace"
 	[ -x /usr/bin/rsync ] || missing="$missing rsync"
 	[ -x /usr/bin/setfacl ] || missing="$missing acl"
 	[ -x /usr/bin/setfattr ] || missing="$missing attr"

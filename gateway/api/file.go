@@ -19,7 +19,8 @@ func (h *Handler) addFiles() {
 		Summary: "Read a file, a range of it, or a directory.",
 		Description: "A file's ETag is its payload's digest; ranges and conditions are HTTP's. A file is answered as an attachment, and with inline=true as what " +
 			"its name's ending says when no browser would run that. A directory is the records of its children in name order, or with format=tar or zip " +
-			"everything beneath it. With limit, a Link header of rel=next leads to the records that follow.",
+			"everything beneath it. With limit, a Link header of rel=next leads to the records that follow. " +
+			"Stardust-At then has the revision that was read: pass it as at, so that all pages show one state.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(), headerParam("Range"), headerParam("If-None-Match"),
 			queryParam("inline", &huma.Schema{Type: "boolean"}, "For a file: display it rather than save it."),

@@ -20,7 +20,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 	}
 	w.Header().Set("Cache-Control", "no-cache")
 	if limit > 0 {
-		h.listPage(w, r, tree, directory, limit)
+		h.listPage(w, r, limit)
 		return
 	}
 	w.Header().Set("Content-Type", typeJSON)
@@ -44,7 +44,18 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 }
 
 // listPage answers with some records, and the address of those that follow.
-func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, tree stardust.Tree, directory stardust.Record, limit int) {
+func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, limit int) {
+	snapshot, err := h.snapshot(r)
+	if err != nil {
+		writeProblem(w, r, err)
+		return
+	}
+	tree := snapshot.Tree().WithContext(r.Context())
+	directory, err := tree.Resolve(pathOf(r))
+	if err != nil {
+		writeProblem(w, r, err)
+		return
+	}
 	items, last, more := []any{}, "", false
 	for child, err := range tree.ChildrenAfter(directory.Entity, r.URL.Query().Get("after")) {
 		if more = len(items) == limit; more && err == nil {
@@ -59,6 +70,9 @@ func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, tree stardust
 			return
 		}
 		items, last = append(items, item), child.Name
+	}
+	if more && !isLink(r.Context()) { // a link may not ask for other revisions
+		w.Header().Set("Stardust-At", revisionHeader(snapshot.Revision()))
 	}
 	if more {
 		query := r.URL.Query()

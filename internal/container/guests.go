@@ -96,8 +96,7 @@ func (c *Container) AskForSocket() (end func(), err error) {
 
 // SocketAsked reports whether another Container asks for it.
 func (c *Container) SocketAsked() bool {
-	asked, err := c.locks.taken(socketByte)
-	return asked && err == nil
+	return errors.Is(c.locks.free(socketByte, 1), errLockTaken)
 }
 
 // removeSocket removes the one that a killed writer has left. Nobody else has the file open.

@@ -16,6 +16,8 @@ const (
 	LongVariable = "STARDUST_LONG"
 	// EncryptedVariable asks tests to make their files and buckets encrypted.
 	EncryptedVariable = "STARDUST_ENCRYPTED"
+	// RoleVariable asks the API's tests to open their databases as a "guest", or as the "successor" of a holder.
+	RoleVariable = "STARDUST_ROLE"
 	// ForRootVariable names the file in which tools/asuser collects the tests for root.
 	ForRootVariable = "STARDUST_FOR_ROOT"
 )

@@ -79,6 +79,8 @@ const (
 	Wine            Thing = "wine"               // runs programs for Windows, in bin/
 	QEMU            Thing = "qemu"               // runs programs for arm64
 	MinGW           Thing = "mingw"              // a C compiler for Windows
+	Strace          Thing = "strace"             // counts flushes
+	Namespaces      Thing = "namespaces"         // the right to make them, as a container's runtime does
 	SSHFS           Thing = "sshfs"              // a share whose locks stay on each client
 )
 
@@ -165,6 +167,8 @@ func entries() []entry {
 		{Wine, "Windows", deps + ", on Debian for amd64", built("_wine/wine")},
 		{QEMU, "the exchange of files with arm64", "apt-get install qemu-user", program("qemu-aarch64")},
 		{MinGW, "the DLL", "apt-get install gcc-mingw-w64-x86-64-win32", program("x86_64-w64-mingw32-gcc")},
+		{Strace, "workers that are restarted under load", "apt-get install strace", program("strace")},
+		{Namespaces, "workers in containers", "allow user namespaces", namespaces},
 		{SSHFS, "a database on a share", "apt-get install sshfs openssh-sftp-server", sshfs},
 	}
 }

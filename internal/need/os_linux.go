@@ -3,6 +3,7 @@ package need
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"syscall"
 )
 
@@ -63,4 +64,22 @@ func exFAT() (string, error) {
 		return "", err
 	}
 	return present("mount.exfat-fuse")()
+}
+
+// Apart returns what gives a new process its own namespaces of users, networks, mounts and processes.
+func Apart() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{
+		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID,
+		UidMappings: []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}},
+		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}},
+	}
+}
+
+func namespaces() (string, error) {
+	try := exec.Command("true")
+	try.SysProcAttr = Apart()
+	if err := try.Run(); err != nil {
+		return "", unfit(err)
+	}
+	return "", nil
 }

@@ -13,3 +13,5 @@ func davfs() (string, error) { return "", unfit(errors.New("the test is for Linu
 func attributes() (string, error) { return "", nil } // macOS has them, and Windows none of the tests
 
 func exFAT() (string, error) { return mount() }
+
+func namespaces() (string, error) { return mount() }

@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"hash"
@@ -36,6 +37,8 @@ type pipeline struct {
 	store *Store
 	draft *Draft
 	share *share
+	// interrupt makes the storing of chunks fail from now on. A guest's may be waiting for its holder.
+	interrupt context.CancelFunc
 
 	whole  chan piece // for the payload's hash, in order
 	chunks chan piece // to be stored
@@ -66,8 +69,8 @@ type piece struct {
 	from *buffer
 }
 
-// newPipeline starts a pipeline whose first buffer is the upload's own. It stores its
-// input even if ctx is canceled; only the upload's calls end with ctx.
+// newPipeline starts a pipeline whose first buffer is the upload's own. It goes on
+// storing after the call that ctx belongs to has returned.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
 		store: s, draft: newDraft(s), share: s.processors.newShare(), buffers: 1,
@@ -75,7 +78,7 @@ func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 		chunks: make(chan piece, 4*pipelineBuffers),
 	}
 	p.changed.L = &p.mu
-	ctx = context.WithoutCancel(ctx)
+	ctx, p.interrupt = context.WithCancel(context.WithoutCancel(ctx))
 	first.refs.Store(1)
 	p.work.Go(p.hashWhole)
 	for range min(pipelineWorkers, max(2, runtime.GOMAXPROCS(0)-1)) {
@@ -107,7 +110,12 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 				piece.sum = sha256.New()
 				p.share.steps(piece.data, func(part []byte) { piece.sum.Write(part) })
 			}
-			p.share.run(func() { err = p.draft.add(ctx, piece.seq, digest.Digest(piece.sum.Sum(nil)), piece.data) })
+			add := func() { err = p.draft.add(ctx, piece.seq, digest.Digest(piece.sum.Sum(nil)), piece.data) }
+			if p.store.holder != nil { // that is a wait, which must not keep a processor from other uploads
+				add()
+			} else {
+				p.share.run(add)
+			}
 		}
 		p.stored(piece, err)
 	}
@@ -206,7 +214,8 @@ func (p *pipeline) retry() {
 // flush adds a full buffer and returns one that begins with a copy of the rest. If no
 // more buffers are allowed, it waits for one to come free. After an error it is called
 // with the same buffer.
-func (p *pipeline) flush(b *buffer) (*buffer, error) {
+func (p *pipeline) flush(ctx context.Context, b *buffer) (*buffer, error) {
+	defer context.AfterFunc(ctx, p.interrupt)()
 	if p.added {
 		p.retry()
 	} else {
@@ -216,7 +225,7 @@ func (p *pipeline) flush(b *buffer) (*buffer, error) {
 	if next == nil {
 		var err error
 		if next, err = p.wait(b); err != nil {
-			return nil, err
+			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}
 	next.data = append(next.data[:0], p.rest...) // moves within the same buffer, too
@@ -272,7 +281,8 @@ func (p *pipeline) wait(current *buffer) (*buffer, error) {
 
 // finish adds the last buffer, waits until all is stored, gives back all memory
 // and returns the draft. After an error it is called again.
-func (p *pipeline) finish(b *buffer, size int64) (*Draft, error) {
+func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, error) {
+	defer context.AfterFunc(ctx, p.interrupt)()
 	if p.final {
 		p.retry()
 	} else {
@@ -286,7 +296,7 @@ func (p *pipeline) finish(b *buffer, size int64) (*Draft, error) {
 	err := p.err
 	p.mu.Unlock()
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), err)
 	}
 	p.end(b, false)
 	p.draft.published.Size = size
@@ -296,6 +306,7 @@ func (p *pipeline) finish(b *buffer, size int64) (*Draft, error) {
 // end ends the goroutines and gives back the memory, except the current buffer
 // when somebody else has it.
 func (p *pipeline) end(current *buffer, reading bool) {
+	p.interrupt()
 	close(p.whole)
 	p.work.Wait()
 	p.mu.Lock()

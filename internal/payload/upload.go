@@ -192,7 +192,7 @@ func (u *Upload) flush(ctx context.Context) error {
 	if u.pipeline == nil {
 		u.pipeline = u.store.newPipeline(ctx, u.buffer)
 	}
-	b, err := u.pipeline.flush(u.buffer)
+	b, err := u.pipeline.flush(ctx, u.buffer)
 	if err != nil {
 		return err
 	}
@@ -275,7 +275,7 @@ func (u *Upload) storeRest(ctx context.Context) error {
 				return err
 			}
 		}
-		d, err := u.pipeline.finish(u.buffer, u.Size())
+		d, err := u.pipeline.finish(ctx, u.buffer, u.Size())
 		if err != nil {
 			return err
 		}

@@ -124,10 +124,13 @@ export class Stardust {
     return await this.#json<TimedNode[] | null>(address('files', path, { at, times, after, limit }), signalOf(options)) ?? [];
   }
 
-  /** Lists a directory in name order, page by page. */
+  /** Lists one revision of a directory in name order, page by page. By a share link, each page shows the latest state. */
   async *list(path: string, options: { at?: number; times?: boolean } = {}): AsyncGenerator<TimedNode> {
+    let at = options.at;
     for (let after: string | undefined; ;) {
-      const page = await this.page(path, { ...options, after, limit: pageSize });
+      const answer = await this.request(address('files', path, { at, times: options.times, after, limit: pageSize }), {});
+      const page = await answer.json() as TimedNode[] | null ?? [];
+      at = Number(answer.headers.get('Stardust-At') ?? at ?? 0);
       yield* page;
       after = page.at(-1)?.name;
       if (page.length < pageSize) return;

@@ -228,7 +228,7 @@ export interface paths {
         };
         /**
          * Read a file, a range of it, or a directory.
-         * @description A file's ETag is its payload's digest; ranges and conditions are HTTP's. A file is answered as an attachment, and with inline=true as what its name's ending says when no browser would run that. A directory is the records of its children in name order, or with format=tar or zip everything beneath it. With limit, a Link header of rel=next leads to the records that follow.
+         * @description A file's ETag is its payload's digest; ranges and conditions are HTTP's. A file is answered as an attachment, and with inline=true as what its name's ending says when no browser would run that. A directory is the records of its children in name order, or with format=tar or zip everything beneath it. With limit, a Link header of rel=next leads to the records that follow. Stardust-At then has the revision that was read: pass it as at, so that all pages show one state.
          */
         get: operations["file-read"];
         /**
