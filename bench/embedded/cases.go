@@ -41,6 +41,8 @@ func datasets() []dataset {
 			{"stat", stat, 0.3, s},
 			{"put", put(400, 1, 1), 3, s},
 			{"put, 16 callers", put(960, 16, 1), 0.5, s},
+			{"put, 32 callers", put(workerPuts*workers, workerCallers*workers, 1), 0, s},
+			{"put, 32 callers in four processes", putInWorkers, 0, s},
 			{"put, 1,000 together", put(1000, 1, 1000), 2, s},
 		}},
 		{"1 KB of text", 10_000, 1000, true, []benchmark{{"read", read, 1.3, s}, {"put", put(200, 1, 1), 0, s}}},
@@ -83,7 +85,7 @@ type subject struct {
 }
 
 func newSubject(k kind, dir string, data *dataset, objects []*object) *subject {
-	s := &subject{store: k.open(dir, false), kind: k, dir: dir, data: data, order: shuffled(objects)}
+	s := &subject{store: k.open(dir, soleWriter), kind: k, dir: dir, data: data, order: shuffled(objects)}
 	plain, ok := s.store.(directory)
 	if ok { // which would sync each file
 		for _, o := range objects {
@@ -102,7 +104,7 @@ func (s *subject) reopen() {
 	_, isLimit := s.store.(*limit)
 	if !isLimit {
 		check(s.Close())
-		s.store = s.kind.open(s.dir, false)
+		s.store = s.kind.open(s.dir, soleWriter)
 	}
 }
 

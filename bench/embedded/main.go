@@ -22,16 +22,21 @@ func main() {
 	names := flag.String("stores", "", "a regular expression for the stores to compare")
 	rounds := flag.Int("rounds", 3, "how often each is measured")
 	profile := flag.String("cpuprofile", "", "a file for a profile")
-	reader := flag.Bool("reader", false, "be the other process, which reads the store in -dir")
+	reads := flag.Bool("reader", false, "be the other process, which reads the store in -dir")
+	series := flag.Int("worker", 0, "be one of several processes, which puts this series into the store in -dir")
 	flag.Parse()
 	stores := slices.DeleteFunc(kinds(), func(k kind) bool { return !must(regexp.MatchString(*names, k.name)) })
 	if len(stores) == 0 || *rounds < 1 {
 		fmt.Fprintln(os.Stderr, "embedded: -stores matches no store, or -rounds is less than 1")
 		os.Exit(2)
 	}
-	if *reader {
+	if *series > 0 {
+		work(stores[0], *dir, *series)
+		return
+	}
+	if *reads {
 		data := datasets()[0]
-		fmt.Print(read(&subject{store: stores[0].open(*dir, true), order: shuffled(data.objects(0, data.count))}))
+		fmt.Print(read(&subject{store: stores[0].open(*dir, reader), order: shuffled(data.objects(0, data.count))}))
 		return
 	}
 	if *profile != "" {

@@ -36,22 +36,31 @@ type store interface {
 	Close() error
 }
 
+// role is what a process opens a store as.
+type role int
+
+const (
+	soleWriter role = iota
+	reader
+	oneOfSeveral // writers
+)
+
 // kind opens one kind of store in a directory.
 type kind struct {
 	name string
-	open func(dir string, readOnly bool) store
+	open func(dir string, as role) store
 	// alone says that no other process can read beside the writer.
 	alone bool
 }
 
 func kinds() []kind {
 	return []kind{
-		{"Stardust", func(dir string, readOnly bool) store { return openOurs(dir, readOnly, nil) }, false},
-		{"encrypted", func(dir string, readOnly bool) store {
-			return openOurs(dir, readOnly, &stardust.Encryption{Passphrase: "benchmark"})
+		{"Stardust", func(dir string, as role) store { return openOurs(dir, as, nil) }, false},
+		{"encrypted", func(dir string, as role) store {
+			return openOurs(dir, as, &stardust.Encryption{Passphrase: "benchmark"})
 		}, false},
 		{"SQLite", openSQLite, false},
-		{"directory", func(dir string, _ bool) store { return directory(dir) }, false},
+		{"directory", func(dir string, _ role) store { return directory(dir) }, false},
 		{"bbolt", openBolt, true},
 		{"Pebble", openPebble, true},
 		{"limit", openLimit, true},
@@ -63,8 +72,8 @@ type ours struct {
 	tree stardust.Tree
 }
 
-func openOurs(dir string, readOnly bool, keys *stardust.Encryption) store {
-	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{ReadOnly: readOnly, Encryption: keys})
+func openOurs(dir string, as role, keys *stardust.Encryption) store {
+	db, tree, err := stardust.OpenTree(filepath.Join(dir, "db"), &stardust.Options{ReadOnly: as == reader, Shared: as == oneOfSeveral, Encryption: keys})
 	check(err)
 	return ours{db, tree}
 }
@@ -91,10 +100,10 @@ func readByDigest(s store, o *object) []byte {
 	if !isOurs {
 		return s.read(o)
 	}
-	reader := must(db.tree.Open(o.digest))
-	defer reader.Close()
-	data := make([]byte, reader.Size())
-	must(io.ReadFull(reader, data))
+	stream := must(db.tree.Open(o.digest))
+	defer stream.Close()
+	data := make([]byte, stream.Size())
+	must(io.ReadFull(stream, data))
 	return data
 }
 
@@ -104,8 +113,8 @@ type sqlite struct {
 	upsert, content, length *sql.Stmt
 }
 
-func openSQLite(dir string, _ bool) store {
-	name := "file:" + filepath.Join(dir, "db") + "?_journal_mode=WAL&_synchronous=FULL"
+func openSQLite(dir string, _ role) store {
+	name := "file:" + filepath.Join(dir, "db") + "?_journal_mode=WAL&_synchronous=FULL&_busy_timeout=60000"
 	s := sqlite{writer: must(sql.Open("sqlite3", name)), readers: must(sql.Open("sqlite3", name))}
 	s.writer.SetMaxOpenConns(1)
 	must(s.writer.Exec(`CREATE TABLE IF NOT EXISTS file(name TEXT PRIMARY KEY, content BLOB)`))
@@ -186,7 +195,7 @@ type bolt struct{ *bbolt.DB }
 
 const boltBucket = "files"
 
-func openBolt(dir string, _ bool) store {
+func openBolt(dir string, _ role) store {
 	db := must(bbolt.Open(filepath.Join(dir, "db"), 0o600, &bbolt.Options{InitialMmapSize: 1 << 30}))
 	db.MaxBatchSize = 1 // raised for several callers
 	return bolt{db}
@@ -230,7 +239,7 @@ type quiet struct{ pebble.Logger }
 
 func (quiet) Infof(string, ...any) {}
 
-func openPebble(dir string, _ bool) store {
+func openPebble(dir string, _ role) store {
 	return lsm{must(pebble.Open(dir, &pebble.Options{CacheSize: stardust.DefaultMemoryBudget, Logger: quiet{pebble.DefaultLogger}}))}
 }
 
@@ -264,7 +273,7 @@ type limit struct {
 	offsets sync.Map // by path
 }
 
-func openLimit(dir string, _ bool) store {
+func openLimit(dir string, _ role) store {
 	return &limit{File: must(os.Create(filepath.Join(dir, "db")))}
 }
 

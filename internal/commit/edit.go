@@ -102,7 +102,7 @@ func (t *Target) refuse(reason tree.Reason, why string) error {
 	case t.ByPath:
 		return tree.Refuse(reason, "path %s: %s", tree.Quote(t.Path), why)
 	case len(t.Names) == 0:
-		return tree.Refuse(reason, "entity %d: %s", t.Entity, why)
+		return tree.Refuse(reason, "entity %d %s", t.Entity, why)
 	}
 	return tree.Refuse(reason, "name %s in directory %d: %s", tree.Quote(t.name()), t.Entity, why)
 }
